@@ -32,7 +32,7 @@ from logd_client._core.job_policy import (
 )
 from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import UNFIT, Codec
-from logd_client._core.jobs.work_session import Answer, Run
+from logd_client._core.jobs.work_session import Run, RunResult
 from logd_client._engine.jobs.worker import Worker
 from logd_client.queue_values import Child, moment_of, number_in
 from logd_client.serializers import json_deserializer
@@ -210,7 +210,7 @@ class Job:
     def _text(self, header: str) -> str:
         return (self.headers.get(header) or b"").decode(errors="replace")
 
-    def _answer_to(self, error: BaseException, policy: Policy) -> Answer:
+    def _answer_to(self, error: BaseException, policy: Policy) -> RunResult:
         """The job's own options take precedence over `policy`, unless they are malformed."""
         headers = self.headers
         with suppress(ValueError):
@@ -247,7 +247,7 @@ class Message(Job):
         """Make the job a dead letter."""
         return self._answer(self._answer_to(Fail(why), self._policy))
 
-    def _answer(self, answer: Answer) -> Noted:
+    def _answer(self, answer: RunResult) -> Noted:
         if self._answered:
             raise ConfigError(
                 f"job {printable(self.id)} has its answer", hint="ack, retry or fail it once"

@@ -17,7 +17,7 @@ from typing import Any, Final
 from logd.amqp import methods
 from logd.amqp.consuming import Consuming
 from logd.amqp.declaring import Declaring
-from logd.amqp.edge import AbandonedError, Context, Continuation, Handlers, Session
+from logd.amqp.edge import AbandonedError, AmqpSession, Context, Continuation, Handlers
 from logd.amqp.errors import AmqpError, Code, translated
 from logd.amqp.methods import PUBLISH
 from logd.amqp.publishing import PUBLISH_ID, Publishing
@@ -46,7 +46,7 @@ class Channel:
     def __init__(
         self,
         number: int,
-        session: Session,
+        session: AmqpSession,
         channels: dict[int, Channel],
         log: Callable[[AmqpError, int], None],
     ) -> None:

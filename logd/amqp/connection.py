@@ -15,7 +15,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.amqp import methods
 from logd.amqp.channel import Channel
-from logd.amqp.edge import AmqpEdge, Session
+from logd.amqp.edge import AmqpEdge, AmqpSession
 from logd.amqp.errors import AmqpError, Code, ascii_text, translated
 from logd.amqp.frames import HEARTBEAT, PROTOCOL_HEADER, Assembler
 from logd.amqp.handshake import Handshake
@@ -31,7 +31,7 @@ CLOSE_TIMEOUT_MS: Final = 3_000
 _CLOSE_OK: Final = methods.encode(0, "connection.close-ok")
 
 
-class Connection:
+class AmqpConnection:
     """One client's connection. `run` serves the client once `wire` has a transport."""
 
     def __init__(self, edge: AmqpEdge, share: Share) -> None:
@@ -45,7 +45,7 @@ class Connection:
         self._handshake = Handshake(self.wire, edge.services.logins)
         self._assembler = Assembler()
         self._header = b""
-        self._session: Session | None = None
+        self._session: AmqpSession | None = None
         self._ending = asyncio.Event()
         #: It follows the last confirm.
         self._last_frame = b""
@@ -85,7 +85,7 @@ class Connection:
             self._assembler.channel_max = negotiated.channel_max
             self._assembler.frame_max = negotiated.frame_max
             messages = self._edge.services.messages.session(negotiated.login.caller, self)
-            self._session = Session(
+            self._session = AmqpSession(
                 self._edge, self.wire, self.share, negotiated, messages, self.fail, self.regulate
             )
             self._assembler.usual_bytes = min(MIB, self._edge.limits.amqp_message_bytes)

@@ -58,7 +58,7 @@ class AmqpEdge:
 
 
 @dataclass(slots=True)
-class Session:
+class AmqpSession:
     """The state that the channels of a connection share."""
 
     edge: AmqpEdge
@@ -98,7 +98,9 @@ class AbandonedError(Exception):
 class Context:
     """The state that the handlers of a channel share. `fail` closes the channel."""
 
-    def __init__(self, number: int, session: Session, fail: Callable[[Exception], None]) -> None:
+    def __init__(
+        self, number: int, session: AmqpSession, fail: Callable[[Exception], None]
+    ) -> None:
         self.number = number
         self.session = session
         self.fail = fail

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from logd.amqp.connection import Connection
+from logd.amqp.connection import AmqpConnection
 from logd.amqp.edge import AmqpEdge
 from logd.model.node_config import LimitsSection
 from logd.node.logins.origin import Origin
@@ -41,11 +41,11 @@ class AmqpServer:
         insecure: bool = False,
     ) -> None:
         self._edge = AmqpEdge(services, clock, limits)
-        self._listener: TcpListener[Connection] = TcpListener(
+        self._listener: TcpListener[AmqpConnection] = TcpListener(
             name=name,
             noun="an AMQP connection",
             scheduler=scheduler or Scheduler(),
-            new_connection=lambda _, share: Connection(self._edge, share),
+            new_connection=lambda _, share: AmqpConnection(self._edge, share),
             serve=self._serve,
             sweep=self.sweep,
             sweep_ms=_SWEEP_MS,
@@ -99,7 +99,10 @@ class AmqpServer:
             return
         self._listener.close()
         await self._listener.wait_closed()
-        for step, timeout_s in ((Connection.stop, grace_s), (Connection.force_close, _CLOSE_S)):
+        for step, timeout_s in (
+            (AmqpConnection.stop, grace_s),
+            (AmqpConnection.force_close, _CLOSE_S),
+        ):
             for task, connection in self._listener.connections.items():
                 if connection.is_running:
                     step(connection)
@@ -109,12 +112,14 @@ class AmqpServer:
                 await asyncio.wait(self._listener.connections, timeout=timeout_s)
         await self._listener.cancel_connections()
 
-    def sweep(self, now_ms: int, only: list[Connection] | None = None) -> None:
+    def sweep(self, now_ms: int, only: list[AmqpConnection] | None = None) -> None:
         """Send heartbeats, and close the connections that stall or lack a valid login."""
         for each in list(self._listener.connections.values()) if only is None else only:
             each.sweep(now_ms)
 
-    async def _serve(self, connection: Connection, accepted: socket.socket, origin: Origin) -> None:
+    async def _serve(
+        self, connection: AmqpConnection, accepted: socket.socket, origin: Origin
+    ) -> None:
         wire, share = connection.wire, connection.share
         if verified := await self._listener.connect(accepted, origin, wire, share):
             await connection.run(verified)

@@ -292,7 +292,7 @@ class PageRequest:
         return not (ended or self.site.stopping)
 
 
-Handler = Callable[[PageRequest], Awaitable[Response]]
+PageHandler = Callable[[PageRequest], Awaitable[Response]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,7 +301,7 @@ class Route:
 
     method: str
     pattern: str
-    handler: Handler
+    handler: PageHandler
     #: The pause between two updates of the open page; 0: it has none.
     live_s: float = 0
     #: Whether it needs no login and changes nothing in the cluster.
@@ -310,11 +310,11 @@ class Route:
     in_outage: bool = False
 
 
-def get(pattern: str, handler: Handler, *, live_s: float = 0, in_outage: bool = False) -> Route:
+def get(pattern: str, handler: PageHandler, *, live_s: float = 0, in_outage: bool = False) -> Route:
     """A page. With `live_s`, its elements that have `id` and `data-live` follow the cluster."""
     return Route("GET", pattern, handler, live_s, in_outage=in_outage)
 
 
-def post(pattern: str, handler: Handler) -> Route:
+def post(pattern: str, handler: PageHandler) -> Route:
     """A change."""
     return Route("POST", pattern, handler)

@@ -26,7 +26,7 @@ def new_cookie() -> str:
 
 
 @dataclass(slots=True)
-class Session:
+class BrowserSession:
     """One browser's login."""
 
     user: str
@@ -42,10 +42,10 @@ class Sessions:
         self.anonymous = Clients(bootstrap, tls)
         self.clock: Callable[[], float] = time.monotonic
         self._tls = tls
-        self._sessions: dict[str, Session] = {}
+        self._sessions: dict[str, BrowserSession] = {}
         self._sweeper: asyncio.Task[None] | None = None
 
-    def find(self, cookie: str) -> Session | None:
+    def find(self, cookie: str) -> BrowserSession | None:
         """The session of a browser, unless it has ended."""
         session, now_s = self._sessions.get(cookie), self.clock()
         if session and now_s - session.used_s < IDLE_S and now_s - session.began_s < LIFETIME_S:
@@ -65,7 +65,7 @@ class Sessions:
         others = (each.clients for each in self._sessions.values())
         clients = next((each for each in others if each.options == fresh.options), fresh)
         cookie = new_cookie()
-        self._sessions[cookie] = Session(user, clients, self.clock(), self.clock())
+        self._sessions[cookie] = BrowserSession(user, clients, self.clock(), self.clock())
         if clients is not fresh:
             await fresh.close()
         await self._make_room(user)

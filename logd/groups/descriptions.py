@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from logd.groups.classic import consumers
-from logd.groups.classic.group import ClassicGroup, Phase, Seat
+from logd.groups.classic.group import ClassicGroup, GroupPhase, Seat
 from logd.groups.group import Group
 from logd.groups.reconcile import NOTHING
 from logd.groups.records import CurrentMember, MemberKept, MemberState
@@ -122,7 +122,7 @@ def _classic_member(
         client_id=member.client_id,
         client_host=member.client_host,
         member_epoch=group.generation,
-        state=(MemberState.STABLE if group.phase is Phase.STABLE else state).value,
+        state=(MemberState.STABLE if group.phase is GroupPhase.STABLE else state).value,
         topics=tuple(sorted(group.topics_of(member) or ())),
         pattern="",
         assigned=held,

@@ -35,7 +35,7 @@ _CLOSE_S: Final = 1.0
 #: A larger body needs one of `HttpLimits.large_bodies_max`.
 _SMALL_BODY_BYTES: Final = 32 * 1024
 
-Handler = Callable[[Request], Awaitable[Response]]
+HttpHandler = Callable[[Request], Awaitable[Response]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ class HttpConnection:
     def __init__(
         self,
         accepted: socket.socket,
-        handler: Handler,
+        handler: HttpHandler,
         limits: HttpLimits,
         large_bodies: asyncio.Semaphore,
     ) -> None:

@@ -16,7 +16,7 @@ from logd.model.node_config import NodeConfig
 from logd.node.incidents import presentable
 from logd.node.services import Services
 from logd.observe import RequestMeters
-from logd.registry.answers import Answer, refusal
+from logd.registry.answers import RegistryResponse, refusal
 from logd.registry.api import RegistryApi
 from logd.registry.requests import BODY_BYTES_MAX
 from logd.runtime.ports import Clock
@@ -81,7 +81,7 @@ class RegistryEndpoints:
         headers = (CHALLENGE,) if answer.status == 401 else ()
         return Response(answer.status, _CONTENT_TYPE, answer.body, headers)
 
-    async def _answer(self, request: Request) -> Answer:
+    async def _answer(self, request: Request) -> RegistryResponse:
         if request.from_web_page:
             return refusal(403, "web pages may not call the registry; send no Origin header")
         private = request.origin.private or self._insecure

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ssl import SSLContext
 
-from logd.http.connection import Handler, HttpConnection, HttpLimits
+from logd.http.connection import HttpConnection, HttpHandler, HttpLimits
 from logd.node.accepting import Acceptor
 
 _BACKLOG = 64
@@ -23,7 +23,7 @@ class HttpServer:
 
     def __init__(
         self,
-        handler: Handler,
+        handler: HttpHandler,
         limits: HttpLimits | None = None,
         *,
         tls: Callable[[], SSLContext] | None = None,

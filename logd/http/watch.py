@@ -17,7 +17,7 @@ from logd.node.cluster import NodeCondition
 from logd.node.gauges import serving_facts
 from logd.node.node import Node
 from logd.node.services import Services
-from logd.observe import Meters, NodeFacts, Phase, Reason, find_reasons
+from logd.observe import Meters, NodeFacts, NodePhase, Reason, find_reasons
 from logd.observe.readiness import find_disk_reasons
 from logd.observe.software import SoftwareLabels
 from logd.runtime.pacing import paced
@@ -74,7 +74,7 @@ class NodeWatch:
         self._ports = ports
         self._syncs = syncs
         self._version = version
-        self._phase = Phase.STARTING
+        self._phase = NodePhase.STARTING
         self._begun_ns = ports.clock.monotonic_ns()
         self._start_duration_ns: int | None = None
         self._starting: Node | None = None
@@ -113,12 +113,12 @@ class NodeWatch:
         self._node, self._calls = node, (*calls, *kafka, *amqp)
         self._kafka, self._amqp = kafka, amqp
         node.services.cluster.find_condition = self._condition
-        self._phase = Phase.SERVING
+        self._phase = NodePhase.SERVING
         self._start_duration_ns = self._ports.clock.monotonic_ns() - self._begun_ns
 
     def stops(self) -> None:
         """The node is about to stop."""
-        self._phase = Phase.STOPPING
+        self._phase = NodePhase.STOPPING
 
     async def reasons(self) -> list[Reason]:
         """Why the node is not ready; empty when it is."""
@@ -184,11 +184,11 @@ class NodeWatch:
     def _facts(self, free_bytes: int | None) -> NodeFacts:
         node = self._starting
         if node is not None and node.failure is not None:
-            return NodeFacts(Phase.FAILED)
-        if self._phase is Phase.STARTING and node is not None and node.joining:
+            return NodeFacts(NodePhase.FAILED)
+        if self._phase is NodePhase.STARTING and node is not None and node.joining:
             waiting = node.waiting
-            return NodeFacts(Phase.JOINING, waiting.words, waiting.is_overdue)
-        if self._node is None or self._phase is not Phase.SERVING:
+            return NodeFacts(NodePhase.JOINING, waiting.words, waiting.is_overdue)
+        if self._node is None or self._phase is not NodePhase.SERVING:
             return NodeFacts(self._phase)
         return serving_facts(self._node.broker, self._node.disk_facts(free_bytes))
 

@@ -9,7 +9,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import refusal_of
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.model.access import (
     ANY_NAME,
     RULES_MAX,
@@ -40,7 +40,7 @@ _ANY_HOST: Final = "*"
 _DONE: Final[Fields] = {"error_message": None}
 
 
-async def describe_acls(call: Call, request: Fields) -> Fields:
+async def describe_acls(call: KafkaCall, request: Fields) -> Fields:
     try:
         rules = call.edge.services.security.rules(call.caller)
         matches = _matcher(request)
@@ -55,7 +55,7 @@ async def describe_acls(call: Call, request: Fields) -> Fields:
     return {**_DONE, "resources": list(resources.values())}
 
 
-async def create_acls(call: Call, request: Fields) -> Fields:
+async def create_acls(call: KafkaCall, request: Fields) -> Fields:
     creations = request["creations"]
     check_count("creations", len(creations), RULES_MAX)
     rules, invalid = {}, {}
@@ -68,7 +68,7 @@ async def create_acls(call: Call, request: Fields) -> Fields:
     return {"results": [invalid.get(n) or results[rules[n]] for n in range(len(creations))]}
 
 
-async def delete_acls(call: Call, request: Fields) -> Fields:
+async def delete_acls(call: KafkaCall, request: Fields) -> Fields:
     security, filters = call.edge.services.security, request["filters"]
     check_count("filters", len(filters), RULES_MAX)
     matches: list[list[Rule]] = []
@@ -90,7 +90,7 @@ async def delete_acls(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _change(call: Call, rules: Sequence[Rule], *, adds: bool) -> dict[Rule, Fields]:
+async def _change(call: KafkaCall, rules: Sequence[Rule], *, adds: bool) -> dict[Rule, Fields]:
     """The result for each rule. The first refusal stands for all that follow."""
     results = dict.fromkeys(rules, _DONE)
     distinct = list(results)

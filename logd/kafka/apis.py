@@ -19,7 +19,7 @@ from logd.kafka import (
     users,
 )
 from logd.kafka.codec import Codec, Fields, with_encoded
-from logd.kafka.edge import AnyApi, Api, Call
+from logd.kafka.edge import AnyApi, Api, KafkaCall
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.transactions import admin, producer
@@ -34,7 +34,7 @@ _FEATURES: Final[Fields] = {
 }
 
 
-async def api_versions(call: Call, request: Fields) -> Fields:
+async def api_versions(call: KafkaCall, request: Fields) -> Fields:
     call.session.software = request["client_software_name"][:_SOFTWARE_CHARACTERS_MAX]
     call.session.software_version = request["client_software_version"][:_SOFTWARE_CHARACTERS_MAX]
     is_served = call.version in SCHEMAS["ApiVersions"].versions

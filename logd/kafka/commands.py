@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from logd_wire.errors import LogdError
 
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Call
+from logd.kafka.edge import KafkaCall
 from logd.kafka.errors import Code, code_of, is_transient, message_of
 from logd.node.checks import check_count
 from logd.node.limits import TOPICS_MAX
@@ -28,7 +28,7 @@ def refusal_of(error: LogdError) -> Fields:
 
 
 async def each_of(
-    call: Call,
+    call: KafkaCall,
     items: Sequence[Fields],
     naming: Sequence[str],
     act: Callable[[Fields], Awaitable[Fields]],

@@ -50,7 +50,7 @@ _BROKER_NAMES: Final = {
 }
 
 
-class Entry(NamedTuple):
+class ConfigInForce(NamedTuple):
     """One value in force."""
 
     name: str
@@ -81,7 +81,7 @@ class Entry(NamedTuple):
         }
 
 
-def topic_entries(settings: Iterable[TopicConfigEntry]) -> list[Entry]:
+def topic_entries(settings: Iterable[TopicConfigEntry]) -> list[ConfigInForce]:
     """The given settings, and the defaults of the others that Kafka lists; none for none."""
     entries = {}
     for each in settings:
@@ -89,7 +89,7 @@ def topic_entries(settings: Iterable[TopicConfigEntry]) -> list[Entry]:
         value = _as_java_prints(each.value) if setting.kind is Kind.RATIO else each.value
         # MirrorMaker leaves read-only settings out when it copies a topic.
         read_only = not each.dynamic or _kafka_refuses(each)
-        entries[each.name] = Entry(each.name, value, source, setting, read_only)
+        entries[each.name] = ConfigInForce(each.name, value, source, setting, read_only)
     return list((_IGNORED_DEFAULTS | entries).values()) if entries else []
 
 
@@ -110,20 +110,20 @@ def _as_java_prints(share: str) -> str:
     return f"{first}.{''.join(map(str, others)) or 0}E{number.adjusted()}"
 
 
-def group_entries(settings: Iterable[GroupConfigEntry]) -> list[Entry]:
+def group_entries(settings: Iterable[GroupConfigEntry]) -> list[ConfigInForce]:
     return [
-        Entry(name, value, _SOURCES[source], GROUP_SETTINGS[name], read_only=False)
+        ConfigInForce(name, value, _SOURCES[source], GROUP_SETTINGS[name], read_only=False)
         for name, value, source, _ in settings
     ]
 
 
-def broker_entries(settings: Iterable[NodeConfigEntry]) -> list[Entry]:
+def broker_entries(settings: Iterable[NodeConfigEntry]) -> list[ConfigInForce]:
     """Each setting of a node under its own name, and under Kafka's."""
     entries = {}
     for each in settings:
         setting, source = SETTINGS_BY_NAME[each.name], _SOURCES.get(each.source, _STATIC_BROKER)
         value = _plain(setting, each.value)
-        entries[each.name] = Entry(each.name, value, source, setting, read_only=True)
+        entries[each.name] = ConfigInForce(each.name, value, source, setting, read_only=True)
     entries |= {alias: entries[name]._replace(name=alias) for alias, name in _BROKER_NAMES.items()}
     return [entries[name] for name in sorted(entries)]
 
@@ -140,6 +140,6 @@ def _type_of(setting: Setting) -> int:
 
 
 _IGNORED_DEFAULTS: Final = {
-    each.name: Entry(each.name, _plain(each, each.default), _DEFAULT, each, read_only=False)
+    each.name: ConfigInForce(each.name, _plain(each, each.default), _DEFAULT, each, read_only=False)
     for each in LISTED_BY_KAFKA
 }

@@ -10,8 +10,8 @@ from logd_wire.errors import InvalidConfigError, InvalidRequestError, LogdError
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal_of
-from logd.kafka.config_entries import Entry, broker_entries, group_entries, topic_entries
-from logd.kafka.edge import Api, Call, KafkaEdge
+from logd.kafka.config_entries import ConfigInForce, broker_entries, group_entries, topic_entries
+from logd.kafka.edge import Api, KafkaCall, KafkaEdge
 from logd.model.group_config import GROUP_SETTINGS
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.topic_config import (
@@ -37,7 +37,7 @@ _NAMING: Final = ("resource_type", "resource_name")
 _Changes = tuple[dict[str, str], list[str]]
 
 
-async def describe_configs(call: Call, request: Fields) -> Fields:
+async def describe_configs(call: KafkaCall, request: Fields) -> Fields:
     check_count("resources", len(request["resources"]), TOPICS_MAX)
     synonyms, documentation = request["include_synonyms"], request["include_documentation"]
     results = []
@@ -58,7 +58,7 @@ async def describe_configs(call: Call, request: Fields) -> Fields:
     return {"results": results}
 
 
-def _entries(call: Call, resource_type: int, name: str) -> list[Entry]:
+def _entries(call: KafkaCall, resource_type: int, name: str) -> list[ConfigInForce]:
     topics, cluster = call.edge.services.topics, call.edge.services.cluster
     if resource_type == _TOPIC:
         return topic_entries(topics.settings(call.caller, name))
@@ -106,7 +106,7 @@ def _has_no_effect(name: str, value: str) -> bool:
     )
 
 
-async def _alter(call: Call, request: Fields, *, replaces: bool) -> Fields:
+async def _alter(call: KafkaCall, request: Fields, *, replaces: bool) -> Fields:
     async def alter(asked: Fields) -> Fields:
         if asked["resource_type"] not in {_TOPIC, _GROUP}:
             raise InvalidRequestError(
@@ -155,12 +155,12 @@ def _group_changes(configs: Sequence[Fields], *, replaces: bool) -> _Changes:
     return values, [name for name in GROUP_SETTINGS if name in deleted and name not in values]
 
 
-def _replacement(call: Call, asked: Fields) -> _Changes:
+def _replacement(call: KafkaCall, asked: Fields) -> _Changes:
     values = effective_settings(call.edge, asked["configs"])
     return values, [name for name in _REPLACED if name not in values]
 
 
-def _increment(call: Call, asked: Fields) -> _Changes:
+def _increment(call: KafkaCall, asked: Fields) -> _Changes:
     configs, deleted = [], []
     for config in asked["configs"]:
         operation = config["config_operation"]
@@ -176,7 +176,7 @@ def _increment(call: Call, asked: Fields) -> _Changes:
     return effective_settings(call.edge, configs), deleted
 
 
-def _edited_list(call: Call, topic: str, config: Fields) -> str:
+def _edited_list(call: KafkaCall, topic: str, config: Fields) -> str:
     name = config["name"]
     if name not in LISTS:
         raise InvalidConfigError(f"{name[:64]!a} is not a list", hint="set its value")

@@ -29,7 +29,7 @@ from logd_wire.records import Buffer
 from logd.kafka import framing, login
 from logd.kafka.arrivals import Arrivals
 from logd.kafka.codec import Fields
-from logd.kafka.edge import AnyApi, Api, Call, FramesApi, Pending, Session
+from logd.kafka.edge import AnyApi, Api, FramesApi, KafkaCall, KafkaSession, Pending
 from logd.kafka.errors import Code
 from logd.kafka.framing import Header
 from logd.kafka.primitives import INT32
@@ -55,7 +55,7 @@ _STEP_BYTES: Final = MIB + SMALL_FRAME_BYTES
 _REQUESTS_PER_ITERATION: Final = 16
 
 
-class Phase(Enum):
+class ConnectionPhase(Enum):
     """What a connection waits for."""
 
     IDLE = "sent no request"
@@ -65,8 +65,8 @@ class Phase(Enum):
 
 
 # Python 3.11 takes as long to look up a member of an enum as to call a function.
-_IDLE: Final = Phase.IDLE
-_WORKING: Final = Phase.WORKING
+_IDLE: Final = ConnectionPhase.IDLE
+_WORKING: Final = ConnectionPhase.WORKING
 
 
 class Shared(NamedTuple):
@@ -104,10 +104,10 @@ class _Later(PendingResponse):
         return b"".join(unpaced(self._encode(self._pending.result())))
 
 
-class Connection:
+class KafkaConnection:
     """`run` serves the client once `stream` has a transport."""
 
-    def __init__(self, session: Session, shared: Shared) -> None:
+    def __init__(self, session: KafkaSession, shared: Shared) -> None:
         self.session = session
         self.stream = Stream(shared.buffer, self._cancel_waiting_handler)
         self._shared = shared
@@ -127,13 +127,13 @@ class Connection:
         self._rest: Rest | None = None
         self._failure: Exception | None = None
         self._unsent_bytes: float = 0
-        self._enter(Phase.WORKING)
+        self._enter(ConnectionPhase.WORKING)
         self.opened_ms = self.phase_since_ms
 
     @property
     def under_way(self) -> int:
         """Requests without a response."""
-        return len(self._responses) + (self.phase is Phase.WORKING)
+        return len(self._responses) + (self.phase is ConnectionPhase.WORKING)
 
     async def run(self) -> None:
         """Serve until the client ends, sends something unusable, or `stop` is called."""
@@ -151,7 +151,7 @@ class Connection:
                 self._rest.close()
             self._after_response()
             await self._answer_all()
-            self._enter(Phase.SENDING)
+            self._enter(ConnectionPhase.SENDING)
             if self._stopping and self._written is not None:
                 await self.stream.linger()
             await self.stream.close()
@@ -162,16 +162,19 @@ class Connection:
 
     def note_progress(self) -> None:
         """A client has its whole timeout for each step of a large response."""
-        if self.phase is Phase.SENDING and self._unsent_bytes > _STEP_BYTES:
+        if self.phase is ConnectionPhase.SENDING and self._unsent_bytes > _STEP_BYTES:
             unsent = self.stream.transport.get_write_buffer_size()
             if unsent <= self._unsent_bytes - _STEP_BYTES:
                 self._unsent_bytes = unsent
-                self._enter(Phase.SENDING)
+                self._enter(ConnectionPhase.SENDING)
 
     def stop(self) -> None:
         """Start no more requests, answer those under way, and close."""
         self._stopping = True
-        if self._task is not None and self.phase in {Phase.IDLE, Phase.RECEIVING}:
+        if self._task is not None and self.phase in {
+            ConnectionPhase.IDLE,
+            ConnectionPhase.RECEIVING,
+        }:
             self._task.cancel()
         self._cancel_waiting_handler()
 
@@ -186,7 +189,7 @@ class Connection:
         if self._task is not None and self._handler_waits:
             self._task.cancel()
 
-    def _enter(self, phase: Phase) -> None:
+    def _enter(self, phase: ConnectionPhase) -> None:
         """WORKING has no time limit, so it may also be set without the time."""
         self.phase = phase
         self.phase_since_ms = self._clock.monotonic_ms()
@@ -218,7 +221,7 @@ class Connection:
                 continue
             size = framing.frame_size(stream.received, size_max)
             if len(stream.received) < framing.PREFIX.size:
-                self._enter(Phase.RECEIVING)
+                self._enter(ConnectionPhase.RECEIVING)
                 await stream.peek(framing.PREFIX.size)
             await self._serve_one(framing.schema_of(stream.received), size)
             while self.session.sends_bare_sasl and not self._stopping:
@@ -229,7 +232,7 @@ class Connection:
     async def _serve_bare_sasl(self) -> None:
         """A reply has no room for an error, so a failed login only closes the connection."""
         stream = self.stream
-        self._enter(Phase.RECEIVING)
+        self._enter(ConnectionPhase.RECEIVING)
         message = await stream.read(login.bare_sasl_size(await stream.read(INT32.size)))
         if stream.ended:
             raise EOFError
@@ -289,7 +292,7 @@ class Connection:
             await self._responses.progress()
         if stream.congested:
             self._shared.arrivals.release(self)
-            self._enter(Phase.SENDING)
+            self._enter(ConnectionPhase.SENDING)
             self._unsent_bytes = math.inf
             await stream.drain()
         if self.session.farewell:
@@ -325,14 +328,14 @@ class Connection:
 
     async def _receive(self, size: int) -> Buffer:
         if size <= SMALL_FRAME_BYTES:
-            self._enter(Phase.RECEIVING)
+            self._enter(ConnectionPhase.RECEIVING)
             return await self.stream.read(size)
         for at in range(0, size, _STEP_BYTES):
-            self._enter(Phase.WORKING)
+            self._enter(ConnectionPhase.WORKING)
             await self._shared.arrivals.acquire(self, min(_STEP_BYTES, size - at))
             if at == 0:
                 frame = _allocate(size)
-            self._enter(Phase.RECEIVING)
+            self._enter(ConnectionPhase.RECEIVING)
             await self.stream.read_into(frame[at : at + _STEP_BYTES])
         return frame
 
@@ -362,7 +365,7 @@ class Connection:
         session.count_request(header.client_id)
         if api.waits and (self.stream.ended or self._stopping):
             raise EOFError
-        call = Call(session.edge, session.caller, session, header.version, header.client_id)
+        call = KafkaCall(session.edge, session.caller, session, header.version, header.client_id)
         self._handler_waits = api.waits
         try:
             response = await api.handler(call, request)
@@ -403,7 +406,7 @@ class Connection:
 
     async def _answer_all(self) -> None:
         if self._responses:
-            self._enter(Phase.WORKING)
+            self._enter(ConnectionPhase.WORKING)
             await self._responses.drain()
 
     def _encode(

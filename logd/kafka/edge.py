@@ -62,7 +62,7 @@ class KafkaEdge:
 
 
 @dataclass(slots=True)
-class Session:
+class KafkaSession:
     """The state of one connection."""
 
     edge: KafkaEdge
@@ -121,7 +121,7 @@ class Session:
             self.client_id = client_id
             self.share.identify(self.caller.principal, client_id)
 
-    def state(self, make: Callable[[Session], T]) -> T:
+    def state(self, make: Callable[[KafkaSession], T]) -> T:
         """What a handler keeps between requests: the result of the first call of `make`."""
         if make not in self._state:
             self._state[make] = make(self)
@@ -134,12 +134,12 @@ class Session:
         self._state.clear()
 
 
-class Call(NamedTuple):
+class KafkaCall(NamedTuple):
     """One request, without its body."""
 
     edge: KafkaEdge
     caller: Caller
-    session: Session
+    session: KafkaSession
     version: int
     client_id: str
 
@@ -155,7 +155,7 @@ class Api(NamedTuple):
     a future, the connection starts the next request of the same API meanwhile.
     """
 
-    handler: Callable[[Call, Fields], Awaitable[Fields | Pending]]
+    handler: Callable[[KafkaCall, Fields], Awaitable[Fields | Pending]]
     #: The handler may wait long, and is cancelled when the client leaves or the node stops.
     waits: bool = False
     codec_of: CodecOf = codec.codec_of
@@ -168,7 +168,7 @@ class FramesApi(NamedTuple):
     outcomes in `KafkaEdge.requests`.
     """
 
-    handler: Callable[[Session, list[Buffer], ResponseQueue], Rest | None]
+    handler: Callable[[KafkaSession, list[Buffer], ResponseQueue], Rest | None]
 
 
 #: Takes the frame of a response in parts, or an error that closes the connection. Never raises.
@@ -183,7 +183,7 @@ class CallbackApi(NamedTuple):
     for the connection's task to await.
     """
 
-    handler: Callable[[Session, Buffer, Reply], Rest | None]
+    handler: Callable[[KafkaSession, Buffer, Reply], Rest | None]
 
 
 AnyApi = Api | FramesApi | CallbackApi

@@ -15,7 +15,7 @@ from logd_wire.records import Buffer
 
 from logd.kafka import fetch_codec
 from logd.kafka.codec import Fields
-from logd.kafka.edge import CallbackApi, KafkaEdge, Reply, Session
+from logd.kafka.edge import CallbackApi, KafkaEdge, KafkaSession, Reply
 from logd.kafka.errors import Code, code_of
 from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FetchLayout
 from logd.kafka.fetch_requests import Body, RequestReader
@@ -46,7 +46,7 @@ _Updates = dict[Row, bytes | LogdError]
 class _Fetching:
     """The read path of one connection, with at most one fetch session."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: KafkaSession) -> None:
         self._edge = session.edge
         self._poller = session.edge.services.records.poller(session.caller)
         self._table: FetchTable | None = None
@@ -249,7 +249,7 @@ def _refusal(
     return answer
 
 
-def fetch(session: Session, frame: Buffer, reply: Reply) -> Rest | None:
+def fetch(session: KafkaSession, frame: Buffer, reply: Reply) -> Rest | None:
     """Start a fetch in the socket's callback, and return its rest if it pauses.
 
     Only a request with many partitions pauses. The connection's task awaits that rest.

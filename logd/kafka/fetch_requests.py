@@ -21,7 +21,7 @@ from logd.kafka.fetch_codec import (
 )
 from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
-from logd.node.poller import Poller
+from logd.node.poller import PositionReader
 from logd.runtime.pacing import Pausing
 from logd.runtime.records.fetch_positions import Terms
 
@@ -90,7 +90,7 @@ def _body(version: int, request: Fields) -> Body:
     layout = layout_of(version, committed)
     named = itemgetter(layout.naming, "partitions")
     topics = list(map(named, request["topics"]))
-    Poller.check_count(sum(map(len, map(itemgetter(1), topics))))
+    PositionReader.check_count(sum(map(len, map(itemgetter(1), topics))))
     if forgotten := request["forgotten_topics_data"] or ():
         forgotten = list(map(named, forgotten))
     terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)

@@ -15,7 +15,7 @@ from typing import Final, cast
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.kafka.fetch_codec import FetchLayout, RequestedTopic
-from logd.node.poller import Poller
+from logd.node.poller import PositionReader
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.records.fetch_positions import Position
 
@@ -37,7 +37,7 @@ _NO_ROWS: Final[dict[bytes, Row]] = {}
 class FetchTable:
     """Keeps the positions of a poller equal to what the client asks for."""
 
-    def __init__(self, poller: Poller, layout: FetchLayout) -> None:
+    def __init__(self, poller: PositionReader, layout: FetchLayout) -> None:
         self.layout = layout
         self._poller = poller
         self._by_number: dict[str | bytes, dict[int, Row]] = {}

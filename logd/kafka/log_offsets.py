@@ -8,15 +8,20 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of
 from logd.node.checks import check_count
 from logd.node.limits import OFFSET_QUERIES_MAX
 from logd.runtime.pacing import Pacer
-from logd.runtime.records.offset_lookup import Place
+from logd.runtime.records.offset_lookup import OffsetTarget
 
 #: -4 is the earliest offset on a local disk, where the whole log is.
-_PLACES: Final[dict[int, Place]] = {-1: "latest", -2: "earliest", -3: "max_time", -4: "earliest"}
+_PLACES: Final[dict[int, OffsetTarget]] = {
+    -1: "latest",
+    -2: "earliest",
+    -3: "max_time",
+    -4: "earliest",
+}
 #: The last offset in tiered storage, and the first that waits for its upload: there is none.
 _TIERED: Final = (-5, -6)
 _FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE: Final = 5
@@ -26,7 +31,7 @@ _NOT_TRIMMED: Final = {
 }
 
 
-async def list_offsets(call: Call, request: Fields) -> Fields:
+async def list_offsets(call: KafkaCall, request: Fields) -> Fields:
     topics, pacer = [], Pacer(call.edge.clock)
     offset = partial(_offset, call, bool(request["isolation_level"]))
     async for topic in pacer.each(_topics(request)):
@@ -38,7 +43,7 @@ async def list_offsets(call: Call, request: Fields) -> Fields:
     return {"topics": topics}
 
 
-async def _offset(call: Call, read_committed: bool, name: str, asked: Fields) -> Fields:
+async def _offset(call: KafkaCall, read_committed: bool, name: str, asked: Fields) -> Fields:
     timestamp: int = asked["timestamp"]
     epoch = asked["current_leader_epoch"]
     try:
@@ -59,7 +64,7 @@ async def _offset(call: Call, read_committed: bool, name: str, asked: Fields) ->
     return {"offset": offset, "timestamp": timestamp, "leader_epoch": log.epoch_at(offset)}
 
 
-async def offset_for_leader_epoch(call: Call, request: Fields) -> Fields:
+async def offset_for_leader_epoch(call: KafkaCall, request: Fields) -> Fields:
     topics, pacer = [], Pacer(call.edge.clock)
     async for topic in pacer.each(_topics(request)):
         answers = [
@@ -70,7 +75,7 @@ async def offset_for_leader_epoch(call: Call, request: Fields) -> Fields:
     return {"topics": topics}
 
 
-def _end_of_epoch(call: Call, name: str, asked: Fields) -> Fields:
+def _end_of_epoch(call: KafkaCall, name: str, asked: Fields) -> Fields:
     current = asked["current_leader_epoch"]
     try:
         log = call.edge.services.records.offsets(call.caller, name, asked["partition"], current)
@@ -80,7 +85,7 @@ def _end_of_epoch(call: Call, name: str, asked: Fields) -> Fields:
     return {"leader_epoch": epoch, "end_offset": end_offset}
 
 
-async def delete_records(call: Call, request: Fields) -> Fields:
+async def delete_records(call: KafkaCall, request: Fields) -> Fields:
     topics, pacer = [], Pacer(call.edge.clock)
     async for topic in pacer.each(_topics(request)):
         asked = {each["partition_index"]: each["offset"] for each in topic["partitions"]}

@@ -13,14 +13,14 @@ from logd_wire.limits import KIB
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import refusal
-from logd.kafka.edge import Api, Call, Session
+from logd.kafka.edge import Api, KafkaCall, KafkaSession
 from logd.kafka.errors import Code, message_of
 from logd.node.logins.sasl import MECHANISMS, Sasl
 
 STRANGER_FRAME_BYTES: Final = 8 * KIB
 
 
-def admit(session: Session, api: str, frame_bytes: int) -> None:
+def admit(session: KafkaSession, api: str, frame_bytes: int) -> None:
     """Raise AuthenticationError unless the rest of this request may be received."""
     if session.login is not None:
         check_login(session)
@@ -35,13 +35,13 @@ def admit(session: Session, api: str, frame_bytes: int) -> None:
         session.log_in(session.edge.services.logins.without_password(session.origin))
 
 
-def check_login(session: Session) -> None:
+def check_login(session: KafkaSession) -> None:
     """Raise AuthenticationError if the connection has to log in again."""
     if session.login is not None and not session.login.holds():
         raise AuthenticationError("its user or the cluster's mode changed, so it has to log in")
 
 
-async def sasl_handshake(call: Call, request: Fields) -> Fields:
+async def sasl_handshake(call: KafkaCall, request: Fields) -> Fields:
     session, mechanism, code = call.session, request["mechanism"], Code.NONE
     if session.login or session.sasl:
         code, session.farewell = Code.ILLEGAL_SASL_STATE, "SASL has to come first, and only once"
@@ -54,7 +54,7 @@ async def sasl_handshake(call: Call, request: Fields) -> Fields:
     return {"error_code": code, "mechanisms": list(MECHANISMS)}
 
 
-async def sasl_authenticate(call: Call, request: Fields) -> Fields:
+async def sasl_authenticate(call: KafkaCall, request: Fields) -> Fields:
     """OverloadedError closes the connection without a response: clients retry only that."""
     session = call.session
     if session.sasl is None or session.login is not None:
@@ -68,7 +68,7 @@ async def sasl_authenticate(call: Call, request: Fields) -> Fields:
     return {"error_message": None, "auth_bytes": reply}
 
 
-async def sasl_step(session: Session, message: bytes) -> bytes:
+async def sasl_step(session: KafkaSession, message: bytes) -> bytes:
     """The reply to one message; the last one logs the session in. Raises as `Sasl.step`."""
     assert session.sasl is not None
     reply = await session.sasl.step(message)

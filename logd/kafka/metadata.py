@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from logd_wire.errors import AuthError, LogdError, UnknownTopicError
 
 from logd.kafka.codec import Codec, Fields, Raw, with_encoded
-from logd.kafka.edge import Api, Call, KafkaEdge
+from logd.kafka.edge import Api, KafkaCall, KafkaEdge
 from logd.kafka.errors import Code, code_of, is_transient
 from logd.kafka.primitives import INT32
 from logd.kafka.rights import authorized_operations
@@ -60,7 +60,7 @@ def _codecs(version: int) -> tuple[Codec, Codec]:
     )
 
 
-async def metadata(call: Call, request: Fields) -> Fields:
+async def metadata(call: KafkaCall, request: Fields) -> Fields:
     asked = request["topics"] or ()
     auto_create = request["allow_auto_topic_creation"]
     all_topics = request["topics"] is None or (call.version == 0 and not asked)
@@ -98,14 +98,14 @@ async def metadata(call: Call, request: Fields) -> Fields:
     return response | {"topics": (len(parts), [b"".join(parts)])}
 
 
-def _encoded_topics(call: Call, listed: frozenset[int]) -> EncodedTopics:
+def _encoded_topics(call: KafkaCall, listed: frozenset[int]) -> EncodedTopics:
     kept, wanted = call.edge.encoded_topics, _Format(call.version, listed)
     if call.version not in kept or kept[call.version].format != wanted:
         kept[call.version] = EncodedTopics(wanted, call.edge.services.topics.name_of)
     return kept[call.version]
 
 
-def _with_operations(call: Call, topic: TopicImage, encoded: bytes) -> bytes:
+def _with_operations(call: KafkaCall, topic: TopicImage, encoded: bytes) -> bytes:
     """Put the caller's own rights into the topic's last field, which only empty tags follow."""
     tags = bytes(call.version in _METADATA.flexible)
     tail = INT32.pack(authorized_operations(call, Resource.TOPIC, topic.name)) + tags
@@ -132,7 +132,7 @@ def _refusal(
     return {"name": asked, "error_code": code}
 
 
-async def describe_cluster(call: Call, request: Fields) -> Fields:
+async def describe_cluster(call: KafkaCall, request: Fields) -> Fields:
     if request["endpoint_type"] != _BROKER_ENDPOINTS:
         return {
             "error_code": Code.MISMATCHED_ENDPOINT_TYPE,
@@ -145,7 +145,7 @@ async def describe_cluster(call: Call, request: Fields) -> Fields:
     return response
 
 
-def _cluster(call: Call, request: Fields, view: ClusterView) -> Fields:
+def _cluster(call: KafkaCall, request: Fields, view: ClusterView) -> Fields:
     brokers = {}
     for node_id in sorted(view.image.nodes_in_service):
         if endpoint := call.edge.endpoint_of(view.image.nodes[node_id]):

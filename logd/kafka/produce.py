@@ -15,7 +15,7 @@ from logd_wire.records import Buffer
 
 from logd.kafka import framing
 from logd.kafka.codec import Fields
-from logd.kafka.edge import FramesApi, KafkaEdge, Session
+from logd.kafka.edge import FramesApi, KafkaEdge, KafkaSession
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.leaders import name_leader
 from logd.kafka.produce_codec import PRODUCE, Request, read_request, write_success
@@ -137,7 +137,7 @@ class _Producing:
     #: When the timeouts of the requests that are being accepted begin.
     _arrived_ms: int
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: KafkaSession) -> None:
         self._edge = edge = session.edge
         self._writer = edge.services.records.writer(
             session.caller,
@@ -155,7 +155,7 @@ class _Producing:
         self._gaps_until_ms = 0
 
     def produce(
-        self, session: Session, frames: Iterator[Buffer], responses: ResponseQueue
+        self, session: KafkaSession, frames: Iterator[Buffer], responses: ResponseQueue
     ) -> Rest | None:
         self._responses = responses
         self._arrived_ms = self._edge.clock.monotonic_ms()
@@ -169,7 +169,7 @@ class _Producing:
 
     async def _produce_in_steps(
         self,
-        session: Session,
+        session: KafkaSession,
         frames: Iterator[Buffer],
         batches: list[Batch],
         obstacle: _Obstacle | None,
@@ -193,7 +193,7 @@ class _Producing:
             await self._writer.write(batches)
 
     def _read(
-        self, session: Session, frames: Iterator[Buffer], batches: list[Batch]
+        self, session: KafkaSession, frames: Iterator[Buffer], batches: list[Batch]
     ) -> _Obstacle | None:
         """Accept requests up to the first obstacle."""
         try:
@@ -279,7 +279,7 @@ def _is_retriable(result: Result) -> bool:
     return isinstance(result, LogdError) and (result.retriable or isinstance(result, ChecksumError))
 
 
-def produce(session: Session, frames: list[Buffer], responses: ResponseQueue) -> Rest | None:
+def produce(session: KafkaSession, frames: list[Buffer], responses: ResponseQueue) -> Rest | None:
     return session.state(_Producing).produce(session, iter(frames), responses)
 
 

@@ -10,7 +10,7 @@ from logd_wire.errors import AuthError, InvalidRequestError
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, message_of
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Operation
@@ -22,7 +22,7 @@ _PREFERRED_ELECTION: Final = 0
 
 
 async def _selected(
-    call: Call, asked: Sequence[Fields] | None, name: str, indexes: str
+    call: KafkaCall, asked: Sequence[Fields] | None, name: str, indexes: str
 ) -> list[tuple[TopicImage, list[PartitionImage]]]:
     """The partitions that exist among those in the fields `name` and `indexes`; None: all."""
     wanted = {each[name]: set(each[indexes]) for each in asked or ()}
@@ -36,7 +36,7 @@ async def _selected(
     ]
 
 
-async def describe_log_dirs(call: Call, request: Fields) -> Fields:
+async def describe_log_dirs(call: KafkaCall, request: Fields) -> Fields:
     services, topics = call.edge.services, []
     directory, total, free = await services.cluster.data_directory(call.caller)
     pacer = Pacer(call.edge.clock, DESCRIBED_AT_ONCE)
@@ -54,7 +54,7 @@ async def describe_log_dirs(call: Call, request: Fields) -> Fields:
     return {"results": [{"log_dir": directory, "topics": topics, **space}]}
 
 
-async def list_reassignments(call: Call, request: Fields) -> Fields:
+async def list_reassignments(call: KafkaCall, request: Fields) -> Fields:
     topics = []
     selected = await _selected(call, request["topics"], "name", "partition_indexes")
     async for topic, states in Pacer(call.edge.clock).each(selected):
@@ -73,7 +73,7 @@ async def list_reassignments(call: Call, request: Fields) -> Fields:
     return {"error_message": None, "topics": topics}
 
 
-async def alter_reassignments(call: Call, request: Fields) -> Fields:
+async def alter_reassignments(call: KafkaCall, request: Fields) -> Fields:
     responses = []
     async for topic in Pacer(call.edge.clock, 1).each(request["topics"]):
         move = partial(_move, call, topic["name"])
@@ -82,7 +82,7 @@ async def alter_reassignments(call: Call, request: Fields) -> Fields:
     return {"error_message": None, "responses": responses}
 
 
-async def _move(call: Call, name: str, asked: Fields) -> Fields:
+async def _move(call: KafkaCall, name: str, asked: Fields) -> Fields:
     topics, index, replicas = call.edge.services.topics, asked["partition_index"], asked["replicas"]
     state = topics.placement(call.caller, name).partition(index)
     if replicas is None and not state.target:
@@ -97,7 +97,7 @@ async def _move(call: Call, name: str, asked: Fields) -> Fields:
     return {}
 
 
-async def elect_leaders(call: Call, request: Fields) -> Fields:
+async def elect_leaders(call: KafkaCall, request: Fields) -> Fields:
     asked, preferred = request["topic_partitions"], request["election_type"] == _PREFERRED_ELECTION
     if asked is None:
         asked = [
@@ -118,7 +118,7 @@ def _needs_election(state: PartitionImage, preferred: bool) -> bool:
     return state.leader_id != state.replicas[0] if preferred else state.leader_id == NO_NODE
 
 
-async def _elect(call: Call, name: str, preferred: bool, asked: Fields) -> Fields:
+async def _elect(call: KafkaCall, name: str, preferred: bool, asked: Fields) -> Fields:
     topics = call.edge.services.topics
     state = topics.placement(call.caller, name).partition(asked["partition_id"])
     if not _needs_election(state, preferred):
@@ -134,10 +134,12 @@ async def _elect(call: Call, name: str, preferred: bool, asked: Fields) -> Field
     return {}
 
 
-def _needing(operation: Operation, handler: Callable[[Call, Fields], Awaitable[Fields]]) -> Api:
+def _needing(
+    operation: Operation, handler: Callable[[KafkaCall, Fields], Awaitable[Fields]]
+) -> Api:
     """An API that is refused as a whole without this right on the cluster."""
 
-    async def authorized(call: Call, request: Fields) -> Fields:
+    async def authorized(call: KafkaCall, request: Fields) -> Fields:
         try:
             call.edge.services.security.require(call.caller, operation)
         except AuthError:

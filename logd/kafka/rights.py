@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from logd.kafka.edge import Call
+from logd.kafka.edge import KafkaCall
 from logd.model.access import CLUSTER_NAME, Operation, Resource
 
 _BITS: Final = {operation: 1 << code for code, operation in enumerate(Operation, 2)}
@@ -28,7 +28,7 @@ _APPLICABLE: Final = {
 }
 
 
-def authorized_operations(call: Call, resource: Resource, name: str = CLUSTER_NAME) -> int:
+def authorized_operations(call: KafkaCall, resource: Resource, name: str = CLUSTER_NAME) -> int:
     """One bit for each operation that the caller may do to the resource."""
     security = call.edge.services.security
     permitted = security.permitted(call.caller, _APPLICABLE[resource], resource, name)

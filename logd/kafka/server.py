@@ -12,8 +12,8 @@ from logd_wire.errors import AuthenticationError, InvalidRequestError
 
 from logd.kafka.apis import APIS
 from logd.kafka.arrivals import Arrivals
-from logd.kafka.connection import Connection, Phase, Shared
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.connection import ConnectionPhase, KafkaConnection, Shared
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.stream import RUN_BYTES
 from logd.model.node_config import LimitsSection
 from logd.node.logins.origin import Origin
@@ -29,7 +29,11 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
 #: How long a client may keep a connection in a phase.
-PHASE_TIMEOUTS_MS: Final = {Phase.IDLE: 600_000, Phase.RECEIVING: 30_000, Phase.SENDING: 60_000}
+PHASE_TIMEOUTS_MS: Final = {
+    ConnectionPhase.IDLE: 600_000,
+    ConnectionPhase.RECEIVING: 30_000,
+    ConnectionPhase.SENDING: 60_000,
+}
 _STOP_SWEEP_S: Final = 0.05
 _SWEEP_MS: Final = 500
 
@@ -49,7 +53,7 @@ class KafkaServer:
         insecure: bool = False,
     ) -> None:
         self._edge = edge
-        self._listener: TcpListener[Connection] = TcpListener(
+        self._listener: TcpListener[KafkaConnection] = TcpListener(
             name=name,
             noun="a Kafka connection",
             scheduler=scheduler or Scheduler(),
@@ -99,38 +103,40 @@ class KafkaServer:
             await asyncio.wait(self._listener.connections, timeout=_STOP_SWEEP_S)
             for each in list(self._listener.connections.values()):
                 is_late = now_ms() - each.phase_since_ms > STOP_TIMEOUT_MS
-                if is_late and each.phase is not Phase.WORKING:
+                if is_late and each.phase is not ConnectionPhase.WORKING:
                     each.abort()
         await self._listener.cancel_connections()
 
-    def _new_connection(self, origin: Origin, share: Share) -> Connection:
-        return Connection(Session(self._edge, origin, share), self._shared)
+    def _new_connection(self, origin: Origin, share: Share) -> KafkaConnection:
+        return KafkaConnection(KafkaSession(self._edge, origin, share), self._shared)
 
-    async def _serve(self, connection: Connection, accepted: socket.socket, origin: Origin) -> None:
+    async def _serve(
+        self, connection: KafkaConnection, accepted: socket.socket, origin: Origin
+    ) -> None:
         share = connection.session.share
         if verified := await self._listener.connect(accepted, origin, connection.stream, share):
             connection.session.origin = verified
             await connection.run()
 
-    def sweep(self, now_ms: int, only: list[Connection] | None = None) -> None:
+    def sweep(self, now_ms: int, only: list[KafkaConnection] | None = None) -> None:
         """Close the connections whose clients have stalled, or lack a valid login."""
         timeouts_ms = dict(PHASE_TIMEOUTS_MS)
         if self._shared.arrivals.waiting:
-            timeouts_ms[Phase.RECEIVING] = CONTENDED_TIMEOUT_MS
+            timeouts_ms[ConnectionPhase.RECEIVING] = CONTENDED_TIMEOUT_MS
         if self._edge.services.records.readers_wait_for_memory:
-            timeouts_ms[Phase.SENDING] = CONTENDED_TIMEOUT_MS
+            timeouts_ms[ConnectionPhase.SENDING] = CONTENDED_TIMEOUT_MS
         for each in list(self._listener.connections.values()) if only is None else only:
             each.note_progress()
             waited_ms = now_ms - each.phase_since_ms
-            if each.session.share.awaits_read and each.phase is not Phase.SENDING:
+            if each.session.share.awaits_read and each.phase is not ConnectionPhase.SENDING:
                 waited_ms = 0
             if self._listener.stall.is_on:
                 # Only a lost connection makes these clients ask another node for metadata.
                 each.abort()
             elif waited_ms > timeouts_ms.get(each.phase, waited_ms):
                 why = f"it {each.phase.value} within {waited_ms // 1000} s"
-                each.abort(None if each.phase is Phase.IDLE else InvalidRequestError(why))
-            elif each.phase is Phase.IDLE and 0 < each.session.idle_ms_max < waited_ms:
+                each.abort(None if each.phase is ConnectionPhase.IDLE else InvalidRequestError(why))
+            elif each.phase is ConnectionPhase.IDLE and 0 < each.session.idle_ms_max < waited_ms:
                 each.abort()
             elif each.session.login is not None and not each.session.login.holds():
                 each.stop()
@@ -139,6 +145,10 @@ class KafkaServer:
                 each.abort(AuthenticationError(why))
 
 
-def _is_late_with_login(connection: Connection, now_ms: int) -> bool:
+def _is_late_with_login(connection: KafkaConnection, now_ms: int) -> bool:
     is_late = now_ms - connection.opened_ms > LOGIN_TIMEOUT_MS
-    return is_late and connection.phase is not Phase.WORKING and connection.session.owes_login
+    return (
+        is_late
+        and connection.phase is not ConnectionPhase.WORKING
+        and connection.session.owes_login
+    )

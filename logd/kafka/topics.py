@@ -12,14 +12,14 @@ from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal
 from logd.kafka.config_entries import topic_entries
 from logd.kafka.configs import effective_settings
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, message_of
 from logd.model.ids import ID_BYTES
 
 _NO_ID: Final = bytes(ID_BYTES)
 
 
-async def create_topics(call: Call, request: Fields) -> Fields:
+async def create_topics(call: KafkaCall, request: Fields) -> Fields:
     create = partial(_create, call, validate_only=request["validate_only"])
     return {"topics": await each_of(call, request["topics"], ["name"], partial(_placing, create))}
 
@@ -34,7 +34,7 @@ async def _placing(act: Callable[[Fields], Awaitable[Fields]], asked: Fields) ->
         raise
 
 
-async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
+async def _create(call: KafkaCall, asked: Fields, *, validate_only: bool) -> Fields:
     partitions, replicas = asked["num_partitions"], asked["replication_factor"]
     # The service takes 0 for the default, and Kafka does not.
     if partitions == 0:
@@ -63,13 +63,13 @@ async def _create(call: Call, asked: Fields, *, validate_only: bool) -> Fields:
     }
 
 
-async def delete_topics(call: Call, request: Fields) -> Fields:
+async def delete_topics(call: KafkaCall, request: Fields) -> Fields:
     named = [{"name": name, "topic_id": _NO_ID} for name in request["topic_names"]]
     asked = request["topics"] or named
     return {"responses": await each_of(call, asked, ["name", "topic_id"], partial(_delete, call))}
 
 
-async def _delete(call: Call, asked: Fields) -> Fields:
+async def _delete(call: KafkaCall, asked: Fields) -> Fields:
     topics = call.edge.services.topics
     if asked["topic_id"] == _NO_ID:
         return {"topic_id": await topics.delete(call.caller, asked["name"] or "")}
@@ -81,7 +81,7 @@ async def _delete(call: Call, asked: Fields) -> Fields:
         return refusal(Code.UNKNOWN_TOPIC_ID, message_of(error))
 
 
-async def create_partitions(call: Call, request: Fields) -> Fields:
+async def create_partitions(call: KafkaCall, request: Fields) -> Fields:
     async def grow(asked: Fields) -> Fields:
         nodes = [each["broker_ids"] for each in asked["assignments"] or ()]
         await call.edge.services.topics.grow(

@@ -11,7 +11,7 @@ from logd_wire.scram import verifier_of_salted
 
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal, refusal_of
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, message_of
 from logd.metadata import SetUser
 from logd.model.access import USERS_MAX, Credential, Mechanism, User, check_user_name
@@ -22,7 +22,7 @@ _NOT_FOUND: Final = refusal(Code.RESOURCE_NOT_FOUND, "the user has no such crede
 _TWICE: Final = refusal(Code.DUPLICATE_RESOURCE, "the request names it more than once")
 
 
-async def describe(call: Call, request: Fields) -> Fields:
+async def describe(call: KafkaCall, request: Fields) -> Fields:
     asked = [each["name"] for each in request["users"] or ()]
     check_count("users", len(asked), USERS_MAX)
     try:
@@ -50,7 +50,7 @@ def _described(user: User | None) -> Fields:
     return {"error_message": None, "credential_infos": infos}
 
 
-async def alter(call: Call, request: Fields) -> Fields:
+async def alter(call: KafkaCall, request: Fields) -> Fields:
     users: dict[str, Fields] = {}
     for kind in ("deletions", "upsertions"):
         for change in request[kind]:
@@ -61,7 +61,7 @@ async def alter(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _alter_user(call: Call, changes: Fields) -> Fields:
+async def _alter_user(call: KafkaCall, changes: Fields) -> Fields:
     """All changes of one user succeed or fail together."""
     name = changes["user"]
     codes = [each["mechanism"] for each in changes["deletions"] + changes["upsertions"]]
@@ -81,7 +81,7 @@ async def _alter_user(call: Call, changes: Fields) -> Fields:
     return {}
 
 
-def _has_credential(call: Call, name: str, mechanism: Mechanism) -> bool:
+def _has_credential(call: KafkaCall, name: str, mechanism: Mechanism) -> bool:
     try:
         [user] = call.edge.services.security.users(call.caller, name)
     except InvalidRequestError:

@@ -34,7 +34,7 @@ IMPORTS_BYTES_MAX: Final = 4 * MIB
 #: A version of a subject as the cluster knows it.
 Version = SchemaVersionAdded
 #: A subject and the number of one of its versions.
-Place = tuple[str, int]
+VersionKey = tuple[str, int]
 
 
 def _empty() -> Mapping[Any, Any]:
@@ -60,9 +60,9 @@ class SchemaImage:
     #: An index of the ids by fingerprint. Only an import gives one schema a second id.
     ids: Mapping[bytes, tuple[int, ...]] = field(default_factory=_empty)
     #: An index of the versions that hold each id.
-    holders: Mapping[int, tuple[Place, ...]] = field(default_factory=_empty)
+    holders: Mapping[int, tuple[VersionKey, ...]] = field(default_factory=_empty)
     #: An index of the ids that refer to each version.
-    referrers: Mapping[Place, tuple[int, ...]] = field(default_factory=_empty)
+    referrers: Mapping[VersionKey, tuple[int, ...]] = field(default_factory=_empty)
     #: An index of the ids by GUID.
     guids: Mapping[bytes, tuple[int, ...]] = field(default_factory=_empty)
 

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.ids import TopicId
-from logd.node.topic_finder import Found
+from logd.node.topic_finder import FoundTopic
 from logd.runtime.pacing import Pacer
 
 #: Partitions that are encoded without a pause, and encoded again when one of them changes.
@@ -45,9 +45,9 @@ class EncodedTopics:
         self._name_of = name_of
         self._by_name: dict[str, _Encoding] = {}
         self._partitions_until_sweep = 0
-        self._listing: tuple[Sequence[Found], bytes] = ((), b"")
+        self._listing: tuple[Sequence[FoundTopic], bytes] = ((), b"")
 
-    async def listing(self, found: Sequence[Found], pacer: Pacer) -> bytes:
+    async def listing(self, found: Sequence[FoundTopic], pacer: Pacer) -> bytes:
         """A listing of all topics. The service returns the same object while it is up to date."""
         if self._listing[0] is not found:
             topics = (topic for _, topic in found if isinstance(topic, TopicImage))

@@ -19,7 +19,7 @@ from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId
 from logd.node.broker import Broker
 from logd.node.transaction_gauges import TransactionGauges, measure_transactions
-from logd.observe import NodeFacts, Phase, QuorumStatus
+from logd.observe import NodeFacts, NodePhase, QuorumStatus
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pausing, slices
 from logd.runtime.queues.watch import QueueGauges
@@ -141,7 +141,7 @@ def serving_facts(broker: Broker, disk: NodeFacts) -> NodeFacts:
     own = broker.image.nodes.get(broker.identity.node_id)
     return replace(
         disk,
-        phase=Phase.STOPPING if broker.stopping else Phase.SERVING,
+        phase=NodePhase.STOPPING if broker.stopping else NodePhase.SERVING,
         status=_of_quorum(broker.quorum, broker.identity.node_id),
         registered=own is not None,
         fenced=own is not None and own.fenced,

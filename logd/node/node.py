@@ -28,7 +28,7 @@ from logd.node.gauges import Gauges, measure
 from logd.node.logins.founding import Founding
 from logd.node.services import Services
 from logd.node.shares import Shares
-from logd.observe import Meters, NodeFacts, Phase
+from logd.observe import Meters, NodeFacts, NodePhase
 from logd.runtime.cluster.formation import Formation, founding_level
 from logd.runtime.cluster.lineage import check_standing
 from logd.runtime.cluster.membership import Membership
@@ -448,7 +448,7 @@ class Node:
         """What the health of the disk depends on; only once `broker` is there."""
         shortage = self._driver.shortage
         return NodeFacts(
-            Phase.SERVING,
+            NodePhase.SERVING,
             free_bytes=free_bytes,
             free_bytes_min=self.config.log.free_bytes_min,
             write_waiting_ms=self._driver.busy_ms,

@@ -29,7 +29,7 @@ _REPORT_MS: Final = 1_000
 _REPORT: Final = Mode.REPORT
 
 
-class Poller:
+class PositionReader:
     """Authorizes the positions of one caller, and keeps them from one `poll` to the next.
 
     The edge calls `move` for each position that it has made or changed, `sent` once the records of

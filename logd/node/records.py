@@ -39,7 +39,7 @@ from logd.node.checks import (
 )
 from logd.node.flows import MetadataLacksError, admit_roles, reach_level
 from logd.node.large_batches import admit_batch, check_record_sizes
-from logd.node.poller import Poller
+from logd.node.poller import PositionReader
 from logd.node.write_pass import WritePass
 from logd.node.writer import Answer, Batch, Writer
 from logd.observe import ApiMeter
@@ -161,9 +161,9 @@ class RecordService:
         """The read path of a new stream; the edge closes it."""
         return Reader(caller, self._broker.fetch_session(caller.peer), self._access)
 
-    def poller(self, caller: Caller) -> Poller:
+    def poller(self, caller: Caller) -> PositionReader:
         """The read path of a new connection whose client asks for each response."""
-        return Poller(caller, self._broker, self._access, self._clock)
+        return PositionReader(caller, self._broker, self._access, self._clock)
 
     @property
     def readers_wait_for_memory(self) -> bool:

@@ -20,7 +20,7 @@ from logd.runtime.ports import Clock
 _LISTINGS_MAX: Final = 16
 
 #: A name or an id that was asked for, and its answer.
-Found = tuple[str | bytes, TopicImage | LogdError]
+FoundTopic = tuple[str | bytes, TopicImage | LogdError]
 Listing = Sequence[tuple[str, TopicImage]]
 
 
@@ -56,7 +56,7 @@ class TopicFinder:
 
     async def find(
         self, caller: Caller, asked: Sequence[str | bytes], auto_create: bool
-    ) -> tuple[ClusterView, list[Found]]:
+    ) -> tuple[ClusterView, list[FoundTopic]]:
         """The cluster, and the topics of these names and ids, all as of one moment."""
         pacer = Pacer(self._clock)
         refusals: dict[str | bytes, LogdError] = {}

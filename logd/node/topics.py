@@ -70,7 +70,7 @@ from logd.node.topic_checks import (
     check_replication_factor,
     checked_assignment,
 )
-from logd.node.topic_finder import Found, TopicFinder
+from logd.node.topic_finder import FoundTopic, TopicFinder
 from logd.node.topology_rights import check_queue_settings
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
@@ -113,7 +113,7 @@ class TopicService:
         *,
         all_topics: bool = False,
         auto_create: bool = False,
-    ) -> tuple[ClusterView, Sequence[Found]]:
+    ) -> tuple[ClusterView, Sequence[FoundTopic]]:
         """The cluster and the topics in the order asked, all as of one moment."""
         self._access.check_login(caller)
         check_count("topics", len(names) + len(ids), limits.TOPICS_MAX)

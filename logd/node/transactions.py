@@ -21,7 +21,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_count, check_partition, check_range
 from logd.runtime.ports import Clock
-from logd.transactions import PARTITIONS_MAX, Description, Entry, Initialized
+from logd.transactions import PARTITIONS_MAX, Description, Initialized, TransactionEntry
 
 #: A listing lets other work run after so many ids.
 _LISTED_AT_ONCE: Final = 2_000
@@ -199,7 +199,7 @@ class TransactionService:
             change.what = what if is_aborted else ""
         return is_aborted
 
-    def _described(self, caller: Caller, name: str, entry: Entry) -> Description:
+    def _described(self, caller: Caller, name: str, entry: TransactionEntry) -> Description:
         topics = []
         for topic_id, some in groupby(entry.unmarked or entry.partitions, itemgetter(0)):
             topic = self._broker.image.topics.get(topic_id)

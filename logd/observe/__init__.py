@@ -9,7 +9,7 @@ from __future__ import annotations
 from logd.observe.catalogue import METRICS, Metric, MetricKind
 from logd.observe.histogram import Histogram
 from logd.observe.meters import ApiMeter, Meters, RequestMeters, Traffic, TrafficTable
-from logd.observe.readiness import NodeFacts, Phase, Reason, find_reasons
+from logd.observe.readiness import NodeFacts, NodePhase, Reason, find_reasons
 from logd.observe.status import QuorumStatus
 
 __all__ = [
@@ -20,7 +20,7 @@ __all__ = [
     "Metric",
     "MetricKind",
     "NodeFacts",
-    "Phase",
+    "NodePhase",
     "QuorumStatus",
     "Reason",
     "RequestMeters",

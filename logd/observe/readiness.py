@@ -16,7 +16,7 @@ from logd.observe.status import QuorumStatus
 WRITE_STALLED_MS: Final = 5_000
 
 
-class Phase(Enum):
+class NodePhase(Enum):
     """Where a node is between its start and its end."""
 
     STARTING = "starting"
@@ -39,7 +39,7 @@ class Reason(NamedTuple):
 class NodeFacts:
     """What readiness depends on. Until the node serves only the first three count."""
 
-    phase: Phase
+    phase: NodePhase
     #: What a node that is joining waits for, in words; empty: no other node.
     waits_for: str = ""
     #: Whether it has waited for so long that something is wrong.
@@ -63,22 +63,22 @@ class NodeFacts:
 
 
 _PHASES: Final = {
-    Phase.STARTING: Reason("starting", "the node is starting: it recovers what is on its disk"),
-    Phase.JOINING: Reason(
+    NodePhase.STARTING: Reason("starting", "the node is starting: it recovers what is on its disk"),
+    NodePhase.JOINING: Reason(
         "joining",
         "the node waits for the cluster to take it in, catches up with the metadata log, or opens"
         " its partitions",
     ),
-    Phase.STOPPING: Reason("stopping", "the node is stopping"),
-    Phase.FAILED: Reason("failed", "the node stops after a storage error; its log says which"),
+    NodePhase.STOPPING: Reason("stopping", "the node is stopping"),
+    NodePhase.FAILED: Reason("failed", "the node stops after a storage error; its log says which"),
 }
 
 
 def find_reasons(facts: NodeFacts) -> list[Reason]:
     """Return everything that keeps the node from its work; empty: it is ready."""
-    if facts.phase is Phase.JOINING and facts.waits_for:
+    if facts.phase is NodePhase.JOINING and facts.waits_for:
         return [Reason("no_cluster" if facts.is_overdue else "joining", facts.waits_for)]
-    if facts.phase is not Phase.SERVING:
+    if facts.phase is not NodePhase.SERVING:
         return [_PHASES[facts.phase]]
     return [*_of_quorum(facts), *find_disk_reasons(facts)]
 

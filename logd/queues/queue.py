@@ -44,7 +44,7 @@ from logd.queues.steps import JobState
 from logd.queues.work import NO_TRIES, Reply
 
 T = TypeVar("T")
-Answer = TypeVar("Answer", JobRetry, JobFailure)
+UnsuccessfulT = TypeVar("UnsuccessfulT", JobRetry, JobFailure)
 
 #: Jobs that one `advance` wakes, leases, takes back or drops, and that it expires: about a
 #: millisecond's work. The rest follows in the next turn.
@@ -212,7 +212,7 @@ class Queue(Changes):
         # An answer cannot be meant for a lease that its worker has not received.
         unknown = received + 1
 
-        def own(answers: Iterable[Answer]) -> Collection[Answer]:
+        def own(answers: Iterable[UnsuccessfulT]) -> Collection[UnsuccessfulT]:
             return {
                 a.offset: a for a in answers if held.get(a.offset, unknown) <= received
             }.values()

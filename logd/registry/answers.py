@@ -6,7 +6,7 @@ import json
 from typing import NamedTuple
 
 
-class Answer(NamedTuple):
+class RegistryResponse(NamedTuple):
     """A response. `error_code` is that of its body, or 0."""
 
     status: int
@@ -14,11 +14,13 @@ class Answer(NamedTuple):
     error_code: int = 0
 
 
-def success(document: object) -> Answer:
+def success(document: object) -> RegistryResponse:
     """Bytes are sent as they are, and all else as JSON."""
-    return Answer(200, document if isinstance(document, bytes) else json.dumps(document).encode())
+    return RegistryResponse(
+        200, document if isinstance(document, bytes) else json.dumps(document).encode()
+    )
 
 
-def refusal(error_code: int, message: str) -> Answer:
+def refusal(error_code: int, message: str) -> RegistryResponse:
     body = json.dumps({"error_code": error_code, "message": message}).encode()
-    return Answer(int(str(error_code)[:3]), body, error_code)
+    return RegistryResponse(int(str(error_code)[:3]), body, error_code)

@@ -9,8 +9,8 @@ from typing import Final
 from logd.model.schemas import SchemaError
 from logd.node.caller import Caller
 from logd.node.services import Services
-from logd.registry.answers import Answer, refusal, success
-from logd.registry.requests import Call, MalformedError
+from logd.registry.answers import RegistryResponse, refusal, success
+from logd.registry.requests import MalformedError, RegistryCall
 from logd.registry.routes import ROUTES, Route
 
 _TARGET_CHARACTERS_MAX: Final = 8 * 1024
@@ -32,7 +32,9 @@ class RegistryApi:
     def __init__(self, services: Services) -> None:
         self._services = services
 
-    async def answer(self, caller: Caller, method: str, target: str, body: bytes) -> Answer:
+    async def answer(
+        self, caller: Caller, method: str, target: str, body: bytes
+    ) -> RegistryResponse:
         """Raises the cluster's errors, such as a missing right, for the transport to translate."""
         self._services.security.require_login(caller)
         if len(target) > _TARGET_CHARACTERS_MAX:
@@ -46,7 +48,7 @@ class RegistryApi:
             return refusal(404, f"HTTP 404 Not Found: logd's registry has no such route{hint}")
         route, match = found
         try:
-            call = Call(caller, match.groupdict(), query, body)
+            call = RegistryCall(caller, match.groupdict(), query, body)
             document = await route.handler(self._services.schemas, call)
         except SchemaError as error:
             return refusal(error.registry_code.value, error.text)

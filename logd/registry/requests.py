@@ -41,7 +41,7 @@ class MalformedError(Exception):
     """A request that is refused with the status 400."""
 
 
-class Call:
+class RegistryCall:
     """One request to a route. Each accessor raises SchemaError or MalformedError."""
 
     def __init__(self, caller: Caller, parts: Mapping[str, str], query: str, body: bytes) -> None:

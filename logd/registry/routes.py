@@ -21,7 +21,7 @@ from logd.model.schemas import (
     SubjectSchema,
 )
 from logd.node.schemas import SchemaService
-from logd.registry.requests import Call, MalformedError
+from logd.registry.requests import MalformedError, RegistryCall
 
 #: Many versions may share one large schema, so a list can be far larger than the registry.
 LISTED_BYTES_MAX: Final = 32 * MIB
@@ -36,28 +36,28 @@ class Route(NamedTuple):
     method: str
     #: `{name}` is one segment, and `[...]` is optional.
     path: str
-    handler: Callable[[SchemaService, Call], Awaitable[object]]
+    handler: Callable[[SchemaService, RegistryCall], Awaitable[object]]
 
 
-async def index(_schemas: SchemaService, _call: Call) -> object:
+async def index(_schemas: SchemaService, _call: RegistryCall) -> object:
     return {}
 
 
-async def list_types(_schemas: SchemaService, _call: Call) -> object:
+async def list_types(_schemas: SchemaService, _call: RegistryCall) -> object:
     return list(SchemaType)
 
 
-async def list_associations(_schemas: SchemaService, call: Call) -> object:
+async def list_associations(_schemas: SchemaService, call: RegistryCall) -> object:
     """Serializers ask for these first. Without any, they name the subject after the topic."""
     call.allow(*_ASSOCIATION_FILTERS)
     return call.page([])
 
 
-async def list_contexts(_schemas: SchemaService, call: Call) -> object:
+async def list_contexts(_schemas: SchemaService, call: RegistryCall) -> object:
     return call.page(["."] if ".".startswith(call.text("contextPrefix")) else [])
 
 
-async def list_schemas(schemas: SchemaService, call: Call) -> object:
+async def list_schemas(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.all_versions(
         call.caller,
         prefix=_prefix(call),
@@ -82,37 +82,37 @@ async def list_schemas(schemas: SchemaService, call: Call) -> object:
     return listed
 
 
-async def get_id(schemas: SchemaService, call: Call) -> object:
+async def get_id(schemas: SchemaService, call: RegistryCall) -> object:
     fields = await _id_fields(schemas, call, _id(call))
     if call.flag("fetchMaxId"):
         fields["maxId"] = await schemas.last_id(call.caller)
     return fields
 
 
-async def get_id_text(schemas: SchemaService, call: Call) -> object:
+async def get_id_text(schemas: SchemaService, call: RegistryCall) -> object:
     return str((await _id_fields(schemas, call, _id(call)))["schema"]).encode()
 
 
-async def get_guid(schemas: SchemaService, call: Call) -> object:
+async def get_guid(schemas: SchemaService, call: RegistryCall) -> object:
     return await _id_fields(schemas, call, (await schemas.ids_of_guid(call.caller, call.guid))[0])
 
 
-async def list_guid_ids(schemas: SchemaService, call: Call) -> object:
+async def list_guid_ids(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.ids_of_guid(call.caller, call.guid)
     return [{"context": ".", "id": each} for each in found]
 
 
-async def list_id_versions(schemas: SchemaService, call: Call) -> object:
+async def list_id_versions(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.versions_of_id(call.caller, _id(call), deleted=call.flag("deleted"))
     return call.page([{"subject": subject, "version": version} for subject, version in found])
 
 
-async def list_id_subjects(schemas: SchemaService, call: Call) -> object:
+async def list_id_subjects(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.versions_of_id(call.caller, _id(call), deleted=call.flag("deleted"))
     return call.page(sorted({subject for subject, _ in found}))
 
 
-async def list_subjects(schemas: SchemaService, call: Call) -> object:
+async def list_subjects(schemas: SchemaService, call: RegistryCall) -> object:
     only = _deleted_only(call)
     deleted = call.flag("deleted") or only
     found = await schemas.subjects(
@@ -121,30 +121,30 @@ async def list_subjects(schemas: SchemaService, call: Call) -> object:
     return call.page(found)
 
 
-async def list_versions(schemas: SchemaService, call: Call) -> object:
+async def list_versions(schemas: SchemaService, call: RegistryCall) -> object:
     only, signed = _deleted_only(call), call.flag("deletedAsNegative")
     deleted = call.flag("deleted") or only
     found = await schemas.versions(call.caller, call.subject, deleted=deleted, signed=True)
     return call.page(each if signed else abs(each) for each in found if each < 0 or not only)
 
 
-async def get_version(schemas: SchemaService, call: Call) -> object:
+async def get_version(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.get(call.caller, call.subject, call.version, deleted=call.flag("deleted"))
     return await _version_fields(schemas, call, found)
 
 
-async def get_version_text(schemas: SchemaService, call: Call) -> object:
+async def get_version_text(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.get(call.caller, call.subject, call.version, deleted=call.flag("deleted"))
     return (await _text(schemas, call, found.schema_id, found.schema)).encode()
 
 
-async def list_referrers(schemas: SchemaService, call: Call) -> object:
+async def list_referrers(schemas: SchemaService, call: RegistryCall) -> object:
     deleted = call.flag("deleted")
     found = await schemas.referenced_by(call.caller, call.subject, call.version, deleted=deleted)
     return call.page(found)
 
 
-async def look_up(schemas: SchemaService, call: Call) -> object:
+async def look_up(schemas: SchemaService, call: RegistryCall) -> object:
     found = await schemas.lookup(
         call.caller,
         call.subject,
@@ -155,7 +155,7 @@ async def look_up(schemas: SchemaService, call: Call) -> object:
     return await _version_fields(schemas, call, found)
 
 
-async def register(schemas: SchemaService, call: Call) -> object:
+async def register(schemas: SchemaService, call: RegistryCall) -> object:
     added = await schemas.register(
         call.caller,
         call.subject,
@@ -175,7 +175,7 @@ async def register(schemas: SchemaService, call: Call) -> object:
     return {"id": added.schema_id, "guid": _guid(added.schema)}
 
 
-async def check(schemas: SchemaService, call: Call) -> object:
+async def check(schemas: SchemaService, call: RegistryCall) -> object:
     version = call.version if call.has("version") else None
     problems = await schemas.check(
         call.caller, call.subject, call.schema(), version, normalize=call.normalize
@@ -186,18 +186,18 @@ async def check(schemas: SchemaService, call: Call) -> object:
     }
 
 
-async def delete_subject(schemas: SchemaService, call: Call) -> object:
+async def delete_subject(schemas: SchemaService, call: RegistryCall) -> object:
     return await schemas.delete_subject(call.caller, call.subject, permanent=call.flag("permanent"))
 
 
-async def delete_version(schemas: SchemaService, call: Call) -> object:
+async def delete_version(schemas: SchemaService, call: RegistryCall) -> object:
     permanent = call.flag("permanent")
     return await schemas.delete_version(
         call.caller, call.subject, call.version, permanent=permanent
     )
 
 
-async def get_level(schemas: SchemaService, call: Call) -> object:
+async def get_level(schemas: SchemaService, call: RegistryCall) -> object:
     level = await schemas.compatibility(
         call.caller, call.subject_if_any, default_to_global=call.flag("defaultToGlobal")
     )
@@ -205,7 +205,7 @@ async def get_level(schemas: SchemaService, call: Call) -> object:
     return {"compatibilityLevel": level, **({} if normalize is None else {"normalize": normalize})}
 
 
-async def set_level(schemas: SchemaService, call: Call) -> object:
+async def set_level(schemas: SchemaService, call: RegistryCall) -> object:
     subject, normalize = _configured(call), call.boolean("normalize")
     # A client may send back the document that it has read.
     names = ("compatibility", "compatibilityLevel")
@@ -225,45 +225,45 @@ async def set_level(schemas: SchemaService, call: Call) -> object:
     return done
 
 
-async def delete_level(schemas: SchemaService, call: Call) -> object:
+async def delete_level(schemas: SchemaService, call: RegistryCall) -> object:
     level = await schemas.set_compatibility(call.caller, call.subject_if_any, None)
     return {"compatibilityLevel": level}
 
 
-async def get_mode(schemas: SchemaService, call: Call) -> object:
+async def get_mode(schemas: SchemaService, call: RegistryCall) -> object:
     mode = await schemas.mode(
         call.caller, call.subject_if_any, default_to_global=call.flag("defaultToGlobal")
     )
     return {"mode": mode}
 
 
-async def set_mode(schemas: SchemaService, call: Call) -> object:
+async def set_mode(schemas: SchemaService, call: RegistryCall) -> object:
     mode = call.choice(RegistryMode, RegistryCode.INVALID_MODE, "mode")
     await schemas.set_mode(call.caller, _configured(call), mode, force=call.flag("force"))
     return {"mode": mode}
 
 
-async def delete_mode(schemas: SchemaService, call: Call) -> object:
+async def delete_mode(schemas: SchemaService, call: RegistryCall) -> object:
     return {"mode": await schemas.set_mode(call.caller, call.subject_if_any, None)}
 
 
-def _id(call: Call) -> int:
+def _id(call: RegistryCall) -> int:
     # `subject` selects the context of an id, and this registry has one.
     call.allow("subject")
     return call.schema_id
 
 
-def _prefix(call: Call) -> str:
+def _prefix(call: RegistryCall) -> str:
     # `:*:` means every context, and `:.:` the default one.
     return re.sub(r"^:[*.]:", "", call.text("subjectPrefix"))
 
 
-def _deleted_only(call: Call) -> bool:
+def _deleted_only(call: RegistryCall) -> bool:
     # The second is the spelling of confluent-kafka for Python.
     return call.flag("deletedOnly") or call.flag("deleted_only")
 
 
-def _configured(call: Call) -> str | None:
+def _configured(call: RegistryCall) -> str | None:
     subject = call.subject_if_any
     if subject and re.fullmatch(r":\.[^:]*:", subject):
         raise SchemaError(
@@ -274,7 +274,7 @@ def _configured(call: Call) -> str | None:
     return subject
 
 
-async def _text(schemas: SchemaService, call: Call, schema_id: int, schema: Schema) -> str:
+async def _text(schemas: SchemaService, call: RegistryCall, schema_id: int, schema: Schema) -> str:
     # With one context, the subject of a reference has one spelling.
     call.allow("referenceFormat", "reference_format")
     wanted = call.option("format", "default", "resolved", "serialized")
@@ -306,12 +306,16 @@ def _place(found: SubjectSchema) -> dict[str, object]:
     return place | {"guid": _guid(found.schema)}
 
 
-async def _id_fields(schemas: SchemaService, call: Call, schema_id: int) -> dict[str, object]:
+async def _id_fields(
+    schemas: SchemaService, call: RegistryCall, schema_id: int
+) -> dict[str, object]:
     schema = await schemas.by_id(call.caller, schema_id)
     return _fields(schema, await _text(schemas, call, schema_id, schema)) | {"guid": _guid(schema)}
 
 
-async def _version_fields(schemas: SchemaService, call: Call, found: SubjectSchema) -> object:
+async def _version_fields(
+    schemas: SchemaService, call: RegistryCall, found: SubjectSchema
+) -> object:
     text = await _text(schemas, call, found.schema_id, found.schema)
     return _place(found) | _fields(found.schema, text)
 

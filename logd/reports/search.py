@@ -18,7 +18,7 @@ _CONTROL: Final = re.compile(rb"[\x00-\x08\x0e-\x1f]")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class TextMatch:
     """Where a text was found: `spelling[start:end]`."""
 
     spelling: bytes
@@ -60,17 +60,17 @@ class TextSearch:
                 return True
         return self._has_dot and self._needles[0][0] in _squeezed(spellings.letters(data))
 
-    def place_in(self, data: bytes) -> Place | None:
+    def place_in(self, data: bytes) -> TextMatch | None:
         """The first place of the text in a value."""
         for spelling in self._spellings(data):
             lowered = spelling.lower()
             for typed, (squeezed, spaced) in zip(self._typed, self._needles, strict=True):
                 if (start := lowered.find(typed)) >= 0:
-                    return Place(spelling, start, start + len(typed))
+                    return TextMatch(spelling, start, start + len(typed))
                 at = _squeezed(spelling).find(squeezed) if squeezed else -1
                 if at >= 0 and spaced in _spaced(lowered):
                     start = _behind(spelling, at + 1) - 1
-                    return Place(spelling, start, _behind(spelling, at + len(squeezed)))
+                    return TextMatch(spelling, start, _behind(spelling, at + len(squeezed)))
         return None
 
     def _text_spellings(self, data: bytes) -> Iterator[bytes]:

@@ -24,7 +24,7 @@ from logd.node.scheduler import Share
 from logd.rpc.api import CLIENT_ID_HEADER, Certificate, ClientGone, Take
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, status_of, trailers
-from logd.rpc.transport import Handler
+from logd.rpc.transport import GrpcHandler
 
 Context = Any  # grpc.aio.ServicerContext[bytes, bytes]; its stubs know no raw messages.
 #: The caller's connection for the address that grpcio sees; None: it may not call.
@@ -33,7 +33,7 @@ ShareOf = Callable[[str], Share | None]
 _NAMES: Final = ("x509_common_name", "x509_subject_alternative_name", "x509_subject")
 
 
-def grpc_handler(method: BoundMethod, share_of: ShareOf, *, urgent: bool) -> Handler:
+def grpc_handler(method: BoundMethod, share_of: ShareOf, *, urgent: bool) -> GrpcHandler:
     kind = GrpcStreamCall if method.is_stream else GrpcCall
 
     async def serve(_requests: object, context: Context) -> bytes | None:

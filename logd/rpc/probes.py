@@ -23,7 +23,7 @@ from logd.rpc.binding import only_request, told
 from logd.rpc.grpc_calls import Context, GrpcCall, ShareOf, abort, known_share
 from logd.rpc.identity import Identity
 from logd.rpc.parsing import parse_request
-from logd.rpc.transport import Handler
+from logd.rpc.transport import GrpcHandler
 
 HEALTH_SERVICE: Final[str] = health.SERVICE_NAME
 REFLECTION_SERVICE: Final[str] = reflection.SERVICE_NAME
@@ -49,7 +49,7 @@ class Probes:
             (*services, HEALTH_SERVICE, REFLECTION_SERVICE)
         )
 
-    def health(self) -> dict[str, Handler]:
+    def health(self) -> dict[str, GrpcHandler]:
         """The handlers of the health service by full name."""
         return {
             f"/{HEALTH_SERVICE}/Check": grpc.stream_unary_rpc_method_handler(
@@ -60,7 +60,7 @@ class Probes:
             ),
         }
 
-    def reflection(self) -> dict[str, Handler]:
+    def reflection(self) -> dict[str, GrpcHandler]:
         """The handlers of reflection by full name."""
         reflect: Any = grpc.stream_stream_rpc_method_handler(
             self._reflect, response_serializer=_serialize

@@ -25,7 +25,7 @@ from logd.rpc.errors import details_of, no_such_method, trailers
 
 logger = logging.getLogger(__name__)
 
-Handler = Any  # grpc.RpcMethodHandler, generic in its stubs only
+GrpcHandler = Any  # grpc.RpcMethodHandler, generic in its stubs only
 Options = Sequence[tuple[str, int]]
 
 _core: Final[Any] = importlib.import_module("grpc._cython.cygrpc")
@@ -68,7 +68,9 @@ async def _refuse(call: Any) -> None:
 class Transport:
     """A gRPC server with exactly these methods, by full name."""
 
-    def __init__(self, handlers: Mapping[str, Handler], *, options: Options, rpcs_max: int) -> None:
+    def __init__(
+        self, handlers: Mapping[str, GrpcHandler], *, options: Options, rpcs_max: int
+    ) -> None:
         if GUARDED:
             loop = _core.get_working_loop()
             self._server: Any = _GuardedServer(loop, None, (), (), tuple(options), rpcs_max)
@@ -104,8 +106,8 @@ class Transport:
 class _Handlers(grpc.GenericRpcHandler):
     """Answers by full method name."""
 
-    def __init__(self, handlers: Mapping[str, Handler]) -> None:
+    def __init__(self, handlers: Mapping[str, GrpcHandler]) -> None:
         self._handlers = handlers
 
-    def service(self, handler_call_details: grpc.HandlerCallDetails) -> Handler | None:
+    def service(self, handler_call_details: grpc.HandlerCallDetails) -> GrpcHandler | None:
         return self._handlers.get(handler_call_details.method)

@@ -69,17 +69,17 @@ class Done(NamedTuple):
 
 
 UnaryCall = Append | Count | Purge | Follow
-Call = UnaryCall | Attach | Say | Cancel
+RelayCall = UnaryCall | Attach | Say | Cancel
 #: A unary call gets one `Done`, and an attach many responses. An error is the last answer.
-Answer = Done | WorkResponse | LogdError
+RelayAnswer = Done | WorkResponse | LogdError
 
 
 class RelayStream(Protocol):
     """The calling node's end of a stream. Calls and answers carry the call's number."""
 
-    async def write(self, calls: Sequence[tuple[int, Call]]) -> None: ...
+    async def write(self, calls: Sequence[tuple[int, RelayCall]]) -> None: ...
 
-    async def read(self) -> Sequence[tuple[int, Answer]] | None: ...
+    async def read(self) -> Sequence[tuple[int, RelayAnswer]] | None: ...
 
     async def close(self) -> None: ...
 
@@ -87,6 +87,6 @@ class RelayStream(Protocol):
 class RelaySource(Protocol):
     """The answering node's end of a stream."""
 
-    async def read(self) -> Sequence[tuple[int, Call]] | None: ...
+    async def read(self) -> Sequence[tuple[int, RelayCall]] | None: ...
 
-    async def write(self, answers: Sequence[tuple[int, Answer]]) -> None: ...
+    async def write(self, answers: Sequence[tuple[int, RelayAnswer]]) -> None: ...

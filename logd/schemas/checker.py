@@ -64,7 +64,7 @@ class Limits(NamedTuple):
     idle_s: float = 60
 
 
-class Answer(NamedTuple):
+class CheckResult(NamedTuple):
     """A child's result, or the reason of its refusal."""
 
     result: Any = None
@@ -90,7 +90,7 @@ class _Child:
         self._running: tuple[TiedProcess, socket.socket] | None = None
         self.idle_timer: asyncio.TimerHandle | None = None
 
-    def ask(self, question: bytes) -> Answer:
+    def ask(self, question: bytes) -> CheckResult:
         if self._running is not None and self._running[0].has_ended():
             self.end()
         try:
@@ -100,7 +100,7 @@ class _Child:
         try:
             link.sendall(question)
             with link.makefile("rb") as answers:
-                answer: Answer = pickle.load(answers)
+                answer: CheckResult = pickle.load(answers)
         except TimeoutError:
             self.end()
             message = f"the schema checker gave no answer within {self._limits.wall_s:g} s"
@@ -109,12 +109,14 @@ class _Child:
             code = self.end()
             if -code in (signal.SIGABRT, signal.SIGSEGV):
                 # That is how C code meets the cap on memory, or the end of its stack.
-                return Answer(refusal="it is too large or too deep for the parser")
+                return CheckResult(refusal="it is too large or too deep for the parser")
             if code != -signal.SIGPROF:
                 message = f"the schema checker {described(code)}"
                 raise OverloadedError(message, hint="try again") from None
             limit = f"{self._limits.cpu_s:g} s"
-            return Answer(refusal=f"it takes more than {limit} to check", hint="make it simpler")
+            return CheckResult(
+                refusal=f"it takes more than {limit} to check", hint="make it simpler"
+            )
         return answer
 
     def _start(self) -> tuple[TiedProcess, socket.socket]:
@@ -163,8 +165,8 @@ class Checker:
         self._free: asyncio.LifoQueue[_Child] = asyncio.LifoQueue()
         for child in self._children:
             self._free.put_nowait(child)
-        self._open: dict[bytes, asyncio.Task[Answer]] = {}
-        self._answers: dict[bytes, Answer] = {}
+        self._open: dict[bytes, asyncio.Task[CheckResult]] = {}
+        self._answers: dict[bytes, CheckResult] = {}
         self._is_closed = False
 
     async def parse(self, given: GivenSchema, imports: Imports, *, normalize: bool) -> Schema:
@@ -238,12 +240,12 @@ class Checker:
             raise SchemaError(RegistryCode.INVALID_SCHEMA, message, hint=answer.hint)
         return answer.result
 
-    def _begin(self, key: bytes, question: bytes) -> asyncio.Task[Answer]:
+    def _begin(self, key: bytes, question: bytes) -> asyncio.Task[CheckResult]:
         if len(self._open) >= self._limits.open_questions:
             message = f"{len(self._open)} schemas are waiting to be checked"
             raise OverloadedError(message, hint="try again")
 
-        def done(task: asyncio.Task[Answer]) -> None:
+        def done(task: asyncio.Task[CheckResult]) -> None:
             del self._open[key]
             if not task.cancelled() and task.exception() is None:
                 self._answers[key] = task.result()
@@ -254,7 +256,7 @@ class Checker:
         task.add_done_callback(done)
         return task
 
-    async def _answer(self, question: bytes) -> Answer:
+    async def _answer(self, question: bytes) -> CheckResult:
         loop = asyncio.get_running_loop()
         child = await self._free.get()
         if child.idle_timer is not None:

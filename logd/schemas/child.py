@@ -32,7 +32,7 @@ from logd.model.schemas import (
     SchemaType,
 )
 from logd.platform.children import cap_memory
-from logd.schemas.checker import LIBRARIES, PROBLEMS_MAX, Answer
+from logd.schemas.checker import LIBRARIES, PROBLEMS_MAX, CheckResult
 from logd.schemas.documents import dump, invalid, load
 
 _MODULES: Final = {
@@ -93,26 +93,26 @@ _VERBS: Final[dict[str, Callable[..., object]]] = {
 }
 
 
-def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> Answer:
+def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> CheckResult:
     verb, kind, *arguments = question
     try:
         module = import_module(_MODULES[kind])
         # SIGPROF ends the process, also in the middle of a library's C code.
         signal.setitimer(signal.ITIMER_PROF, cpu_s)
-        return Answer(_VERBS[verb](module, *arguments))
+        return CheckResult(_VERBS[verb](module, *arguments))
     except ImportError as error:
         hint = f"on the node: {install_command(*LIBRARIES.values())}"
-        return Answer(refusal=f"this node lacks {error.name}", hint=hint)
+        return CheckResult(refusal=f"this node lacks {error.name}", hint=hint)
     except SchemaError as error:
         reason = error.message.removeprefix("Invalid schema: ")
-        return Answer(refusal=_short(reason), hint=error.hint)
+        return CheckResult(refusal=_short(reason), hint=error.hint)
     except RecursionError:
-        return Answer(refusal="too deep: its types refer to each other in too long a chain")
+        return CheckResult(refusal="too deep: its types refer to each other in too long a chain")
     except MemoryError:
-        return Answer(refusal=f"it takes more than {memory_bytes // MIB} MiB to check")
+        return CheckResult(refusal=f"it takes more than {memory_bytes // MIB} MiB to check")
     except Exception as error:
         # The libraries meet some malformed schemas with a TypeError or the like.
-        return Answer(refusal=_short(f"it is malformed ({type(error).__name__}: {error})"))
+        return CheckResult(refusal=_short(f"it is malformed ({type(error).__name__}: {error})"))
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
 

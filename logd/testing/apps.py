@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from logd_client._jobs.app import BaseApp
-from logd_client._jobs.connection import Connection
+from logd_client._jobs.connection import AppConnection
 from logd_wire.security_names import DOTTED
 
 from logd.testing.clock import SimClock
@@ -27,7 +27,7 @@ class ConnectedApp:
         self._before = app._connection
         options = {name: each for name, each in self._before.options.items() if name not in DOTTED}
         options["bootstrap_servers"] = address
-        app._connection = Connection(environment_of(transport, clock, rng), options)
+        app._connection = AppConnection(environment_of(transport, clock, rng), options)
         app._connection.result_types = self._before.result_types
         self._life = app._connection.life
         self.engine = self._life.use()

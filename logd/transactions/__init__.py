@@ -9,7 +9,14 @@ See docs/internals/transactions.md.
 
 from __future__ import annotations
 
-from logd.transactions.entries import Description, Ended, Entry, Initialized, Record, State
+from logd.transactions.entries import (
+    Description,
+    Ended,
+    Initialized,
+    Record,
+    State,
+    TransactionEntry,
+)
 from logd.transactions.machine import PARTITIONS_MAX, Transactions
 from logd.transactions.refusals import LateRequestError, MarkersOwedError, NoProducerIdError
 
@@ -17,12 +24,12 @@ __all__ = [
     "PARTITIONS_MAX",
     "Description",
     "Ended",
-    "Entry",
     "Initialized",
     "LateRequestError",
     "MarkersOwedError",
     "NoProducerIdError",
     "Record",
     "State",
+    "TransactionEntry",
     "Transactions",
 ]

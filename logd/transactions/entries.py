@@ -45,7 +45,7 @@ class Ended(NamedTuple):
         return Marker(partition, producer_id, epoch, epoch + self.raised_epoch, self.committed)
 
 
-class Entry(NamedTuple):
+class TransactionEntry(NamedTuple):
     """Everything that is stored for one id. Times are the wall clock's."""
 
     state: State
@@ -78,7 +78,7 @@ class Record(NamedTuple):
 
     transactional_id: str
     #: None: the id is forgotten.
-    entry: Entry | None
+    entry: TransactionEntry | None
 
 
 class Initialized(NamedTuple):

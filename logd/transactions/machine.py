@@ -21,7 +21,7 @@ from logd.model.machines import Decision
 from logd.model.transaction_settings import TransactionsSection
 from logd.model.transactions import Leftover, Marker, ProducerEpoch, Verdict
 from logd.transactions import refusals
-from logd.transactions.entries import Ended, Entry, Initialized, Record, State
+from logd.transactions.entries import Ended, Initialized, Record, State, TransactionEntry
 
 T = TypeVar("T")
 
@@ -58,7 +58,7 @@ class Transactions:
         self._connections_before = connections_before
         self._outcomes = Counter() if outcomes is None else outcomes
         self._epoch_last = epoch_last
-        self._entries: dict[str, Entry] = {}
+        self._entries: dict[str, TransactionEntry] = {}
         #: When each ongoing transaction is aborted, by the monotonic clock.
         self._deadlines: dict[str, int] = {}
         #: For each id whose transaction has ended: the partitions that still lack its marker.
@@ -106,7 +106,9 @@ class Transactions:
         self._check_timeout(timeout_ms)
         if name not in self._entries:
             self._check_room(name)
-            entry = Entry(State.EMPTY, self._new_producer(), timeout_ms, wall_ms, producer)
+            entry = TransactionEntry(
+                State.EMPTY, self._new_producer(), timeout_ms, wall_ms, producer
+            )
             return self._store(name, entry, wall_ms, Initialized(entry.producer, None))
         entry = self.entry(name)
         if producer is not None:
@@ -204,7 +206,7 @@ class Transactions:
         return self._store(name, entry, wall_ms, entry.producer)
 
     def _answer_retry(
-        self, name: str, entry: Entry, wall_ms: int
+        self, name: str, entry: TransactionEntry, wall_ms: int
     ) -> tuple[tuple[Record, ...], ProducerEpoch]:
         """Answer a retry with the current id and epoch, because the first answer may be lost."""
         if entry.producer.epoch <= self._epoch_last:
@@ -213,7 +215,7 @@ class Transactions:
         entry = self._usable(entry)._replace(changed_ms=wall_ms)
         return (Record(name, entry),), entry.producer
 
-    def _usable(self, entry: Entry) -> Entry:
+    def _usable(self, entry: TransactionEntry) -> TransactionEntry:
         """Replace a producer id whose epochs are used up. A timeout leaves that to the producer's
         next request, so it never waits for an id."""
         if entry.producer.epoch <= self._epoch_last:
@@ -227,7 +229,7 @@ class Transactions:
         return ProducerEpoch(producer_id, 0)
 
     def _store(
-        self, name: str, entry: Entry, wall_ms: int, reply: T, abort: str = "aborted"
+        self, name: str, entry: TransactionEntry, wall_ms: int, reply: T, abort: str = "aborted"
     ) -> Decision[Record, T]:
         if entry.state.is_preparing:
             self._outcomes["committed" if entry.state is State.PREPARE_COMMIT else abort] += 1
@@ -235,7 +237,7 @@ class Transactions:
 
     # --- checks ------------------------------------------------------------------------------
 
-    def _check_holder(self, name: str, entry: Entry, producer: ProducerEpoch) -> None:
+    def _check_holder(self, name: str, entry: TransactionEntry, producer: ProducerEpoch) -> None:
         if producer != entry.producer or producer.epoch > self._epoch_last:
             raise refusals.stale(name, entry, producer)
 
@@ -276,7 +278,7 @@ class Transactions:
 
     # --- operators and leaders ---------------------------------------------------------------
 
-    def entry(self, name: str) -> Entry:
+    def entry(self, name: str) -> TransactionEntry:
         """The id's state, with the markers written so far; raises TransactionNotFoundError."""
         entry = self._entries.get(name)
         if entry is None:
@@ -295,7 +297,7 @@ class Transactions:
         """How many transactions are ongoing or not marked everywhere."""
         return len(self._deadlines) + len(self._owed)
 
-    def entries(self, *, only_open: bool) -> list[tuple[str, Entry]]:
+    def entries(self, *, only_open: bool) -> list[tuple[str, TransactionEntry]]:
         """All ids, or those whose transaction is ongoing or not marked everywhere."""
         names = self._deadlines | self._owed if only_open else self._entries
         return [(name, self.entry(name)) for name in names]
@@ -382,7 +384,7 @@ def _raised(producer: ProducerEpoch) -> ProducerEpoch:
     return ProducerEpoch(producer.producer_id, producer.epoch + 1)
 
 
-def _ended(entry: Entry, *, commit: bool, raises_epoch: bool) -> Entry:
+def _ended(entry: TransactionEntry, *, commit: bool, raises_epoch: bool) -> TransactionEntry:
     """The entry with the outcome of its ongoing transaction."""
     producer = entry.producer
     return entry._replace(
@@ -400,7 +402,7 @@ def _has(partitions: Sequence[TopicPartitionId], partition: TopicPartitionId) ->
     return index < len(partitions) and partitions[index] == partition
 
 
-def _verdict(entry: Entry | None, leftover: Leftover) -> Verdict:
+def _verdict(entry: TransactionEntry | None, leftover: Leftover) -> Verdict:
     if entry is None:
         return Verdict.UNKNOWN
     producer = (leftover.producer_id, leftover.epoch)

@@ -13,7 +13,7 @@ from logd_wire.errors import (
 )
 
 from logd.model.transactions import ProducerEpoch
-from logd.transactions.entries import Entry, State
+from logd.transactions.entries import State, TransactionEntry
 
 
 class MarkersOwedError(LogdError):
@@ -50,7 +50,7 @@ def unknown(transactional_id: str) -> LogdError:
     )
 
 
-def stale(transactional_id: str, entry: Entry, producer: ProducerEpoch) -> LogdError:
+def stale(transactional_id: str, entry: TransactionEntry, producer: ProducerEpoch) -> LogdError:
     """Return the refusal of a request that does not name the present producer id and epoch."""
     if producer == entry.previous_producer and entry.state.completed is State.COMPLETE_ABORT:
         return TransactionAbortedError(
@@ -67,7 +67,7 @@ def stale(transactional_id: str, entry: Entry, producer: ProducerEpoch) -> LogdE
     )
 
 
-def wrong_state(transactional_id: str, entry: Entry, what: str) -> LogdError:
+def wrong_state(transactional_id: str, entry: TransactionEntry, what: str) -> LogdError:
     return TransactionStateError(
         f"{named(transactional_id)} is in state {entry.state}: {what}",
         hint="a transaction begins when its first partition is added, and ends once",

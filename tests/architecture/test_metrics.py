@@ -7,7 +7,7 @@ import pytest
 from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
 from logd.observe import METRICS, Metric, MetricKind
-from logd.observe.readiness import NodeFacts, Phase, find_reasons
+from logd.observe.readiness import NodeFacts, NodePhase, find_reasons
 from logd.runtime.pacing import unpaced
 from tests.architecture.sources import ROOT, product_files
 from tools import gen_metrics
@@ -74,15 +74,15 @@ def test_every_metric_is_given_a_value_somewhere() -> None:
 
 def test_every_reason_is_on_the_page() -> None:
     page = (ROOT / "docs/reference/metrics.md").read_text()
-    told = {reason.name for phase in Phase for reason in find_reasons(NodeFacts(phase))}
+    told = {reason.name for phase in NodePhase for reason in find_reasons(NodeFacts(phase))}
     told |= {
         reason.name
         for facts in (
-            NodeFacts(Phase.JOINING, waits_for="node 2", is_overdue=True),
-            NodeFacts(Phase.SERVING, free_bytes=0, free_bytes_min=1),
-            NodeFacts(Phase.SERVING, registered=True, fenced=True),
-            NodeFacts(Phase.SERVING, registered=True),
-            NodeFacts(Phase.SERVING, free_bytes=0, write_waiting_ms=10**6),
+            NodeFacts(NodePhase.JOINING, waits_for="node 2", is_overdue=True),
+            NodeFacts(NodePhase.SERVING, free_bytes=0, free_bytes_min=1),
+            NodeFacts(NodePhase.SERVING, registered=True, fenced=True),
+            NodeFacts(NodePhase.SERVING, registered=True),
+            NodeFacts(NodePhase.SERVING, free_bytes=0, write_waiting_ms=10**6),
         )
         for reason in find_reasons(facts)
     }

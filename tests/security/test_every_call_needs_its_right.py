@@ -13,7 +13,7 @@ import pytest
 from logd_wire.errors import AuthenticationError, AuthError
 
 from logd.kafka.apis import APIS
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.kafka.schema import SCHEMAS
 from logd.metadata import SetUser
@@ -279,7 +279,7 @@ def test_every_call_has_a_row():
 
 async def kafka(cluster, caller, api, /, **fields):
     edge, schema = KafkaEdge(services_of(cluster), cluster.clock, {1: "k:1"}), SCHEMAS[api]
-    session = Session(edge, Origin(caller.peer))
+    session = KafkaSession(edge, Origin(caller.peer))
     session.caller = caller
     session.draw_number()
     return await call_in(session, api, schema.versions[-1], **fields)

@@ -16,7 +16,7 @@ import uvloop
 from logd.app import running_node
 from logd.http.connection import HttpLimits
 from logd.http.server import HttpServer
-from logd.kafka.connection import Phase
+from logd.kafka.connection import ConnectionPhase
 from logd.model.node_config import load_node_config
 from logd.model.security_settings import exposed_listeners
 from logd.tls.store import CertificateStore
@@ -117,7 +117,7 @@ def test_kafka_carries_large_frames_and_waits_for_a_slow_reader(tmp_path, run):
             for offset in offsets:
                 client.send("Fetch", 12, **fetching("t", *[offset] * 5))
             [connection] = k.server._listener.connections.values()
-            await until(lambda: connection.phase is Phase.SENDING)
+            await until(lambda: connection.phase is ConnectionPhase.SENDING)
             assert 0 < k.node.meters.requests.of("kafka.Fetch").ok < 8
             for offset in offsets:
                 [topic] = (await client.receive())["responses"]

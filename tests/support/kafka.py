@@ -14,7 +14,7 @@ from logd_wire import BatchBuilder, Compression
 from logd.app import running_node
 from logd.kafka.apis import APIS
 from logd.kafka.codec import codec_of
-from logd.kafka.edge import Call, CallbackApi, FramesApi, KafkaEdge
+from logd.kafka.edge import CallbackApi, FramesApi, KafkaCall, KafkaEdge
 from logd.kafka.responses import ResponseQueue
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
@@ -102,7 +102,7 @@ async def call_in(session, api, version, /, **fields):
         if isinstance(parts := await replied, Exception):
             raise parts
         return response_of(schema, version, b"".join(parts)[8:])
-    call = Call(session.edge, session.caller, session, version, "test")
+    call = KafkaCall(session.edge, session.caller, session, version, "test")
     request = over_the_wire(schema, version, "request", fields, reading=served.codec_of)
     response = await served.handler(call, request)
     response = await response if asyncio.isfuture(response) else response

@@ -15,7 +15,7 @@ from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
 from logd_client._consumer.run import Failure, Run
 from logd_client._consumer.sigterm import WAIT_SECONDS_MAX
 from logd_client._core import conflicts
-from logd_client._core.consumer.key_scheduler import Backlog, Call, KeyScheduler
+from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
@@ -62,7 +62,7 @@ class ConcurrentRun(Run):
         self._state = self._fetcher.state
         self._scheduler = KeyScheduler()
         self._backlogs: dict[PartitionReader, Backlog] = {}
-        self._outcomes: deque[tuple[Call, BaseException | None]] = deque()
+        self._outcomes: deque[tuple[RecordCall, BaseException | None]] = deque()
         self._review_s = 0.0
         self._wind_down_s = WIND_DOWN_SECONDS
         if (group := self._engine.config.group) is not None:
@@ -71,7 +71,7 @@ class ConcurrentRun(Run):
         self.is_ending = False
         #: What `run` raises, and the call that has caused it.
         self.error: BaseException | None = None
-        self._failed_call: Call | None = None
+        self._failed_call: RecordCall | None = None
         self._was_busy = False
         self._reading.is_concurrent = True
 
@@ -157,7 +157,7 @@ class ConcurrentRun(Run):
                     record, partial(self._may_enter, call), partial(self._report, call)
                 )
 
-    def _may_enter(self, call: Call) -> bool:
+    def _may_enter(self, call: RecordCall) -> bool:
         """On the call's thread or task: another handler may have sought or paused meanwhile."""
         return self._may_run(call.backlog) and call.is_wanted
 
@@ -174,11 +174,11 @@ class ConcurrentRun(Run):
 
     # ---- outcomes ------------------------------------------------------------------------------
 
-    def _report(self, call: Call, error: BaseException | None) -> None:
+    def _report(self, call: RecordCall, error: BaseException | None) -> None:
         self._outcomes.append((call, error))
         self._wake()
 
-    def _apply(self, call: Call, error: BaseException | None, now_s: float) -> None:
+    def _apply(self, call: RecordCall, error: BaseException | None, now_s: float) -> None:
         if error is not None and not isinstance(error, Exception):
             self.interrupt(self.error or error)
             self._scheduler.stopped(call)
@@ -197,7 +197,7 @@ class ConcurrentRun(Run):
         else:
             self._apply_policy(call, error, now_s)
 
-    def _apply_policy(self, call: Call, error: Exception, now_s: float) -> None:
+    def _apply_policy(self, call: RecordCall, error: Exception, now_s: float) -> None:
         call.failures += 1
         call.conflicts += conflicts.is_marked(error)
         failures = call.failures - call.conflicts
@@ -217,14 +217,14 @@ class ConcurrentRun(Run):
             case DeadLetter():
                 self._send_dead_letter(call, failure, error)
 
-    def _send_dead_letter(self, call: Call, failure: Failure, error: Exception) -> None:
+    def _send_dead_letter(self, call: RecordCall, failure: Failure, error: Exception) -> None:
         call.is_dead_letter = True
         closed = ClosedError("the consumer is closed")
         self._life.submit(self.send_away(failure, error)).add_done_callback(
             lambda sent: self._report(call, closed if sent.cancelled() else sent.exception())
         )
 
-    def _stop_at(self, call: Call, error: Exception) -> None:
+    def _stop_at(self, call: RecordCall, error: Exception) -> None:
         """End the run once the records before this one are finished.
 
         The application can then seek behind the failed record without skipping another.

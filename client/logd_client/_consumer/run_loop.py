@@ -28,7 +28,7 @@ else:
 
 logger = logging.getLogger("logd.client.consumer")
 
-Handler = Callable[[Any], object]
+RecordHandler = Callable[[Any], object]
 
 
 class RunnableConsumer(BaseConsumer):
@@ -72,7 +72,7 @@ class RunLoop:
         self._is_terminated = False
 
     def run(
-        self, handler: Handler, unit: units.Unit | None, concurrency: int, *, by_record: bool
+        self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
     ) -> None:
         was_inside_run = is_inside_run.get()
         if self._consumer._environment.has_threads and not was_inside_run:
@@ -129,7 +129,7 @@ class RunLoop:
 
     # ---- one call at a time --------------------------------------------------------------------
 
-    def _run_in_order(self, handler: Handler, unit: units.Unit | None) -> None:
+    def _run_in_order(self, handler: RecordHandler, unit: units.Unit | None) -> None:
         driver = None
         if unit is not None:
             driver = units.UnitDriver(
@@ -144,7 +144,7 @@ class RunLoop:
             run.end()
 
     def _run_once(
-        self, run: Run, fetcher: Fetcher, handler: Handler, driver: units.UnitDriver | None
+        self, run: Run, fetcher: Fetcher, handler: RecordHandler, driver: units.UnitDriver | None
     ) -> bool:
         """Handle what is there, or wait for something; False: that was all."""
         run.begin_wait(self._consumer._read_state.iteration_seconds)
@@ -163,7 +163,7 @@ class RunLoop:
                 break
         return False
 
-    def _handle(self, run: Run, work: Work, handler: Handler) -> None:
+    def _handle(self, run: Run, work: Work, handler: RecordHandler) -> None:
         batch = self._batch_type(self._life, work.reader, work.records)
         try:
             if work.error is not None:
@@ -191,10 +191,10 @@ class RunLoop:
         else:
             run.done(work, batch)
 
-    def _by_batch(self, each_batch: Handler) -> Handler:
+    def _by_batch(self, each_batch: RecordHandler) -> RecordHandler:
         return lambda batch: self._results.complete(each_batch(batch))
 
-    def _by_record(self, each_record: Handler) -> Handler:
+    def _by_record(self, each_record: RecordHandler) -> RecordHandler:
 
         def handle(batch: BatchView[Any, Any]) -> None:
             for record in batch._one_by_one():
@@ -206,7 +206,7 @@ class RunLoop:
 
     # ---- several calls at a time ---------------------------------------------------------------
 
-    def _run_concurrently(self, handler: Handler, concurrency: int) -> None:
+    def _run_concurrently(self, handler: RecordHandler, concurrency: int) -> None:
         has_threads = self._consumer._environment.has_threads
         pool = handler_pool.HandlerPool(handler, self._bell.loop, has_threads=has_threads)
         run = concurrent_run.ConcurrentRun(

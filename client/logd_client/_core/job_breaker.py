@@ -9,7 +9,7 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration, positive_ms
-from logd_client._core.jobs.work_session import Answer, Failed, Retried, Run
+from logd_client._core.jobs.work_session import Failed, Retried, Run, RunResult
 
 WINDOW_MAX: Final = 10_000
 COOLDOWN_MS_MAX: Final = 86_400_000
@@ -70,7 +70,7 @@ class Circuit:
     def cooled(self) -> None:
         self.state = "half-open"
 
-    def judge(self, run: Run, answer: Answer) -> Answer:
+    def judge(self, run: Run, answer: RunResult) -> RunResult:
         """Count the end of `run`, and return the answer that its job gets."""
         has_failed = not isinstance(answer, bytes)
         if has_failed and not _may_be_an_outage(answer):
@@ -103,7 +103,7 @@ class Circuit:
             self._runs.clear()
 
 
-def _may_be_an_outage(answer: Answer) -> bool:
+def _may_be_an_outage(answer: RunResult) -> bool:
     """A job that is rejected, invalid or put back uncounted says nothing about the others."""
     if isinstance(answer, Failed):
         return answer.reason in ("attempts", "time_limit")

@@ -79,7 +79,7 @@ class ClusterConfig:
     metadata_max_age_ms: float = 300_000.0
 
 
-class Connection:
+class NodeConnection:
     """One node. The first call on a connection, and on each one made after a loss, is Hello."""
 
     def __init__(
@@ -179,18 +179,18 @@ class Cluster:
         self._pace = Pace(METADATA_BACKOFF, rng)
         #: Topics whose metadata is known to be old; a refresh takes them off.
         self.stale_topics: dict[str, None] = {}
-        self._connections: dict[str, Connection] = {}
+        self._connections: dict[str, NodeConnection] = {}
         self._candidates = Candidates()
         self._closed = False
         self._backoff = Backoff()
 
-    def connection(self, address: str) -> Connection:
+    def connection(self, address: str) -> NodeConnection:
         """The one connection to `address`."""
         if self._closed:
             raise ClosedError("the client is closed")
         found = self._connections.get(address)
         if found is None:
-            found = Connection(
+            found = NodeConnection(
                 self._transport.connect(address, self.config.client_id),
                 self.config.client_id,
                 self.metadata,
@@ -275,7 +275,7 @@ class Cluster:
         self._candidates.prefer(target)
         return True
 
-    async def any_connection(self) -> Connection:
+    async def any_connection(self) -> NodeConnection:
         """A connection that answered just now; raises BootstrapError when there is none."""
         causes: dict[str, LogdError] = {}
         waiting = self._in_order()

@@ -9,7 +9,7 @@ from typing import Any
 from logd_wire.errors import LogdError, NetworkError
 from logd_wire.joined import Outgoing
 
-from logd_client._engine.cluster import Connection
+from logd_client._engine.cluster import NodeConnection
 from logd_client._transport.api import Progressing, Stream
 
 
@@ -23,7 +23,7 @@ class Conversation:
 
     def __init__(
         self,
-        connection: Connection,
+        connection: NodeConnection,
         method: str,
         what: str,
         *,

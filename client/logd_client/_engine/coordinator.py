@@ -19,7 +19,7 @@ from logd_wire.errors import (
 )
 
 from logd_client._core.backoff import Backoff
-from logd_client._core.consumer.group_member import Answer, Beat, Held
+from logd_client._core.consumer.group_member import Beat, HeartbeatAnswer, Held
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.ports import Clock, Rng
 from logd_client._transport.methods import FIND_COORDINATOR
@@ -178,7 +178,7 @@ class HeartbeatCodec:
 
 def answer_of(
     message: group_pb2.GroupHeartbeatResponse, subscribed: Mapping[str, tuple[bytes, int]]
-) -> Answer:
+) -> HeartbeatAnswer:
     """`subscribed` has the topics' ids. A queue with two names keeps the one that was asked for."""
     assignment = None
     if message.HasField("assignment"):
@@ -188,7 +188,7 @@ def answer_of(
             for entry in message.assignment.topics
             for partition in entry.partitions
         )
-    return Answer(
+    return HeartbeatAnswer(
         message.member_epoch,
         message.heartbeat_interval_ms,
         message.session_timeout_ms,

@@ -22,7 +22,7 @@ from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import LIST_OFFSETS
 from logd_client.values import OffsetAndTimestamp, TopicPartition
 
-Answer = OffsetAndTimestamp | LogdError
+OffsetResult = OffsetAndTimestamp | LogdError
 
 
 class Spec(NamedTuple):
@@ -84,10 +84,10 @@ async def list_offsets(
     *,
     timeout_ms: float,
     read_committed: bool,
-) -> dict[TopicPartition, Answer]:
+) -> dict[TopicPartition, OffsetResult]:
     """Answer every question once; an offset of -1: no record is that late. Never raises an error
     of the cluster: what went wrong is the answer."""
-    answers: dict[TopicPartition, Answer] = {}
+    answers: dict[TopicPartition, OffsetResult] = {}
     by_address: dict[str, list[tuple[TopicPartition, Leader]]] = {}
     asked = {tp.topic for tp in questions}
     missing = {tp.topic for tp in questions if cluster.metadata.leader(*tp) is None}
@@ -124,7 +124,7 @@ async def _ask_node(
     timeout_ms: float,
     *,
     read_committed: bool,
-) -> dict[TopicPartition, Answer]:
+) -> dict[TopicPartition, OffsetResult]:
     request = log_pb2.ListOffsetsRequest()
     for tp, leader in group:
         query = request.queries.add(
@@ -143,7 +143,7 @@ async def _ask_node(
         )
     except LogdError as error:
         return {tp: error for tp, _ in group}
-    found: dict[TopicPartition, Answer] = {}
+    found: dict[TopicPartition, OffsetResult] = {}
     for (tp, leader), answer in zip(group, response.answers, strict=True):
         if answer.HasField("error"):
             refusal = from_proto(answer.error, broker=address)
@@ -154,7 +154,7 @@ async def _ask_node(
     return found
 
 
-def _note_stale(cluster: Cluster, answers: Mapping[TopicPartition, Answer]) -> None:
+def _note_stale(cluster: Cluster, answers: Mapping[TopicPartition, OffsetResult]) -> None:
     """Topics whose leaders turned out to be others are asked for anew in the next round."""
     for tp, answer in answers.items():
         if isinstance(answer, LogdError) and answer.code in STALE_METADATA:

@@ -18,7 +18,7 @@ from logd_wire.errors import (
 )
 
 from logd_client._core.backoff import Backoff
-from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster, Connection
+from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster, NodeConnection
 from logd_client._engine.ports import Clock, Rng
 
 #: Refusals after which a change may be sent again: it has certainly not happened.
@@ -138,7 +138,7 @@ class RetryingCalls:
             await self._cluster.refresh(())
 
     async def _sent(
-        self, connection: Connection, method: str, request: Message, timeout_ms: float
+        self, connection: NodeConnection, method: str, request: Message, timeout_ms: float
     ) -> Any:
         """The answer of one node to a change; OutcomeUnknownError when none came."""
         try:

@@ -23,7 +23,7 @@ from logd_wire.errors import (
 )
 
 from logd_client._core.producer.batch import Ack, ProducerBatch
-from logd_client._core.producer.transaction import Phase, Progress, Transactions
+from logd_client._core.producer.transaction import Progress, TransactionPhase, Transactions
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.consumer.group_offsets import InTransaction, Offsets
 from logd_client._engine.coordinator import ATTEMPT_TIMEOUT_MS, Coordinator, passes
@@ -82,7 +82,7 @@ class TransactionalEngine(ProducerEngine):
     @property
     def is_asking(self) -> bool:
         """Whether a commit lacks its answer, and that may still come."""
-        return self._machine.phase is Phase.COMMITTING and not is_idle(self._calling)
+        return self._machine.phase is TransactionPhase.COMMITTING and not is_idle(self._calling)
 
     def begin(self) -> Progress | None:
         """Open a transaction; None: wait for `last_transaction` first."""
@@ -186,7 +186,7 @@ class TransactionalEngine(ProducerEngine):
         progress = self._machine.current
         if progress is not None and not self.closed:
             self.abort(progress)
-            if self._machine.phase is not Phase.NEW:
+            if self._machine.phase is not TransactionPhase.NEW:
                 await self._until_answered(ABORT_TIMEOUT_MS)
         calling = self._calling
         if calling is not None:
@@ -217,7 +217,7 @@ class TransactionalEngine(ProducerEngine):
         machine, trouble = self._machine, self._trouble
         name = machine.transactional_id
         cause = "" if trouble is None else f": {trouble}"
-        if machine.phase is Phase.COMMITTING:
+        if machine.phase is TransactionPhase.COMMITTING:
             return OutcomeUnknownError(
                 f"the coordinator of {name!r} has not answered the commit{cause}",
                 hint="last_transaction() tells the outcome once it does, also in a new producer",
@@ -237,7 +237,7 @@ class TransactionalEngine(ProducerEngine):
         self._trouble = None
         while machine.owes_call:
             try:
-                await (self._initialize() if machine.phase is Phase.NEW else self._end())
+                await (self._initialize() if machine.phase is TransactionPhase.NEW else self._end())
             except LogdError as error:
                 with self._lock:
                     self._trouble = None if machine.on_refusal(error) else error
@@ -291,7 +291,7 @@ class TransactionalEngine(ProducerEngine):
         request = transaction_pb2.EndTransactionRequest(
             transactional_id=machine.transactional_id,
             producer=_to_proto(progress.id),
-            commit=machine.phase is Phase.COMMITTING,
+            commit=machine.phase is TransactionPhase.COMMITTING,
         )
         answer = await self._coordinator.attempt(
             END_TRANSACTION, request, timeout_ms=ATTEMPT_TIMEOUT_MS
@@ -350,7 +350,7 @@ class TransactionalEngine(ProducerEngine):
         """Only between transactions: in one, a topic's sequences must go on."""
         with self._lock:
             identity = self._machine.identity
-            if self._machine.phase is Phase.READY and identity is not None:
+            if self._machine.phase is TransactionPhase.READY and identity is not None:
                 super()._forget_idle()
                 self.sender.sequences.start_over(identity)
 

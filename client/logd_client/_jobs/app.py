@@ -11,7 +11,7 @@ from weakref import WeakValueDictionary
 from logd_wire.errors import ConfigError
 
 from logd_client._jobs import own_loop
-from logd_client._jobs.connection import Connection
+from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.exit_watch import ExitWatch
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
@@ -71,7 +71,7 @@ class BaseApp(Generic[Q]):
         self._name = "" if name is None else text_of("the name of an app", name).decode()
         #: Whether the names of its tasks are paths, which no other app has.
         self._has_paths = False
-        self._connection = Connection(self._environment, {**options, **security})
+        self._connection = AppConnection(self._environment, {**options, **security})
         #: An application may name a queue for each customer, so only those with options or
         #: handlers are kept beyond their use.
         self._queues: WeakValueDictionary[str, Q] = WeakValueDictionary()

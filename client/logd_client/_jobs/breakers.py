@@ -10,9 +10,9 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd_client._core.job_breaker import Breaker, Circuit
-from logd_client._core.jobs.work_session import Answer, Run
+from logd_client._core.jobs.work_session import Run, RunResult
 from logd_client._engine.jobs.worker import Worker
-from logd_client._jobs.connection import Connection
+from logd_client._jobs.connection import AppConnection
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -23,7 +23,7 @@ class Breakers:
     """The circuit breakers of one worker, by queue. It runs on the loop of the handlers."""
 
     def __init__(
-        self, connection: Connection, worker: Worker, settings: Mapping[str, Breaker]
+        self, connection: AppConnection, worker: Worker, settings: Mapping[str, Breaker]
     ) -> None:
         self._connection, self._worker = connection, worker
         self._circuits = {queue: Circuit(breaker) for queue, breaker in settings.items()}
@@ -38,7 +38,7 @@ class Breakers:
         if circuit := self._circuits.get(run.session.queue):
             circuit.release(run)
 
-    def judge(self, run: Run, answer: Answer) -> Answer:
+    def judge(self, run: Run, answer: RunResult) -> RunResult:
         """Count the end of `run`, and return the answer that its job gets."""
         if (circuit := self._circuits.get(queue := run.session.queue)) is None:
             return answer

@@ -27,7 +27,7 @@ from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork, _threads
 from logd_client._core.job_policy import InvalidJobError
-from logd_client._core.jobs.work_session import Answer, Run, Session
+from logd_client._core.jobs.work_session import Run, RunResult, WorkSession
 from logd_client._core.ports import Rng
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import child_logging, origins, own_loop
@@ -92,7 +92,10 @@ class Parent:
     def take_orders(self) -> None:
         order: Order
         for order in iter(self.receive, None):
-            session, record = Session(0, 0, order.queue, order.partition), WireRecord(*order.record)
+            session, record = (
+                WorkSession(0, 0, order.queue, order.partition),
+                WireRecord(*order.record),
+            )
             self._run = Run(session, 0.0, order.offset, order.failures, order.losses, record)
             self._run.children, self.trace = order.children, order.trace
             self.ready.append(self._run)
@@ -106,7 +109,7 @@ class Parent:
         if run is self._run:
             self.send(Report(value, is_log))
 
-    def answer(self, run: Run, answer: Answer, error: BaseException | None = None) -> None:
+    def answer(self, run: Run, answer: RunResult, error: BaseException | None = None) -> None:
         if not self._had_alarm:
             # An alarm that this run has left behind would hit the next job.
             cancel_alarm()
@@ -147,7 +150,7 @@ class _Slots(Slots):
         return tracer.resumed(self._parent.trace)
 
     async def _end(
-        self, slot: Slot, job: Job, answer: Answer, value: Any, error: BaseException | None
+        self, slot: Slot, job: Job, answer: RunResult, value: Any, error: BaseException | None
     ) -> None:
         self._parent.answer(job._run, answer, error)
 

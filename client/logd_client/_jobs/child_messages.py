@@ -8,7 +8,7 @@ import struct
 from typing import Any, Final, NamedTuple
 
 from logd_client._core.job_policy import Policy
-from logd_client._core.jobs.work_session import Answer
+from logd_client._core.jobs.work_session import RunResult
 from logd_client._jobs.origins import Origin, Script
 
 LENGTH: Final = struct.Struct("!Q")
@@ -74,7 +74,7 @@ class Stop(NamedTuple):
 class Ended(NamedTuple):
     """A child's answer to an Order."""
 
-    answer: Answer
+    answer: RunResult
     #: The pickled exception; empty without one, or if it cannot be pickled.
     error: bytes = b""
     traceback: str = ""

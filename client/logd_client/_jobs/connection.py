@@ -44,7 +44,7 @@ def _limits_ms(
     return limit_ms if max_block_ms is None else min(max_block_ms, limit_ms), limit_ms
 
 
-class Connection:
+class AppConnection:
     """An App's checked options, and the engine that its first use makes.
 
     `options` are the arguments of `App`. Raises ConfigError.
@@ -94,9 +94,9 @@ class Connection:
         self.life: Lifecycle[AppEngine] = environment.life("app", make)
         self.life.needs_close = False
 
-    def with_options(self, options: Mapping[str, Any]) -> Connection:
+    def with_options(self, options: Mapping[str, Any]) -> AppConnection:
         """Another connection for the same App."""
-        other = Connection(self.environment, options)
+        other = AppConnection(self.environment, options)
         other.result_types = self.result_types
         return other
 

@@ -9,7 +9,7 @@ from logd_wire.errors import SerializationError
 from logd_client._core.job_policy import InvalidJobError, Retry
 from logd_client._core.jobs.job_types import UNFIT
 from logd_client._core.jobs.job_values import ChangedError
-from logd_client._core.jobs.work_session import Answer, Failed, Retried
+from logd_client._core.jobs.work_session import Failed, Retried, RunResult
 from logd_client._jobs.handlers import Handler
 from logd_client._user_functions import NotRunError, check_result
 from logd_client.jobs import Job, encoded_result
@@ -20,7 +20,7 @@ logger = logging.getLogger("logd.client.worker")
 
 def answer_of(
     job: Job, handler: Handler, value: object, error: BaseException | None
-) -> tuple[Answer, BaseException | None]:
+) -> tuple[RunResult, BaseException | None]:
     """The answer, and the error behind it. A result that cannot be stored is an error too."""
     if error is None:
         try:
@@ -61,7 +61,7 @@ def named(job: Job) -> str:
     return f"{job.queue}: job {job.id!r} of task {job.name!r}"
 
 
-def log_failure(job: Job, answer: Answer, error: BaseException) -> None:
+def log_failure(job: Job, answer: RunResult, error: BaseException) -> None:
     what = named(job)
     if isinstance(answer, Failed):
         shown = error if answer.reason == "attempts" else None

@@ -19,7 +19,7 @@ from logd_wire.platform.processes import usable_cores
 
 from logd_client._config import integer
 from logd_client._core.job_policy import ProcessError
-from logd_client._core.jobs.work_session import Answer, Retried, Run
+from logd_client._core.jobs.work_session import Retried, Run, RunResult
 from logd_client._engine.jobs.worker import UNSTARTED_MS_MAX, Worker
 from logd_client._jobs import child_logging, origins
 from logd_client._jobs.child_messages import Ended, Order, Setup
@@ -205,7 +205,7 @@ class ProcessPool:
 
     async def run(
         self, child: ChildProcess, run: Run, handler: Handler, trace: dict[str, str]
-    ) -> tuple[Answer | None, Any, BaseException | None]:
+    ) -> tuple[RunResult | None, Any, BaseException | None]:
         """The child's answer, or None if it has died; the result for callbacks; and the error."""
         session, counts = run.session, (run.offset, run.failures, run.losses)
         record = tuple(run.record)

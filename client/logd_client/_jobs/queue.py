@@ -26,7 +26,7 @@ from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import origins
-from logd_client._jobs.connection import HANDLERS_MAX, Connection, Work
+from logd_client._jobs.connection import HANDLERS_MAX, AppConnection, Work
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.missing_calls import explains_missing
 from logd_client._jobs.options import (
@@ -72,7 +72,7 @@ class NewJob(NamedTuple):
 class QueueOwner(Protocol):
     """What a queue needs of its app."""
 
-    _connection: Connection
+    _connection: AppConnection
     _name: str
     _kept_queues: set[BaseQueue]
 

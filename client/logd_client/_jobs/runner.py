@@ -17,7 +17,7 @@ from logd_wire.platform.stop_signals import stop_signals
 
 from logd_client._engine.jobs.job_failures import Failure, JobFailures
 from logd_client._jobs.breakers import Breakers
-from logd_client._jobs.connection import Connection
+from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._jobs.hooks import HookCaller, Hooks
 from logd_client._jobs.loop_guard import guarded
@@ -43,7 +43,7 @@ class Runner:
 
     def __init__(
         self,
-        connection: Connection,
+        connection: AppConnection,
         queues: Sequence[BaseQueue],
         hooks: Hooks,
         size: Size,

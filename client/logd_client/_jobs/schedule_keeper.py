@@ -24,7 +24,7 @@ from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.options import declaration_of
 from logd_client._jobs.queue import BaseQueue
-from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Entry, Key
+from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Key, ScheduleEntry
 from logd_client._jobs.schedules import module_of
 from logd_client.queue_values import JobInfo
 
@@ -51,7 +51,7 @@ _FINGERPRINTS_MAX: Final = 2_000
 class _Look:
     """What some queues have answered."""
 
-    stored: dict[Key, Entry] = field(default_factory=dict)
+    stored: dict[Key, ScheduleEntry] = field(default_factory=dict)
     #: By queue: `WorkAttach.schedules` of its connected workers.
     announced: dict[str, set[bytes]] = field(default_factory=dict)
 
@@ -166,7 +166,7 @@ class ScheduleKeeper:
             self._warn(each, "is not in this code, and stays because another program may own it")
         return look
 
-    def _warn(self, stored: Entry, what: str) -> None:
+    def _warn(self, stored: ScheduleEntry, what: str) -> None:
         if stored.key not in self._warned and len(self._warned) < _WARNINGS_MAX:
             self._warned.add(stored.key)
             words = ["--"] * any(word.startswith("-") for word in stored.key) + [*stored.key]
@@ -186,7 +186,7 @@ class ScheduleKeeper:
             await engine.calls(old.queue).unschedule(old.name.encode())
             logger.info("schedule %r of queue %s is removed", old.name, old.queue)
 
-    async def _move(self, engine: AppEngine, old: Entry, new: Entry) -> None:
+    async def _move(self, engine: AppEngine, old: ScheduleEntry, new: ScheduleEntry) -> None:
         """Stop `old`, and let `new` begin with the first tick that `old` has not made.
 
         The retired record keeps that tick, so any worker can finish or undo a move that has
@@ -225,7 +225,7 @@ class ScheduleKeeper:
 
 def code_of(app: str, queues: Collection[BaseQueue], *, has_paths: bool) -> Code:
     """`queues` are those with tasks."""
-    entries = [Entry(job) for queue in queues for job in queue._schedules]
+    entries = [ScheduleEntry(job) for queue in queues for job in queue._schedules]
     handlers = (each for queue in queues for each in queue._handlers.by_name.values())
     tasks = {(each.name, module_of(each.function)) for each in handlers}
     names = {queue.name for queue in queues}
@@ -269,5 +269,5 @@ async def _read(calls: QueueCalls, look: _Look) -> None:
     for job in found:
         if (record := job.record) is not None:
             envelope = Envelope(calls.name, record.headers, record.key, job.id)
-            look.stored[calls.name, job.id] = Entry((envelope, record.value or b""))
+            look.stored[calls.name, job.id] = ScheduleEntry((envelope, record.value or b""))
     look.announced[calls.name] = {each.schedules for part in parts for each in part.workers}

@@ -21,7 +21,7 @@ _INCIDENTAL: Final = frozenset(
 Key = tuple[str, str]
 
 
-class Entry(NamedTuple):
+class ScheduleEntry(NamedTuple):
     """The record of one schedule, in the code or in its queue."""
 
     job: Outgoing
@@ -52,7 +52,7 @@ class Entry(NamedTuple):
         text = ascii((self.queue, self.content()))
         return blake2b(text.encode(), digest_size=FINGERPRINT_BYTES).digest()
 
-    def ticks_like(self, other: Entry) -> bool:
+    def ticks_like(self, other: ScheduleEntry) -> bool:
         """Whether both have the same times and the same data."""
         same_times = all(self.header(name) == other.header(name) for name in job_headers.TIMING)
         return same_times and self.job[1] == other.job[1]
@@ -72,8 +72,8 @@ class Entry(NamedTuple):
 class Change(NamedTuple):
     """A step toward the code: `old` gives way to `new`. Either may be missing."""
 
-    old: Entry | None
-    new: Entry | None
+    old: ScheduleEntry | None
+    new: ScheduleEntry | None
 
 
 class Code(NamedTuple):
@@ -81,7 +81,7 @@ class Code(NamedTuple):
 
     #: The name of the app; empty if it has none.
     app: str
-    schedules: Mapping[Key, Entry]
+    schedules: Mapping[Key, ScheduleEntry]
     #: Those that have tasks.
     queues: Collection[str]
     #: The name and the module of each task.
@@ -89,7 +89,7 @@ class Code(NamedTuple):
     #: Whether the name of a task tells it from those of all other apps, as a path in Django does.
     has_paths: bool
 
-    def owns(self, stored: Entry) -> bool:
+    def owns(self, stored: ScheduleEntry) -> bool:
         """Whether some release of this code has declared it.
 
         An app without a name can only tell by a task that it still has, in a queue that it knows.
@@ -106,7 +106,7 @@ class Code(NamedTuple):
             own.content(job_headers.APP) == stored.content() for own in twins
         )
 
-    def changes(self, stored: Mapping[Key, Entry]) -> list[Change]:
+    def changes(self, stored: Mapping[Key, ScheduleEntry]) -> list[Change]:
         """What makes the stored schedules those of the code."""
         left = [it for key, it in stored.items() if key not in self.schedules and self.owns(it)]
         changes = []
@@ -122,20 +122,22 @@ class Code(NamedTuple):
                 changes.append(Change(found, own))
         return changes + [Change(each, None) for each in left]
 
-    def _predecessor(self, own: Entry, left: list[Entry]) -> Entry | None:
+    def _predecessor(self, own: ScheduleEntry, left: list[ScheduleEntry]) -> ScheduleEntry | None:
         """The schedule that has moved to another queue, or else one that has been renamed."""
         names = {name for _, name in self.schedules}
         moved = (each for each in left if each.name == own.name)
         renamed = (each for each in left if each.name not in names and each.ticks_like(own))
         return next(moved, None) or next(renamed, None)
 
-    def doubtful(self, stored: Iterable[Entry], new: Collection[Entry]) -> list[Entry]:
+    def doubtful(
+        self, stored: Iterable[ScheduleEntry], new: Collection[ScheduleEntry]
+    ) -> list[ScheduleEntry]:
         """The schedules that an earlier release of this code may have left, or another program.
 
         In the queues of others, only those count that resemble one of the `new` schedules.
         """
 
-        def is_near(each: Entry) -> bool:
+        def is_near(each: ScheduleEntry) -> bool:
             task = each.header(job_headers.NAME)
             return each.queue in self.queues or any(
                 own.header(job_headers.NAME) == task
@@ -155,7 +157,7 @@ class Code(NamedTuple):
         ]
 
 
-def _is_in_force(own: Entry, stored: Entry) -> bool:
+def _is_in_force(own: ScheduleEntry, stored: ScheduleEntry) -> bool:
     """A replacement counts its ticks anew, so a name alone does not replace one with a limit."""
     ignored = [job_headers.APP] if own.header(job_headers.LIMIT) else []
     return own.content(*ignored) == stored.content(*ignored)

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from logd_client._core.jobs.work_session import Answer, Run
+from logd_client._core.jobs.work_session import Run, RunResult
 from logd_client._jobs.executor_calls import ExecutorCalls
 from logd_client._jobs.handler_thread import HandlerThread
 
@@ -16,7 +16,7 @@ logger = logging.getLogger("logd.client.worker")
 #: What a handler has returned, and what it has raised.
 Outcome = tuple[Any, BaseException | None]
 #: `ProcessPool.run`, which lacks only the trace.
-InChild = Callable[[dict[str, str]], Awaitable[tuple[Answer | None, Any, BaseException | None]]]
+InChild = Callable[[dict[str, str]], Awaitable[tuple[RunResult | None, Any, BaseException | None]]]
 
 
 class Slot:
@@ -33,7 +33,7 @@ class Slot:
         self.calls: ExecutorCalls | None = None
         #: For a task with `process=True`: how to run the job, and the child's answer.
         self.in_child: InChild | None = None
-        self.answer: Answer | None = None
+        self.answer: RunResult | None = None
 
 
 class RunCatcher:

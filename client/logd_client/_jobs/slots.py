@@ -18,7 +18,7 @@ from functools import partial
 from typing import Any, Final
 
 from logd_client._core.job_policy import Policy, Retry, TimeLimitError
-from logd_client._core.jobs.work_session import RETURNED, Answer, Failed, Retried, Run
+from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Run, RunResult
 from logd_client._engine.jobs.job_failures import Failure
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import django_connections
@@ -45,7 +45,7 @@ _NO_THREAD_MS: Final = 1_000
 _LINGERING_S: Final = 1.0
 
 #: A run, its handler, and the arguments.
-Call = tuple[Run, Handler, dict[str, Any]]
+JobCall = tuple[Run, Handler, dict[str, Any]]
 
 
 async def _refuse(error: Any) -> None:
@@ -196,7 +196,7 @@ class Slots:
             call = self._next()
         return True
 
-    async def _attempt(self, slot: Slot, call: Call, coroutine: Any = None) -> Outcome:
+    async def _attempt(self, slot: Slot, call: JobCall, coroutine: Any = None) -> Outcome:
         """Run the handler, or the `coroutine` that it has returned, in the slot's task."""
         run, handler, data = call
         slot.run = run if handler.is_coroutine or coroutine else None
@@ -238,7 +238,7 @@ class Slots:
         warning.cancel()
         return True
 
-    async def _supervise(self, slot: Slot, call: Call) -> None:
+    async def _supervise(self, slot: Slot, call: JobCall) -> None:
         """Run a job that has a time limit, a process or a breaker."""
         run, handler, _ = call
         breakers, pool = self.breakers, self.pool if handler.origin else None
@@ -257,7 +257,7 @@ class Slots:
             if self._worker.start(run):
                 await self._conclude(slot, call, *await self._attempt(slot, call))
 
-    async def _surrounded(self, slot: Slot, call: Call, catcher: RunCatcher) -> Any:
+    async def _surrounded(self, slot: Slot, call: JobCall, catcher: RunCatcher) -> Any:
         """Run a handler between the hooks. Those of Django are outside, and then the span."""
         run, handler, data = call
         job, tracer = Job(run, self._worker), self._tracer
@@ -316,7 +316,9 @@ class Slots:
             return False
         return True
 
-    def _run_functions(self, slot: Slot, call: Call | None) -> tuple[Call | None, Outcome | None]:
+    def _run_functions(
+        self, slot: Slot, call: JobCall | None
+    ) -> tuple[JobCall | None, Outcome | None]:
         """In the slot's thread: run jobs until one needs the loop, to run or to be concluded."""
         while call is not None and call[1].is_plain_function:
             run, handler, data = call
@@ -333,7 +335,7 @@ class Slots:
             call = self._next()
         return call, None
 
-    def _next(self) -> Call | None:
+    def _next(self) -> JobCall | None:
         try:
             run = self._worker.ready.popleft()
         except IndexError:
@@ -357,7 +359,7 @@ class Slots:
         return True
 
     async def _conclude(
-        self, slot: Slot, call: Call, value: Any, error: BaseException | None
+        self, slot: Slot, call: JobCall, value: Any, error: BaseException | None
     ) -> None:
         run, handler, _ = call
         job, answer, slot.answer = Job(run, self._worker), slot.answer, None
@@ -377,7 +379,7 @@ class Slots:
             await self._end(slot, job, answer, value, error)
 
     async def _end(
-        self, slot: Slot, job: Job, answer: Answer, value: Any, error: BaseException | None
+        self, slot: Slot, job: Job, answer: RunResult, value: Any, error: BaseException | None
     ) -> None:
         """Call the callbacks, and then give the answer."""
         queue = self._queues[job.queue]

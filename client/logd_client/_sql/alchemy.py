@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from logd_wire.errors import ConfigError
 
 from logd_client._sql.link import Link, Parameters, Result, numbered
-from logd_client._sql.modes import BLOCKING, Call, finish
+from logd_client._sql.modes import BLOCKING, DriverCall, finish
 from logd_client._sql.sources import Source
 
 #: By a Session's transaction, the link, outbox and id of each row that is ahead of a flush.
@@ -27,7 +27,9 @@ class AlchemyLink(Link):
     `session` is the Session that the application has passed; None: it has passed the Connection.
     """
 
-    def __init__(self, native: Any, call: Call, *, is_sqlite: bool, session: Any = None) -> None:
+    def __init__(
+        self, native: Any, call: DriverCall, *, is_sqlite: bool, session: Any = None
+    ) -> None:
         super().__init__(native, call, is_sqlite=is_sqlite)
         self._session = session
 

@@ -29,7 +29,7 @@ IN_ERROR: Final = 3
 _ACTIVE: Final = 1
 
 
-class Connection(Link):
+class PooledConnection(Link):
     """A link of a pool. It raises DatabaseUnavailableError in place of the driver's error.
 
     For asyncio a blocking driver gets a thread of its own.

@@ -8,7 +8,7 @@ from typing import Any
 
 from logd_wire.errors import TransactionStateError
 
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.link import Parameters, Result
 from logd_client._sql.modes import Mode
 
@@ -18,8 +18,8 @@ class BaseCursor:
 
     _mode: Mode
 
-    def __init__(self, connection: Connection) -> None:
-        self._connection: Connection | None = connection
+    def __init__(self, connection: PooledConnection) -> None:
+        self._connection: PooledConnection | None = connection
         self._result = Result()
         self._rows: Iterator[Any] = iter(())
 
@@ -43,7 +43,7 @@ class BaseCursor:
         """The id of the row inserted last, with SQLite. `RETURNING` works with both databases."""
         return self._result.lastrowid
 
-    def _link(self) -> Connection:
+    def _link(self) -> PooledConnection:
         if self._connection is None:
             raise TransactionStateError(
                 "the transaction of this cursor has ended",

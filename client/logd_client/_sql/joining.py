@@ -16,7 +16,7 @@ from logd_client._sql.connection import IN_ERROR, IN_TRANSACTION
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.joined_tables import find_tables
 from logd_client._sql.link import Link, Parameters, Result, driver_of, numbered, sqlite_begin
-from logd_client._sql.modes import BLOCKING, Call, Mode
+from logd_client._sql.modes import BLOCKING, DriverCall, Mode
 from logd_client._sql.pool import Pool
 
 _HOW_TO_BEGIN: Final = {
@@ -182,7 +182,7 @@ async def _of_sqlalchemy(tx: Any, mode: Mode, pool: Pool | None) -> Link:
         tx = getattr(tx, "session", None) or getattr(tx, "connection", tx)
     if not hasattr(tx, "in_transaction"):
         raise _unknown(tx)
-    call: Call = BLOCKING.call
+    call: DriverCall = BLOCKING.call
     if hasattr(tx, "run_sync"):
         _check_mode(tx, mode, is_async=True)
         call = _in_greenlet_of(tx)
@@ -213,7 +213,7 @@ def _commits_each_statement(native: Any) -> bool:
     return native.isolation_level is None
 
 
-def _in_greenlet_of(owner: Any) -> Call:
+def _in_greenlet_of(owner: Any) -> DriverCall:
     async def call(function: Callable[..., Any], /, *arguments: Any) -> Any:
         return await owner.run_sync(lambda _: function(*arguments))
 

@@ -17,7 +17,7 @@ from logd_wire.errors import ConfigError
 from logd_client._core import conflicts
 from logd_client._core.backoff import Backoff
 from logd_client._core.job_policy import Duration, positive_ms
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase
 from logd_client._sql.joining import join
@@ -113,7 +113,7 @@ class Once:
         # The caller may catch an error and commit. The key must not stay without its effect then.
         async with link.savepoint():
             result = await once(link, tx)
-            if isinstance(link, Connection):
+            if isinstance(link, PooledConnection):
                 link.check_transaction()
         return result
 

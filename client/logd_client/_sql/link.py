@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any, Final, NamedTuple
 
-from logd_client._sql.modes import Call
+from logd_client._sql.modes import DriverCall
 from logd_client._sql.schemas import qualified
 
 Parameters = Sequence[Any] | Mapping[str, Any]
@@ -42,7 +42,7 @@ class Link:
     #: psycopg's `prepare` for logd's statements. The application may have connected to a pooler.
     _prepare: bool | None = False
 
-    def __init__(self, native: Any, call: Call, *, is_sqlite: bool) -> None:
+    def __init__(self, native: Any, call: DriverCall, *, is_sqlite: bool) -> None:
         self.native = native
         self.call = call
         self.is_sqlite = is_sqlite

@@ -18,7 +18,7 @@ from logd_client._runtime import Lifecycle
 
 T = TypeVar("T")
 #: Calls a function of a driver or of the application, and gives its result.
-Call = Callable[..., Awaitable[Any]]
+DriverCall = Callable[..., Awaitable[Any]]
 
 
 def finish(work: Coroutine[Any, Any, T]) -> T:

@@ -15,7 +15,7 @@ from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.consumer.probes import fingerprint
 from logd_client._runtime import Lifecycle
 from logd_client._sql import positions
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase
 from logd_client._sql.errors import DatabaseError, DatabaseUnavailableError, is_conflict
@@ -53,7 +53,7 @@ class Offsets:
         self._pool, self._cursor_type = database._pool, database._cursor_type
         self._group = group_id
         self._known: dict[Held, _Known] = {}
-        self._open: tuple[Connection, BaseCursor] | None = None
+        self._open: tuple[PooledConnection, BaseCursor] | None = None
 
     def bind(self, handler: Callable[..., object]) -> Callable[[Any], object]:
         mode = self._pool.mode

@@ -10,13 +10,13 @@ from logd_wire.errors import ClosedError, TransactionStateError
 
 from logd_client import _fork
 from logd_client._sql import tables
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.errors import DatabaseUnavailableError
 from logd_client._sql.modes import Mode
 from logd_client._sql.sources import Source
 
 #: A forked child must neither use nor close these.
-_OF_PARENT: Final[list[Connection]] = []
+_OF_PARENT: Final[list[PooledConnection]] = []
 #: The schemas that the Databases of this process have named.
 NAMED_SCHEMAS: Final[set[str]] = set()
 
@@ -24,7 +24,7 @@ NAMED_SCHEMAS: Final[set[str]] = set()
 class Pool:
     """Up to `size` connections, each lent to one caller at a time.
 
-    `settings` and `channel` are for `Connection.configure`.
+    `settings` and `channel` are for `PooledConnection.configure`.
     """
 
     def __init__(
@@ -42,9 +42,9 @@ class Pool:
         self._size = 1 if source.path else size
         self.settings, self._channel = settings, channel
         self._room = mode.semaphore(self._size)
-        self._idle: list[Connection] = []
+        self._idle: list[PooledConnection] = []
         #: The connections that are lent, and to whom.
-        self._lent: dict[Connection, object] = {}
+        self._lent: dict[PooledConnection, object] = {}
         self.closed = False
         #: None until the database has answered for the first time.
         self.is_sqlite: bool | None = None
@@ -60,7 +60,9 @@ class Pool:
         self._room = self.mode.semaphore(self._size)
 
     @contextlib.asynccontextmanager
-    async def transaction(self, *, for_application: bool = False) -> AsyncIterator[Connection]:
+    async def transaction(
+        self, *, for_application: bool = False
+    ) -> AsyncIterator[PooledConnection]:
         connection = await self.begin(for_application=for_application)
         try:
             yield connection
@@ -71,7 +73,7 @@ class Pool:
         await self.commit(connection)
 
     @contextlib.asynccontextmanager
-    async def connection(self) -> AsyncIterator[Connection]:
+    async def connection(self) -> AsyncIterator[PooledConnection]:
         """A connection outside a transaction, for reading."""
         connection = await self._borrow()
         try:
@@ -81,7 +83,7 @@ class Pool:
             raise
         self._give_back(connection)
 
-    async def begin(self, *, for_application: bool = False) -> Connection:
+    async def begin(self, *, for_application: bool = False) -> PooledConnection:
         """A connection in a new transaction, until `commit` or `abort`."""
         while True:
             was_idle = bool(self._idle)
@@ -97,7 +99,7 @@ class Pool:
             else:
                 return connection
 
-    async def commit(self, connection: Connection) -> None:
+    async def commit(self, connection: PooledConnection) -> None:
         if connection not in self._lent:
             raise _fork.outcome_error()
         try:
@@ -108,7 +110,7 @@ class Pool:
             raise
         self._give_back(connection)
 
-    async def abort(self, connection: Connection) -> None:
+    async def abort(self, connection: PooledConnection) -> None:
         if connection not in self._lent:
             return
         is_clean = False
@@ -119,7 +121,7 @@ class Pool:
         finally:
             self._give_back(connection, keep=is_clean or self.source.path is not None)
 
-    async def _borrow(self) -> Connection:
+    async def _borrow(self) -> PooledConnection:
         caller = self.mode.caller()
         if self.closed:
             raise ClosedError("the database is closed")
@@ -141,15 +143,15 @@ class Pool:
         self._lent[connection] = caller
         return connection
 
-    def _take_idle(self) -> Connection | None:
+    def _take_idle(self) -> PooledConnection | None:
         with contextlib.suppress(IndexError):
             while not (connection := self._idle.pop()).fits_this_thread:
                 connection.close()
             return connection
         return None
 
-    async def _open(self) -> Connection:
-        connection = Connection(self.source, self.mode)
+    async def _open(self) -> PooledConnection:
+        connection = PooledConnection(self.source, self.mode)
         try:
             await connection.open()
             if not await tables.exist(connection):
@@ -164,7 +166,7 @@ class Pool:
         self.is_pooled = connection.is_pooled
         return connection
 
-    def _give_back(self, connection: Connection, *, keep: bool = True) -> None:
+    def _give_back(self, connection: PooledConnection, *, keep: bool = True) -> None:
         del self._lent[connection]
         if keep and not connection.is_spent:
             self._idle.append(connection)

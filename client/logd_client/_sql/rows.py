@@ -24,7 +24,7 @@ from logd_client._core.jobs.job_types import ANY, NEVER, Codecs
 from logd_client._engine.jobs.envelope import Envelope, Outgoing
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._sql.alchemy import AlchemyLink
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.link import Link
 from logd_client._sql.tables import checked_name
 from logd_client.serializers import serialized, wire_headers
@@ -118,7 +118,7 @@ async def insert(link: Link, outbox: str, row: Row) -> None:
         link.renumber_after_flush(session, outbox, added.rows[0][0])
     else:
         # Returning the id would take the privilege to read the table.
-        notifies = _OWN_NOTIFIES if isinstance(link, Connection) else NOTIFIES
+        notifies = _OWN_NOTIFIES if isinstance(link, PooledConnection) else NOTIFIES
         await link.run(_INSERT_AND_NOTIFY.format(id="0", notifies=notifies), *values)
 
 

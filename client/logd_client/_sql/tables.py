@@ -58,7 +58,7 @@ _SCHEMAS_SHOWN: Final = 5
 _ADVISORY_LOCK: Final = 0x6C6F6764
 
 
-class Place(NamedTuple):
+class TableSchema(NamedTuple):
     """A schema that has tables of logd, as one connection sees it."""
 
     schema: str
@@ -85,9 +85,9 @@ async def exist(link: Link) -> bool:
     return bool(found.rows[0][0])
 
 
-async def places(link: Link) -> list[Place]:
+async def places(link: Link) -> list[TableSchema]:
     """Those on the search path come first, in its order."""
-    return [] if link.is_sqlite else list(map(Place._make, (await link.run(_PLACES)).rows))
+    return [] if link.is_sqlite else list(map(TableSchema._make, (await link.run(_PLACES)).rows))
 
 
 async def create(link: Link, *, is_allowed: bool = True) -> None:
@@ -156,7 +156,7 @@ async def has_own_search_path(link: Link) -> bool:
     return (await link.run(_SEARCH_PATH)).rows[0][0] in _SET_BY_CONNECTION
 
 
-def _listed(found: Sequence[Place]) -> str:
+def _listed(found: Sequence[TableSchema]) -> str:
     names = ", ".join(repr(place.schema) for place in found[:_SCHEMAS_SHOWN])
     more = len(found) - _SCHEMAS_SHOWN
     return f"schema {names}" + (f" and {more} more" if more > 0 else "")

@@ -17,7 +17,7 @@ from logd.cli.exits import complain
 from logd.cli.process.signals import deferred, ended_in_order
 
 #: A subject and a version.
-Place = tuple[str, int]
+VersionToImport = tuple[str, int]
 Progress = Callable[[str], None]
 
 _CONTEXT: Final = re.compile(r":\.[^:]*:")
@@ -29,8 +29,8 @@ _RULE_SETTINGS: Final = ("defaultRuleSet", "overrideRuleSet")
 class Contents:
     """The versions that a registry has, and which of them are soft-deleted."""
 
-    versions: dict[Place, SchemaVersion] = field(default_factory=dict)
-    deleted: set[Place] = field(default_factory=set)
+    versions: dict[VersionToImport, SchemaVersion] = field(default_factory=dict)
+    deleted: set[VersionToImport] = field(default_factory=set)
 
 
 @dataclass()
@@ -41,7 +41,7 @@ class Imported:
     present: int = 0
     deleted: int = 0
     levels: int = 0
-    conflicts: dict[Place, tuple[int, str]] = field(default_factory=dict)
+    conflicts: dict[VersionToImport, tuple[int, str]] = field(default_factory=dict)
     #: The subjects that lose something, by the name of what they lose. "" is the registry.
     dropped: dict[str, set[str]] = field(default_factory=dict)
     #: The source adds rules to new schemas, and the user has not agreed to lose them.
@@ -154,11 +154,11 @@ def _versions(registry: SchemaRegistry, subject: str, *, deleted: bool) -> list[
         return []
 
 
-def _references(version: SchemaVersion) -> list[Place]:
+def _references(version: SchemaVersion) -> list[VersionToImport]:
     return [(each.subject, each.version) for each in version.schema.references]
 
 
-def _in_order_of_use(contents: Contents) -> list[Place]:
+def _in_order_of_use(contents: Contents) -> list[VersionToImport]:
     """Each version after those that it refers to. Ids need not be in that order."""
     graph = {place: _references(version) for place, version in contents.versions.items()}
     try:
@@ -169,7 +169,7 @@ def _in_order_of_use(contents: Contents) -> list[Place]:
             f"the source's references form a circle: {circle}", hint="delete one of them there"
         ) from None
     # Each context counts its own ids. The default context goes first, and so keeps its ids.
-    later: set[Place] = set()
+    later: set[VersionToImport] = set()
     for place in order:
         if _CONTEXT.match(place[0]) or later.intersection(graph[place]):
             later.add(place)

@@ -19,7 +19,7 @@ SEARCH_S: Final = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class FoundJobs:
     """Jobs of one state. `cursor` continues behind them; None: there are no more."""
 
     jobs: list[StoredJob]
@@ -31,7 +31,9 @@ class Found:
         return self.cursor is not None and len(self.jobs) < JOBS_A_PAGE
 
 
-async def find(queue: QueueAdmin, state: str, where: Sequence[str], cursor: str | None) -> Found:
+async def find(
+    queue: QueueAdmin, state: str, where: Sequence[str], cursor: str | None
+) -> FoundJobs:
     """One page of the jobs in `state` that meet `where`."""
     wanted, deadline_s = job_conditions(where), time.monotonic() + SEARCH_S
     jobs: list[StoredJob] = []
@@ -40,14 +42,14 @@ async def find(queue: QueueAdmin, state: str, where: Sequence[str], cursor: str 
             cast("JobState", state), where=wanted, limit=JOBS_A_PAGE - len(jobs), cursor=cursor
         )
         jobs += more
-        found = Found(jobs, cursor)
+        found = FoundJobs(jobs, cursor)
         if not (where and found.is_cut_short and time.monotonic() < deadline_s):
             return found
 
 
 async def find_in_each(
     queue: QueueAdmin, states: Sequence[str], where: Sequence[str]
-) -> dict[str, Found]:
+) -> dict[str, FoundJobs]:
     """The first page of each state. All share one `SEARCH_S`."""
     pages = await asyncio.gather(*(find(queue, state, where, None) for state in states))
     return dict(zip(states, pages, strict=True))

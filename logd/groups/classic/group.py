@@ -11,7 +11,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, InvalidGroupError
 
 from logd.groups.classic.consumers import assigned, owned, subscribed
-from logd.groups.classic.requests import Answer, Answers, Join, Joined, Sender, Sync, Synced
+from logd.groups.classic.requests import Answers, Join, Joined, MemberReply, Sender, Sync, Synced
 from logd.groups.records import ClassicKept, ClassicMember
 from logd.groups.refusals import illegal_generation, rebalancing, replaced, unknown_member
 
@@ -23,7 +23,7 @@ _MEMBER_OVERHEAD_BYTES: Final = 48
 _PROTOCOL_OVERHEAD_BYTES: Final = 16
 
 
-class Phase(Enum):
+class GroupPhase(Enum):
     """The values are what descriptions show."""
 
     JOINING = "reconciling"
@@ -61,7 +61,7 @@ class ClassicGroup:
         self.protocol_type = kept.protocol_type
         self.protocol = kept.protocol
         self.generation = kept.generation
-        self.phase = Phase.STABLE
+        self.phase = GroupPhase.STABLE
         self.seats = {each.member_id: Seat(each, size_of(each), now_ms) for each in kept.members}
         self._instances = {m.instance_id: m.member_id for m in kept.members if m.instance_id}
         #: How many members support each protocol.
@@ -73,7 +73,7 @@ class ClassicGroup:
         self._gathers_until_ms = None if kept.members else now_ms + GATHERING_MS_MAX
         if kept.members and not kept.leader_id:
             # The node assigned this generation, while the group was mixed.
-            self._enter(Phase.JOINING, now_ms)
+            self._enter(GroupPhase.JOINING, now_ms)
 
     # --- checks ------------------------------------------------------------------------------
 
@@ -98,7 +98,7 @@ class ClassicGroup:
     def check_commit(self, sender: Sender) -> None:
         """Members commit while JOINING too, before they give their partitions up."""
         self.current(sender)
-        if self.phase is Phase.SYNCING:
+        if self.phase is GroupPhase.SYNCING:
             raise rebalancing()
 
     def check_protocols(self, request: Join, seat: Seat | None) -> None:
@@ -147,15 +147,15 @@ class ClassicGroup:
             self._answers.append((ticket, self._joined(member, leader_before)))
 
     def _keeps_generation(self, old: ClassicMember, new: ClassicMember) -> bool:
-        if self.phase is Phase.JOINING:
+        if self.phase is GroupPhase.JOINING:
             return False
         if old.member_id == new.member_id:
             # The leader of a stable group joins in order to assign again.
-            reassigns = self.phase is Phase.STABLE and new.member_id == self._leader_id
+            reassigns = self.phase is GroupPhase.STABLE and new.member_id == self._leader_id
             return old.protocols == new.protocols and not reassigns
         # The metadata of a restarted member differ anyway, because they list what it owns.
         return (
-            self.phase is Phase.STABLE
+            self.phase is GroupPhase.STABLE
             and self._vote() == self.protocol
             and self.topics_of(old) == self.topics_of(new)
             and not self._owes_second_round(old)
@@ -178,11 +178,11 @@ class ClassicGroup:
         same_type = request.protocol_type in {None, self.protocol_type}
         if not same_type or request.protocol not in {None, self.protocol}:
             raise self._inconsistent(request.protocol_type, [request.protocol or ""])
-        if self.phase is Phase.JOINING:
+        if self.phase is GroupPhase.JOINING:
             raise rebalancing()
         self._answer(seat, rebalancing(), now_ms)
         seat.ticket = ticket
-        if self.phase is Phase.STABLE:
+        if self.phase is GroupPhase.STABLE:
             self._answer_sync(seat, now_ms)
         elif seat.member.member_id == self._leader_id:
             return self._assign(dict(request.assignments), now_ms)
@@ -191,7 +191,7 @@ class ClassicGroup:
     def heartbeat(self, sender: Sender, now_ms: int) -> None:
         """Renew the session. REBALANCE_IN_PROGRESS, raised after that, tells the member to join."""
         self.current(sender).heard_ms = now_ms
-        if self.phase is Phase.JOINING:
+        if self.phase is GroupPhase.JOINING:
             raise rebalancing()
 
     def remove(self, seats: Iterable[Seat], now_ms: int) -> None:
@@ -206,12 +206,14 @@ class ClassicGroup:
         Join, and a new member learns its id from the answer."""
         for member_id, seat in self.seats.items():
             joined = Joined(member_id, max(self.generation, 1), seat.member.protocols[0][0])
-            self._answer(seat, joined if self.phase is Phase.JOINING else rebalancing(), now_ms)
+            self._answer(
+                seat, joined if self.phase is GroupPhase.JOINING else rebalancing(), now_ms
+            )
 
     def tick(self, now_ms: int) -> None:
         """Remove members whose time is over, and end a phase whose time is."""
-        is_late = self.phase is not Phase.STABLE and now_ms >= self._phase_ends_ms
-        ends_joining = is_late and self.phase is Phase.JOINING
+        is_late = self.phase is not GroupPhase.STABLE and now_ms >= self._phase_ends_ms
+        ends_joining = is_late and self.phase is GroupPhase.JOINING
         gone = [
             seat
             for seat in self._silent()
@@ -221,13 +223,13 @@ class ClassicGroup:
         ]
         if gone:
             self.remove(gone, now_ms)
-        if ends_joining and self.seats and self.phase is Phase.JOINING:
+        if ends_joining and self.seats and self.phase is GroupPhase.JOINING:
             self._begin_generation(now_ms)
 
     def deadline_ms(self) -> int:
         """When `tick` is due. Heartbeats only postpone it."""
         ends = [seat.heard_ms + seat.member.session_timeout_ms for seat in self._silent()]
-        return min(ends if self.phase is Phase.STABLE else [*ends, self._phase_ends_ms])
+        return min(ends if self.phase is GroupPhase.STABLE else [*ends, self._phase_ends_ms])
 
     def topics_of(self, member: ClassicMember) -> frozenset[str] | None:
         """The topics that a member reads; None: unknown."""
@@ -235,15 +237,15 @@ class ClassicGroup:
 
     # --- transitions -------------------------------------------------------------------------
 
-    def _enter(self, phase: Phase, now_ms: int) -> None:
+    def _enter(self, phase: GroupPhase, now_ms: int) -> None:
         self.phase = phase
         self._phase_ends_ms = now_ms + max(each.rebalance_timeout_ms for each in self._members())
 
     def _rebalance(self, now_ms: int) -> None:
-        if self.phase is not Phase.JOINING:
+        if self.phase is not GroupPhase.JOINING:
             for seat in self.seats.values():
                 self._answer(seat, rebalancing(), now_ms)
-            self._enter(Phase.JOINING, now_ms)
+            self._enter(GroupPhase.JOINING, now_ms)
 
     def _proceed_if_all_joined(self, now_ms: int) -> None:
         if self._gathers_until_ms is None and not self._silent():
@@ -253,14 +255,14 @@ class ClassicGroup:
         joined = [member_id for member_id, seat in self.seats.items() if seat.ticket is not None]
         if not joined:
             # Only absent static members are left, and none of them can assign.
-            self._enter(Phase.JOINING, now_ms)
+            self._enter(GroupPhase.JOINING, now_ms)
             return
         if self._leader_id not in joined:
             self._leader_id = joined[0]
         self.generation += 1
         self.protocol = self._vote()
         self._gathers_until_ms = None
-        self._enter(Phase.SYNCING, now_ms)
+        self._enter(GroupPhase.SYNCING, now_ms)
         for seat in self.seats.values():
             self._answer(seat, self._joined(seat.member, self._leader_id), now_ms)
 
@@ -273,7 +275,7 @@ class ClassicGroup:
         return max(votes, key=lambda name: (votes[name], name == self.protocol))
 
     def _assign(self, assignments: dict[str, bytes], now_ms: int) -> ClassicKept:
-        self.phase = Phase.STABLE
+        self.phase = GroupPhase.STABLE
         for member_id, seat in self.seats.items():
             seat.member = replace(seat.member, assignment=assignments.get(member_id, b""))
             self._answer_sync(seat, now_ms)
@@ -301,7 +303,7 @@ class ClassicGroup:
             self._instances[member.instance_id] = member.member_id
         return seat
 
-    def _unseat(self, seat: Seat, answer: Answer, now_ms: int) -> None:
+    def _unseat(self, seat: Seat, answer: MemberReply, now_ms: int) -> None:
         self._answer(seat, answer, now_ms)
         del self.seats[seat.member.member_id]
         self._support -= Counter(name for name, _ in seat.member.protocols)
@@ -315,7 +317,7 @@ class ClassicGroup:
         synced = Synced(self.protocol_type, self.protocol, seat.member.assignment)
         self._answer(seat, synced, now_ms)
 
-    def _answer(self, seat: Seat, answer: Answer, now_ms: int) -> None:
+    def _answer(self, seat: Seat, answer: MemberReply, now_ms: int) -> None:
         if seat.ticket is not None:
             self._answers.append((seat.ticket, answer))
             seat.ticket, seat.heard_ms = None, now_ms

@@ -11,7 +11,7 @@ from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceE
 from logd.groups.assignors import UNIFORM
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.group import ClassicGroup, Seat, size_of
-from logd.groups.classic.requests import Answer, Answers, Join, Joined, Sender, Sync
+from logd.groups.classic.requests import Answers, Join, Joined, MemberReply, Sender, Sync
 from logd.groups.group import Group
 from logd.groups.records import (
     ClassicKept,
@@ -68,7 +68,7 @@ class ClassicGroups:
         self._answers.clear()
         return answers
 
-    def answer(self, ticket: int, answer: Answer) -> None:
+    def answer(self, ticket: int, answer: MemberReply) -> None:
         self._answers.append((ticket, answer))
 
     def check_empty(self, group_id: str) -> None:

@@ -70,6 +70,6 @@ class Synced:
     assignment: bytes
 
 
-Answer = Joined | Synced | LogdError
+MemberReply = Joined | Synced | LogdError
 #: By ticket.
-Answers = list[tuple[int, Answer]]
+Answers = list[tuple[int, MemberReply]]

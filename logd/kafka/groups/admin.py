@@ -16,7 +16,7 @@ from logd.groups import (
 )
 from logd.groups.classic.consumers import CONSUMER, encode_assignment, encode_subscription
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import describe_each, group_code, refusal, refused_code
 from logd.kafka.groups.members import by_topic, host_of
@@ -36,7 +36,7 @@ def _protocol_type(group: GroupListing | GroupDescription) -> str:
     return group.protocol_type or (CONSUMER if group.group_epoch else "")
 
 
-async def list_groups(call: Call, request: Fields) -> Fields:
+async def list_groups(call: KafkaCall, request: Fields) -> Fields:
     try:
         found = await call.edge.services.groups.listing(call.caller)
     except LogdError as error:
@@ -64,11 +64,11 @@ def _listed(group: GroupListing) -> Fields:
     }
 
 
-async def describe_groups(call: Call, request: Fields) -> Fields:
+async def describe_groups(call: KafkaCall, request: Fields) -> Fields:
     return await describe_each(call, request, "groups", _describe)
 
 
-async def _describe(call: Call, group_id: str) -> Fields:
+async def _describe(call: KafkaCall, group_id: str) -> Fields:
     groups = call.edge.services.groups
     await groups.wait_loaded(group_id)
     try:
@@ -88,7 +88,7 @@ async def _describe(call: Call, group_id: str) -> Fields:
     }
 
 
-def _member(call: Call, group: GroupDescription, member: MemberDescription) -> Fields:
+def _member(call: KafkaCall, group: GroupDescription, member: MemberDescription) -> Fields:
     metadata, assignment = member.metadata, member.assignment
     if not group.protocol_type:
         # Tools that lack ConsumerGroupDescribe see the other kind of member too.
@@ -105,7 +105,7 @@ def _member(call: Call, group: GroupDescription, member: MemberDescription) -> F
     }
 
 
-async def delete_groups(call: Call, request: Fields) -> Fields:
+async def delete_groups(call: KafkaCall, request: Fields) -> Fields:
     group_ids = dict.fromkeys(request["groups_names"])
     return {
         "results": [
@@ -115,7 +115,7 @@ async def delete_groups(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _delete(call: Call, group_id: str) -> Code:
+async def _delete(call: KafkaCall, group_id: str) -> Code:
     groups = call.edge.services.groups
     await groups.wait_loaded(group_id)
     try:

@@ -12,7 +12,7 @@ from logd_wire.errors import (
 from logd.groups.classic.requests import NO_GENERATION, Join, Sender, Sync
 from logd.groups.records import ClassicMember
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code
 from logd.kafka.groups.coordinator import refused_code
 from logd.kafka.groups.members import client_id_of
@@ -22,7 +22,7 @@ _FIRST_JOIN_WITH_SKIP: Final = 9
 _FIRST_LEAVE_WITH_MANY: Final = 3
 
 
-async def join_group(call: Call, request: Fields) -> Fields:
+async def join_group(call: KafkaCall, request: Fields) -> Fields:
     services = call.edge.services
     await services.groups.wait_loaded(request["group_id"])
     try:
@@ -53,7 +53,7 @@ async def join_group(call: Call, request: Fields) -> Fields:
     }
 
 
-def _join(call: Call, request: Fields) -> Join:
+def _join(call: KafkaCall, request: Fields) -> Join:
     session_ms, rebalance_ms = request["session_timeout_ms"], request["rebalance_timeout_ms"]
     member = ClassicMember(
         member_id=request["member_id"],
@@ -78,7 +78,7 @@ def _sender(request: Fields) -> Sender:
     return Sender(request["group_id"], request["member_id"], instance_id, request["generation_id"])
 
 
-async def sync_group(call: Call, request: Fields) -> Fields:
+async def sync_group(call: KafkaCall, request: Fields) -> Fields:
     services = call.edge.services
     assignments = tuple((each["member_id"], each["assignment"]) for each in request["assignments"])
     sync = Sync(_sender(request), assignments, request["protocol_type"], request["protocol_name"])
@@ -94,7 +94,7 @@ async def sync_group(call: Call, request: Fields) -> Fields:
     }
 
 
-async def heartbeat(call: Call, request: Fields) -> Fields:
+async def heartbeat(call: KafkaCall, request: Fields) -> Fields:
     services = call.edge.services
     await services.groups.wait_loaded(request["group_id"])
     try:
@@ -104,7 +104,7 @@ async def heartbeat(call: Call, request: Fields) -> Fields:
     return {}
 
 
-async def leave_group(call: Call, request: Fields) -> Fields:
+async def leave_group(call: KafkaCall, request: Fields) -> Fields:
     services, has_many = call.edge.services, call.version >= _FIRST_LEAVE_WITH_MANY
     members = [
         (each["member_id"], each.get("group_instance_id") or "")

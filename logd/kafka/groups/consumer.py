@@ -18,7 +18,7 @@ from logd.groups import (
     Partitions,
 )
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code
 from logd.kafka.groups.coordinator import describe_each, explain, refusal, refused_code
 from logd.kafka.groups.members import by_topic, client_id_of, host_of
@@ -28,7 +28,7 @@ _CLASSIC_MEMBER: Final = 0
 _CONSUMER_MEMBER: Final = 1
 
 
-async def heartbeat(call: Call, request: Fields) -> Fields:
+async def heartbeat(call: KafkaCall, request: Fields) -> Fields:
     groups, topics = call.edge.services.groups, request["topic_partitions"]
     owned = None if topics is None else [(each["topic_id"], each["partitions"]) for each in topics]
     await groups.wait_loaded(request["group_id"])
@@ -52,7 +52,7 @@ async def heartbeat(call: Call, request: Fields) -> Fields:
     return response
 
 
-def _said(call: Call, request: Fields) -> Heartbeat:
+def _said(call: KafkaCall, request: Fields) -> Heartbeat:
     member_id, names = request["member_id"], request["subscribed_topic_names"]
     if not member_id and request["member_epoch"] == JOINING:
         member_id = call.edge.services.groups.new_member_id(client_id_of(call))
@@ -73,11 +73,11 @@ def _said(call: Call, request: Fields) -> Heartbeat:
     )
 
 
-async def describe(call: Call, request: Fields) -> Fields:
+async def describe(call: KafkaCall, request: Fields) -> Fields:
     return await describe_each(call, request, "group_ids", _describe)
 
 
-async def _describe(call: Call, group_id: str) -> Fields:
+async def _describe(call: KafkaCall, group_id: str) -> Fields:
     groups = call.edge.services.groups
     await groups.wait_loaded(group_id)
     try:
@@ -97,7 +97,7 @@ async def _describe(call: Call, group_id: str) -> Fields:
     }
 
 
-def _member(call: Call, member: MemberDescription) -> Fields:
+def _member(call: KafkaCall, member: MemberDescription) -> Fields:
     return {
         "member_id": member.member_id,
         "instance_id": member.instance_id,
@@ -113,7 +113,7 @@ def _member(call: Call, member: MemberDescription) -> Fields:
     }
 
 
-def _named(call: Call, partitions: Partitions) -> Fields:
+def _named(call: KafkaCall, partitions: Partitions) -> Fields:
     name_of = call.edge.services.topics.name_of
     return {
         "topic_partitions": [

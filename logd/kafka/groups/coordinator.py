@@ -16,7 +16,7 @@ from logd_wire.errors import (
 )
 
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.rights import authorized_operations
 from logd.model.access import Resource
@@ -48,7 +48,7 @@ _LASTING: Final = frozenset(
 
 
 def group_code(
-    call: Call, error: LogdError, unauthenticated: Code = Code.GROUP_AUTHORIZATION_FAILED
+    call: KafkaCall, error: LogdError, unauthenticated: Code = Code.GROUP_AUTHORIZATION_FAILED
 ) -> Code:
     """The code for a refused request to a coordinator.
 
@@ -62,14 +62,14 @@ def group_code(
     return _code(error, unauthenticated)
 
 
-def refused_code(call: Call, group_id: str, error: LogdError) -> Code:
+def refused_code(call: KafkaCall, group_id: str, error: LogdError) -> Code:
     """As `group_code`, for a request about one group."""
     error = presentable(error, "a Kafka request to a coordinator")
     explain(call, group_id, error)
     return _code(error, Code.GROUP_AUTHORIZATION_FAILED)
 
 
-def explain(call: Call, group_id: str, error: LogdError) -> None:
+def explain(call: KafkaCall, group_id: str, error: LogdError) -> None:
     """Log why a request is refused. Even where a response has a message, few clients show it."""
     passes = error.retriable and not isinstance(error, RebalanceError)
     if error.code in _BLOCKED | _LASTING or not (passes or error.code in _SELF_EXPLAINING):
@@ -88,14 +88,17 @@ def refusal(code: Code, error: LogdError) -> Fields:
     return {"error_code": code, "error_message": message_of(error)}
 
 
-def _warn(call: Call, error: LogdError, where: str = "") -> None:
+def _warn(call: KafkaCall, error: LogdError, where: str = "") -> None:
     client = ascii(call.client_id[:64])
     text = f"refusing the Kafka client {client} at {call.caller.peer}{where}: {message_of(error)}"
     call.edge.warn((where or client, error.code), text)
 
 
 async def describe_each(
-    call: Call, request: Fields, field: str, describe: Callable[[Call, str], Awaitable[Fields]]
+    call: KafkaCall,
+    request: Fields,
+    field: str,
+    describe: Callable[[KafkaCall, str], Awaitable[Fields]],
 ) -> Fields:
     """The response with a description of each group that `field` of the request names."""
     groups, pacer = [], Pacer(call.edge.clock)
@@ -108,7 +111,7 @@ async def describe_each(
     return {"groups": groups}
 
 
-async def find_coordinator(call: Call, request: Fields) -> Fields:
+async def find_coordinator(call: KafkaCall, request: Fields) -> Fields:
     key_type = request["key_type"]
     if call.version < _FIRST_VERSION_WITH_MANY_KEYS:
         return _NOBODY | await _find(call, key_type, request["key"])
@@ -120,7 +123,7 @@ async def find_coordinator(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _find(call: Call, key_type: int, key: str) -> Fields:
+async def _find(call: KafkaCall, key_type: int, key: str) -> Fields:
     if key_type not in (_GROUP_KEY, _TRANSACTION_KEY):
         unknown = InvalidRequestError(
             f"key type {key_type} is not served", hint="use a consumer group"
@@ -146,7 +149,7 @@ async def _find(call: Call, key_type: int, key: str) -> Fields:
     return {name: endpoint[name] for name in ("node_id", "host", "port")}
 
 
-def _not_found_code(call: Call, error: LogdError, *, is_group: bool) -> Code:
+def _not_found_code(call: KafkaCall, error: LogdError, *, is_group: bool) -> Code:
     if isinstance(error, CoordinatorLoadingError):
         # Nodes are missing, and clients retry without showing the message.
         _warn(call, error)

@@ -8,11 +8,11 @@ from logd.groups import (
     MemberDescription,
     Partitions,
 )
-from logd.kafka.edge import Call
+from logd.kafka.edge import KafkaCall
 from logd.model.ids import TopicId
 
 
-def client_id_of(call: Call) -> str:
+def client_id_of(call: KafkaCall) -> str:
     """The client id, cut to what a group stores: Kafka takes any."""
     return "".join(filter(str.isprintable, call.client_id[:CLIENT_ID_CHARACTERS_MAX]))
 

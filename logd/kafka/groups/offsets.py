@@ -21,7 +21,7 @@ from logd.groups import (
     OffsetToCommit,
 )
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call, Pending
+from logd.kafka.edge import Api, KafkaCall, Pending
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import explain, refused_code
 from logd.model.ids import TopicId
@@ -32,13 +32,15 @@ _FIRST_FETCH_WITH_MANY_GROUPS: Final = 8
 _Ids = dict[str, TopicId | LogdError]
 
 
-async def _topic_ids(call: Call, request: Fields) -> _Ids:
+async def _topic_ids(call: KafkaCall, request: Fields) -> _Ids:
     groups = call.edge.services.groups
     await groups.wait_loaded(request["group_id"])
     return await groups.topic_ids(call.caller, (topic["name"] for topic in request["topics"]))
 
 
-async def _outcomes(call: Call, request: Fields, code_for: Callable[[str, int], Code]) -> Fields:
+async def _outcomes(
+    call: KafkaCall, request: Fields, code_for: Callable[[str, int], Code]
+) -> Fields:
     def outcome(name: str, index: int) -> Fields:
         return {"partition_index": index, "error_code": code_for(name, index)}
 
@@ -61,7 +63,7 @@ async def _outcomes(call: Call, request: Fields, code_for: Callable[[str, int], 
 
 
 async def commit(
-    call: Call,
+    call: KafkaCall,
     request: Fields,
     transaction: InTransaction | None = None,
     recode: Callable[[Code, LogdError], Code] = lambda code, _: code,
@@ -128,7 +130,7 @@ async def commit(
 # --- fetch ---------------------------------------------------------------------------------------
 
 
-async def fetch(call: Call, request: Fields) -> Fields:
+async def fetch(call: KafkaCall, request: Fields) -> Fields:
     pacer = Pacer(call.edge.clock)
     fetch_one = partial(_fetch, call, pacer, is_stable=request["require_stable"])
     if call.version < _FIRST_FETCH_WITH_MANY_GROUPS:
@@ -141,7 +143,7 @@ async def fetch(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _fetch(call: Call, pacer: Pacer, asked: Fields, *, is_stable: bool) -> Fields:
+async def _fetch(call: KafkaCall, pacer: Pacer, asked: Fields, *, is_stable: bool) -> Fields:
     stored: dict[str, dict[int, OffsetCommitted | None]] = {}
     unstable: dict[tuple[str, int], Code] = {}
     code = Code.NONE
@@ -177,7 +179,7 @@ async def _fetch(call: Call, pacer: Pacer, asked: Fields, *, is_stable: bool) ->
 
 
 async def _read(
-    call: Call, asked: Fields, *, is_stable: bool
+    call: KafkaCall, asked: Fields, *, is_stable: bool
 ) -> tuple[Sequence[OffsetCommitted], Sequence[OffsetCommitted]]:
     """The group's offsets, and with `is_stable` those that an open transaction would replace."""
     groups, group_id = call.edge.services.groups, asked["group_id"]
@@ -194,7 +196,7 @@ async def _read(
     )
 
 
-def _topic_code(call: Call, name: str) -> Code:
+def _topic_code(call: KafkaCall, name: str) -> Code:
     try:
         call.edge.services.topics.describe(call.caller, name)
     except LogdError as error:
@@ -217,7 +219,7 @@ def _offset(index: int, stored: OffsetCommitted | None, code: Code) -> Fields:
 # --- delete --------------------------------------------------------------------------------------
 
 
-async def delete(call: Call, request: Fields) -> Fields:
+async def delete(call: KafkaCall, request: Fields) -> Fields:
     groups, ids = call.edge.services.groups, await _topic_ids(call, request)
     codes: dict[str, Code] = {}
     try:
@@ -232,7 +234,7 @@ async def delete(call: Call, request: Fields) -> Fields:
 
 
 async def _delete(
-    call: Call, group_id: str, topic_id: TopicId | LogdError, partitions: list[Fields]
+    call: KafkaCall, group_id: str, topic_id: TopicId | LogdError, partitions: list[Fields]
 ) -> Code:
     if isinstance(topic_id, LogdError):
         return code_of(topic_id)

@@ -7,7 +7,7 @@ from typing import Final
 from logd_wire.errors import LogdError, TransactionNotFoundError
 
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of, message_of
 from logd.kafka.groups.coordinator import group_code
 from logd.node.checks import check_count
@@ -19,7 +19,7 @@ from logd.transactions import Description, State
 _STATES: Final = frozenset({*State, "PrepareEpochFence", "Dead"})
 
 
-async def list_transactions(call: Call, request: Fields) -> Fields:
+async def list_transactions(call: KafkaCall, request: Fields) -> Fields:
     try:
         found = await call.edge.services.transactions.listing(call.caller)
     except LogdError as error:
@@ -52,13 +52,13 @@ def _listed(found: Description) -> Fields:
     }
 
 
-def _code(call: Call, error: LogdError) -> Code:
+def _code(call: KafkaCall, error: LogdError) -> Code:
     if isinstance(error, TransactionNotFoundError):
         return Code.TRANSACTIONAL_ID_NOT_FOUND
     return group_code(call, error, Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
 
 
-async def describe_transactions(call: Call, request: Fields) -> Fields:
+async def describe_transactions(call: KafkaCall, request: Fields) -> Fields:
     names = dict.fromkeys(request["transactional_ids"])
     check_count("transactional ids", len(names), OFFSET_QUERIES_MAX)
     return {
@@ -68,7 +68,7 @@ async def describe_transactions(call: Call, request: Fields) -> Fields:
     }
 
 
-async def _describe(call: Call, name: str) -> Fields:
+async def _describe(call: KafkaCall, name: str) -> Fields:
     try:
         found = await call.edge.services.transactions.describe(call.caller, name)
     except LogdError as error:
@@ -81,7 +81,7 @@ async def _describe(call: Call, name: str) -> Fields:
     }
 
 
-async def describe_producers(call: Call, request: Fields) -> Fields:
+async def describe_producers(call: KafkaCall, request: Fields) -> Fields:
     asked: dict[str, dict[int, None]] = {}
     for topic in request["topics"]:
         asked.setdefault(topic["name"], {}).update(dict.fromkeys(topic["partition_indexes"]))
@@ -96,7 +96,7 @@ async def describe_producers(call: Call, request: Fields) -> Fields:
     return {"topics": topics}
 
 
-async def _producers(call: Call, name: str, partition: int) -> Fields:
+async def _producers(call: KafkaCall, name: str, partition: int) -> Fields:
     try:
         found = call.edge.services.records.producers(call.caller, name, partition)
     except LogdError as error:

@@ -6,7 +6,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError
 
-from logd.kafka.edge import Call
+from logd.kafka.edge import KafkaCall
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import group_code
 from logd.transactions import LateRequestError
@@ -33,7 +33,7 @@ _OUTDATED_MEMBER: Final = frozenset(
 )
 
 
-def coordinator_code(call: Call, api: str, error: LogdError) -> Code:
+def coordinator_code(call: KafkaCall, api: str, error: LogdError) -> Code:
     """The code for a request to a transaction's coordinator.
 
     Raises LateRequestError again, which closes the connection without an answer.
@@ -58,7 +58,7 @@ def batch_code(version: int, error: LogdError) -> Code:
     return Code.NOT_ENOUGH_REPLICAS if code is Code.CONCURRENT_TRANSACTIONS else code
 
 
-def offsets_code(call: Call, code: Code, error: LogdError) -> Code:
+def offsets_code(call: KafkaCall, code: Code, error: LogdError) -> Code:
     """The code in TxnOffsetCommit for an error that has `code` in OffsetCommit."""
     if code in _OUTDATED_MEMBER:
         return Code.ILLEGAL_GENERATION

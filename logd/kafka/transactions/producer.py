@@ -14,7 +14,7 @@ from logd_wire.errors import AuthError, ErrorCode, LogdError
 
 from logd.groups import InTransaction
 from logd.kafka.codec import Fields
-from logd.kafka.edge import Api, Call
+from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups import offsets
 from logd.kafka.transactions.codes import coordinator_code, offsets_code
@@ -37,14 +37,14 @@ def _next(producer: ProducerEpoch) -> Fields:
     return {"producer_id": producer.producer_id, "producer_epoch": producer.epoch}
 
 
-def _connection(call: Call, transactional_id: str) -> int:
+def _connection(call: KafkaCall, transactional_id: str) -> int:
     """The number that a request of V1 carries. The request ends the silence behind offsets."""
     call.session.idle_ms_max = 0
     initialized, number = call.session.initialized
     return max(call.session.number, number if initialized == transactional_id else 0)
 
 
-async def init_producer_id(call: Call, request: Fields) -> Fields:
+async def init_producer_id(call: KafkaCall, request: Fields) -> Fields:
     """It is heard on any connection: a late one can fence a producer, but tear no transaction."""
     name, transactions = request["transactional_id"], call.edge.services.transactions
     if not name:
@@ -61,7 +61,7 @@ async def init_producer_id(call: Call, request: Fields) -> Fields:
     return _next(told.producer)
 
 
-async def _idempotent_producer(call: Call) -> Fields:
+async def _idempotent_producer(call: KafkaCall) -> Fields:
     """Without a transactional id, a producer that has an id gets a new one, as from Kafka."""
     try:
         producer_id, epoch = await call.edge.services.records.init_producer_id(call.caller)
@@ -75,7 +75,7 @@ async def _idempotent_producer(call: Call) -> Fields:
     return {"producer_id": producer_id, "producer_epoch": epoch}
 
 
-async def add_partitions(call: Call, request: Fields) -> Fields:
+async def add_partitions(call: KafkaCall, request: Fields) -> Fields:
     name, topics = request["v3and_below_transactional_id"], request["v3and_below_topics"]
     asked = [(topic["name"], index) for topic in topics for index in topic["partitions"]]
     try:
@@ -105,7 +105,7 @@ async def add_partitions(call: Call, request: Fields) -> Fields:
     }
 
 
-async def add_offsets(call: Call, request: Fields) -> Fields:
+async def add_offsets(call: KafkaCall, request: Fields) -> Fields:
     name = request["transactional_id"]
     try:
         await call.edge.services.transactions.add_offsets(
@@ -122,7 +122,7 @@ async def add_offsets(call: Call, request: Fields) -> Fields:
     return {}
 
 
-async def end(call: Call, request: Fields) -> Fields:
+async def end(call: KafkaCall, request: Fields) -> Fields:
     name, is_v2 = request["transactional_id"], call.version >= _FIRST_VERSION_OF_V2
     try:
         producer = await call.edge.services.transactions.end(
@@ -138,7 +138,7 @@ async def end(call: Call, request: Fields) -> Fields:
     return _next(producer)
 
 
-async def commit_offsets(call: Call, request: Fields) -> Fields:
+async def commit_offsets(call: KafkaCall, request: Fields) -> Fields:
     named = Transactional(request["transactional_id"], adds=call.version >= _FIRST_VERSION_OF_V2)
     response = await offsets.commit(
         call,

@@ -20,9 +20,9 @@ from logd.rpc.peers.parts import after_parts, is_large, parts_of
 from logd.rpc.peers.values import decode_sender, encode_sender, malformed
 from logd.runtime.by_type import OneOf, Schema, snake_case_names
 from logd.runtime.peers import PeerIdentity
-from logd.runtime.relay_frames import Answer, Append, Attach, Call, Done, Say
+from logd.runtime.relay_frames import Append, Attach, Done, RelayAnswer, RelayCall, Say
 
-Item = TypeVar("Item", bound=Call | Answer)
+Item = TypeVar("Item", bound=RelayCall | RelayAnswer)
 
 #: A frame ends with the item that takes it beyond this estimate.
 FRAME_BYTES: Final = MIB
@@ -30,16 +30,16 @@ _ITEM_BYTES: Final = 1_000
 
 
 @cache
-def _calls() -> OneOf[Call]:
-    return OneOf(Schema({}, {}), snake_case_names(get_args(Call)))
+def _calls() -> OneOf[RelayCall]:
+    return OneOf(Schema({}, {}), snake_case_names(get_args(RelayCall)))
 
 
 @cache
-def _answers() -> OneOf[Answer]:
+def _answers() -> OneOf[RelayAnswer]:
     return OneOf(Schema({}, {}), {Done: "done", WorkResponse: "work"})
 
 
-def _size(item: Call | Answer) -> int:
+def _size(item: RelayCall | RelayAnswer) -> int:
     match item:
         case Append():
             return len(item.batch)
@@ -53,7 +53,7 @@ def _size(item: Call | Answer) -> int:
             return 0
 
 
-def _batch(item: Call | Answer) -> bytes:
+def _batch(item: RelayCall | RelayAnswer) -> bytes:
     if isinstance(item, Append):
         return item.batch
     return item.records if isinstance(item, WorkResponse) else b""
@@ -87,7 +87,7 @@ class PeerRelayStream:
         self._channel = channel
         self._stream = channel.stream(RELAY)
 
-    async def write(self, calls: Sequence[tuple[int, Call]]) -> None:
+    async def write(self, calls: Sequence[tuple[int, RelayCall]]) -> None:
         for some in _frames(calls):
             frame = pb.RelayRequest()
             for number, whole in some:
@@ -105,7 +105,7 @@ class PeerRelayStream:
             self._introduction = None
         await self._stream.write(frame)
 
-    async def read(self) -> Sequence[tuple[int, Answer]] | None:
+    async def read(self) -> Sequence[tuple[int, RelayAnswer]] | None:
         frame, large = await after_parts(await self._stream.read(), self._stream.read)
         if frame is None:
             return None
@@ -129,7 +129,7 @@ class PeerRelaySource:
         self._stream = stream
         self._first = [first]
 
-    async def read(self) -> Sequence[tuple[int, Call]] | None:
+    async def read(self) -> Sequence[tuple[int, RelayCall]] | None:
         first = self._first.pop() if self._first else await self._stream.read()
         frame, large = await after_parts(first, self._stream.read)
         if frame is None:
@@ -138,7 +138,7 @@ class PeerRelaySource:
         calls = _calls_in(frame)
         return [(number, _with_batch(call, large)) for number, call in calls] if large else calls
 
-    async def write(self, answers: Sequence[tuple[int, Answer]]) -> None:
+    async def write(self, answers: Sequence[tuple[int, RelayAnswer]]) -> None:
         for some in _frames(answers):
             frame = pb.RelayResponse()
             for number, answer in some:
@@ -153,13 +153,13 @@ class PeerRelaySource:
             await self._stream.write(frame)
 
 
-def _calls_in(frame: pb.RelayRequest) -> list[tuple[int, Call]]:
+def _calls_in(frame: pb.RelayRequest) -> list[tuple[int, RelayCall]]:
     if len(frame.calls) > FRAME_BYTES // _ITEM_BYTES + 1:
         malformed(f"{len(frame.calls)} relayed calls in one frame")
     return [(each.number, _call(each)) for each in frame.calls]
 
 
-def _call(message: pb.RelayCall) -> Call:
+def _call(message: pb.RelayCall) -> RelayCall:
     call = _calls().read(message)
     if call is None:
         malformed("a relayed call of no kind that this version knows")
@@ -174,7 +174,7 @@ def _call(message: pb.RelayCall) -> Call:
     return call
 
 
-def _answer(message: pb.RelayAnswer, large: bytes) -> Answer:
+def _answer(message: pb.RelayAnswer, large: bytes) -> RelayAnswer:
     answer = _answers().read(message)
     if large and isinstance(answer, WorkResponse):
         answer = answer._replace(records=large)

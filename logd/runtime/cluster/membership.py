@@ -51,7 +51,7 @@ from logd.runtime.quorum.evictor import Evictor
 from logd.runtime.quorum.leader_calls import LeaderCalls
 from logd.runtime.quorum.log_member import LogMember
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.quorum.raft_store import Found, RaftStore
+from logd.runtime.quorum.raft_store import RaftStore, StoredRaftState
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.move_limit import MoveLimit
@@ -225,7 +225,7 @@ class Membership:
             spawn=self._spawn,
         )
 
-    def _open_store(self) -> tuple[RaftStore, Found]:
+    def _open_store(self) -> tuple[RaftStore, StoredRaftState]:
         store, found = open_store(self._directory, self._log_member(), self._ports.clock.wall_ms())
         self._found = found.entries
         return store, found

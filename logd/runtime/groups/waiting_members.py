@@ -7,7 +7,7 @@ import contextlib
 import itertools
 from collections.abc import Iterable, Iterator
 
-from logd.groups.classic.requests import Answer
+from logd.groups.classic.requests import MemberReply
 
 
 class WaitingMembers:
@@ -15,10 +15,10 @@ class WaitingMembers:
 
     def __init__(self) -> None:
         self._tickets = itertools.count()
-        self._waiting: dict[int, asyncio.Future[Answer | None]] = {}
+        self._waiting: dict[int, asyncio.Future[MemberReply | None]] = {}
 
     @contextlib.contextmanager
-    def ticket(self) -> Iterator[tuple[int, asyncio.Future[Answer | None]]]:
+    def ticket(self) -> Iterator[tuple[int, asyncio.Future[MemberReply | None]]]:
         ticket = next(self._tickets)
         self._waiting[ticket] = asyncio.get_running_loop().create_future()
         try:
@@ -26,7 +26,7 @@ class WaitingMembers:
         finally:
             del self._waiting[ticket]
 
-    def answer(self, answers: Iterable[tuple[int, Answer | None]]) -> None:
+    def answer(self, answers: Iterable[tuple[int, MemberReply | None]]) -> None:
         for ticket, answer in answers:
             future = self._waiting.get(ticket)
             if future is not None and not future.done():

@@ -37,7 +37,7 @@ from logd.runtime.messages.relay import (
     no_answer,
 )
 from logd.runtime.messages.shared_batches import SharedEncoder
-from logd.runtime.relay_frames import Answer, Append, Done
+from logd.runtime.relay_frames import Append, Done, RelayAnswer
 
 NewProducer = Callable[[], Awaitable[tuple[int, int]]]
 
@@ -228,7 +228,7 @@ class QueueProducer:
             flight.call[0].cancel(flight.call[1])
             self._failed(flight, no_answer())
 
-    def _on_answer(self, answer: Answer) -> None:
+    def _on_answer(self, answer: RelayAnswer) -> None:
         flight = self._flight
         assert flight is not None
         if isinstance(answer, Done):

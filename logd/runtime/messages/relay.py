@@ -29,10 +29,10 @@ from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.relay_server import RelayServerStream
 from logd.runtime.peers import PeerTransport
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.relay_frames import Answer, Call, Cancel, Done, RelayStream, UnaryCall
+from logd.runtime.relay_frames import Cancel, Done, RelayAnswer, RelayCall, RelayStream, UnaryCall
 from logd.runtime.signal import until_either_ends, within
 
-OnAnswer = Callable[[Answer], None]
+OnAnswer = Callable[[RelayAnswer], None]
 
 #: How long one attempt may take, and how long a queue that cannot be reached is tried.
 ATTEMPT_MS: Final = 10_000
@@ -43,7 +43,7 @@ def backoff_ms(failures: int) -> int:
     return min(5 << min(failures, 6), 250)
 
 
-def error_of(answer: Answer) -> LogdError:
+def error_of(answer: RelayAnswer) -> LogdError:
     """For an answer that is not of the kind which its call expects."""
     if isinstance(answer, LogdError):
         return answer
@@ -66,12 +66,12 @@ class RelayChannel:
 
     is_local = True
 
-    def __init__(self, send: Callable[[int, Call], None]) -> None:
+    def __init__(self, send: Callable[[int, RelayCall], None]) -> None:
         self.send = send
         self._numbers = itertools.count(1)
         self._callbacks: dict[int, OnAnswer] = {}
 
-    def start(self, call: Call, on_answer: OnAnswer) -> int:
+    def start(self, call: RelayCall, on_answer: OnAnswer) -> int:
         number = next(self._numbers)
         self._callbacks[number] = on_answer
         self.send(number, call)
@@ -81,7 +81,7 @@ class RelayChannel:
         if self._callbacks.pop(number, None):
             self.send(number, Cancel())
 
-    def on_answer(self, number: int, answer: Answer) -> None:
+    def on_answer(self, number: int, answer: RelayAnswer) -> None:
         if callback := self._callbacks.get(number):
             if not isinstance(answer, WorkResponse) or answer.ended:
                 del self._callbacks[number]
@@ -93,7 +93,7 @@ class RelayChannel:
 
     async def ask(self, call: UnaryCall, timeout_ms: int = ATTEMPT_MS) -> Done:
         """Raises LogdError."""
-        future: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[RelayAnswer] = asyncio.get_running_loop().create_future()
         number = self.start(
             call, lambda answer: None if future.done() else future.set_result(answer)
         )
@@ -115,10 +115,10 @@ class _RemoteChannel(RelayChannel):
 
     def __init__(self) -> None:
         super().__init__(self._queue)
-        self._unsent: list[tuple[int, Call]] = []
+        self._unsent: list[tuple[int, RelayCall]] = []
         self._changed = asyncio.Event()
 
-    def _queue(self, number: int, call: Call) -> None:
+    def _queue(self, number: int, call: RelayCall) -> None:
         self._unsent.append((number, call))
         self._changed.set()
 

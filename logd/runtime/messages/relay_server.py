@@ -22,7 +22,7 @@ from logd.runtime.messages.local_queues import LocalQueues, WaitingCall
 from logd.runtime.ports import Task
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.link import FRAME_BYTES, Link
-from logd.runtime.relay_frames import Answer, Call, Done, RelaySource
+from logd.runtime.relay_frames import Done, RelayAnswer, RelayCall, RelaySource
 from logd.runtime.signal import Signal, until_either_ends
 
 #: Bytes of records that a session is sent before it gives credit back.
@@ -34,10 +34,10 @@ _DONE: Final = Done()
 
 async def serve_relay(local: LocalQueues, source: RelaySource) -> None:
     """Answer another node until its stream ends."""
-    answers: list[tuple[int, Answer]] = []
+    answers: list[tuple[int, RelayAnswer]] = []
     changed, written = asyncio.Event(), Signal()
 
-    def answer(number: int, answer: Answer) -> None:
+    def answer(number: int, answer: RelayAnswer) -> None:
         answers.append((number, answer))
         changed.set()
 
@@ -54,7 +54,7 @@ async def serve_relay(local: LocalQueues, source: RelaySource) -> None:
             del some
             written.set()
 
-    async def flushed(response: Answer) -> None:
+    async def flushed(response: RelayAnswer) -> None:
         while any(each is response for _, each in answers):
             await written.next.wait()
 
@@ -85,10 +85,10 @@ class RelayServerStream:
     def __init__(
         self,
         local: LocalQueues,
-        answer: Callable[[int, Answer], None],
+        answer: Callable[[int, RelayAnswer], None],
         *,
         is_local: bool = False,
-        flushed: Callable[[Answer], Awaitable[None]] | None = None,
+        flushed: Callable[[RelayAnswer], Awaitable[None]] | None = None,
     ) -> None:
         """`flushed` waits until an answer is taken for writing."""
         self._flushed = flushed
@@ -105,7 +105,7 @@ class RelayServerStream:
     def _loop(self) -> asyncio.AbstractEventLoop:
         return asyncio.get_running_loop()
 
-    def on_call(self, number: int, call: Call) -> None:
+    def on_call(self, number: int, call: RelayCall) -> None:
         if isinstance(call, calls.Say):
             if session := self._sessions.get(number):
                 session.say(call)
@@ -143,7 +143,7 @@ class RelayServerStream:
             self.on_call(number, calls.Cancel())
 
     async def _run(self, number: int, call: WaitingCall | calls.Attach) -> None:
-        answer: Answer
+        answer: RelayAnswer
         try:
             if isinstance(call, calls.Attach):
                 answer = await self._run_session(number, call)
@@ -154,7 +154,7 @@ class RelayServerStream:
         self._tasks.pop(number, None)
         self._answer(number, answer)
 
-    async def _run_session(self, number: int, call: calls.Attach) -> Answer:
+    async def _run_session(self, number: int, call: calls.Attach) -> RelayAnswer:
         dispatcher = await self._local.dispatcher(call.attach.topic_id)
         link = dispatcher.attach(
             call.attach, call.first, self._local.budget, call.terms, is_local=self._is_local

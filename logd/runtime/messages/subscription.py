@@ -33,7 +33,7 @@ from logd.model.work import (
 from logd.runtime.messages.relay import RETRY_TIMEOUT_MS, Relay, RelayChannel, backoff_ms, error_of
 from logd.runtime.messages.relay_server import CREDIT_BYTES
 from logd.runtime.records.budget import Account, ByteBudget
-from logd.runtime.relay_frames import Answer, Attach, Say
+from logd.runtime.relay_frames import Attach, RelayAnswer, Say
 from logd.runtime.signal import Signal, Wake
 
 #: How long the messages of a client stay leased after its node and the queue's leader have died.
@@ -401,7 +401,7 @@ class Subscription:
             )
         return frame
 
-    def _on_answer(self, response: Answer) -> None:
+    def _on_answer(self, response: RelayAnswer) -> None:
         if not isinstance(response, WorkResponse):
             self._failed(error_of(response))
             return

@@ -16,7 +16,7 @@ from logd.queues.queue import LAZY_MS
 from logd.runtime.ports import Disk
 from logd.runtime.queues import event_scan
 from logd.runtime.queues.driver import QueueDriver
-from logd.runtime.queues.event_scan import EventScan, Found
+from logd.runtime.queues.event_scan import EventScan, FoundEvent
 from logd.runtime.queues.event_seals import last_offset, sealed, without_seal
 from logd.runtime.signal import wait_until
 
@@ -27,7 +27,7 @@ NOW: Final = -1
 class EventPage(NamedTuple):
     """The answer to one call."""
 
-    events: list[Found]
+    events: list[FoundEvent]
     cursor: EventCursor
     at_end: bool
     now_ms: int
@@ -146,7 +146,7 @@ class EventReader:
         self._headers = scan.headers or self._headers
         return self._page(list(map(self._judged, found)), behind, end)
 
-    def _judged(self, found: Found) -> Found:
+    def _judged(self, found: FoundEvent) -> FoundEvent:
         """Only the state knows which arrivals were duplicates."""
         event = found.event
         # A deferred record counts as a duplicate at its arrival, and becomes a job later.
@@ -155,8 +155,8 @@ class EventReader:
             return found._replace(event=event._replace(kind="deduplicated", reason="", delay_ms=0))
         return found
 
-    def _page(self, events: list[Found], cursor: EventCursor, end: int) -> EventPage:
-        events = [Found(event, self._sealed(behind), label) for event, behind, label in events]
+    def _page(self, events: list[FoundEvent], cursor: EventCursor, end: int) -> EventPage:
+        events = [FoundEvent(event, self._sealed(behind), label) for event, behind, label in events]
         cursor = self._sealed(cursor)
         if offset_ms := self._state.schedules.calendar_offset_ms:
             events = [

@@ -34,7 +34,7 @@ class Label(NamedTuple):
     name: bytes = b""
 
 
-class Found(NamedTuple):
+class FoundEvent(NamedTuple):
     """One event as a reader gets it."""
 
     event: Event
@@ -77,7 +77,7 @@ class EventScan:
         #: The batches that it has read, by their last offsets.
         self.headers: dict[int, BatchHeader] = {}
 
-    def page(self, cursor: EventCursor, limit: int) -> tuple[list[Found], EventCursor]:
+    def page(self, cursor: EventCursor, limit: int) -> tuple[list[FoundEvent], EventCursor]:
         """At most `limit` events, and the cursor of the next page."""
         if cursor.offset < self._view.start_offset:
             if cursor.turn:
@@ -98,8 +98,8 @@ class EventScan:
                     return
             size = min(4 * size, CHUNK_BYTES)
 
-    def _events(self, cursor: EventCursor, limit: int) -> tuple[list[Found], EventCursor]:
-        found: list[Found] = []
+    def _events(self, cursor: EventCursor, limit: int) -> tuple[list[FoundEvent], EventCursor]:
+        found: list[FoundEvent] = []
         for header, turn in self._batches(cursor.offset):
             self.headers[header.last_offset] = header
             if cursor.turn and not header.records_count:
@@ -110,7 +110,7 @@ class EventScan:
             if turn and self._is_next(header.base_offset, turn, cursor):
                 here = cursor._replace(offset=header.base_offset)
                 for event, behind in events_in(turn, header.max_timestamp, here):
-                    found.append(Found(event, behind))
+                    found.append(FoundEvent(event, behind))
                     if len(found) == limit:
                         return found, behind
                     cursor = behind
@@ -140,12 +140,12 @@ class EventScan:
 
 
 def _labelled(
-    view: LogView, found: list[Found], cursor: EventCursor
-) -> tuple[list[Found], EventCursor]:
+    view: LogView, found: list[FoundEvent], cursor: EventCursor
+) -> tuple[list[FoundEvent], EventCursor]:
     """The first events with their labels, as many as fit into a page and into `SCAN_BYTES`."""
     holders = {each.event.holder for each in found if each.event.deduplication_id}
     labels = _Labels(view, sorted({each.event.offset for each in found} | holders))
-    page: list[Found] = []
+    page: list[FoundEvent] = []
     size = 0
     for event, behind, _ in found:
         if size > PAGE_BYTES or labels.is_spent_for(event.offset):
@@ -153,7 +153,7 @@ def _labelled(
         label = labels.of(event.offset)
         holder_id = labels.of(event.holder).id if event.deduplication_id else b""
         page.append(
-            Found(event._replace(holder_id=holder_id) if holder_id else event, behind, label)
+            FoundEvent(event._replace(holder_id=holder_id) if holder_id else event, behind, label)
         )
         size += len(event.deduplication_id) + len(holder_id)
         size += _EVENT_BYTES + len(event.data) + len(label.id) + len(label.name)

@@ -43,7 +43,7 @@ from logd.runtime.ports import Clock, Disk, Rng, Spawn, Task
 from logd.runtime.quorum.log_member import LogMember, SnapshotMachine
 from logd.runtime.quorum.pending import Pending, led_no_more, lost
 from logd.runtime.quorum.raft_reading import StoredEntry, read_view
-from logd.runtime.quorum.raft_store import Found, RaftStore
+from logd.runtime.quorum.raft_store import RaftStore, StoredRaftState
 from logd.runtime.quorum.snapshot_taker import SnapshotTaker
 from logd.runtime.quorum.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from logd.runtime.quorum.snapshots import Snapshot
@@ -88,7 +88,7 @@ class ConsensusDriver:
         disk: Disk,
         clock: Clock,
         rng: Rng,
-        open_store: Callable[[], tuple[RaftStore, Found]],
+        open_store: Callable[[], tuple[RaftStore, StoredRaftState]],
         machine: SnapshotMachine,
         on_fatal: Callable[[BaseException], None],
         transport: PeerTransport | None = None,
@@ -137,7 +137,7 @@ class ConsensusDriver:
         self._task = spawn(self._run(), "consensus")
         self._task.add_done_callback(lambda _: self._caught_up.set())
 
-    def _make_core(self, found: Found) -> RaftCore:
+    def _make_core(self, found: StoredRaftState) -> RaftCore:
         member = self._member
         return RaftCore(
             member.identity,

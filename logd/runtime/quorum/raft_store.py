@@ -79,7 +79,7 @@ VotersOf = Callable[[Sequence[bytes]], Voters | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class StoredRaftState:
     """What was durable at the opening; `entries` follow the snapshot, or are the whole log."""
 
     hard_state: HardState | None
@@ -108,7 +108,7 @@ class RaftStore:
     @classmethod
     def open(
         cls, files: Files, *, clean: bool, now_ms: int, voters_of: VotersOf
-    ) -> tuple[RaftStore, Found]:
+    ) -> tuple[RaftStore, StoredRaftState]:
         """Open or make the store. ConfigError or StorageFailedError say why it cannot be used."""
         hard_state = None
         if files.exists(HARD_STATE):
@@ -137,7 +137,9 @@ class RaftStore:
         with contextlib.suppress(OSError, StorageFullError):
             # What recovery kept from beyond the ledger is durable now. A save tells it otherwise.
             store._note_durable()
-        return store, Found(hard_state, snapshot, _read_entries(log.view, point, voters_of))
+        return store, StoredRaftState(
+            hard_state, snapshot, _read_entries(log.view, point, voters_of)
+        )
 
     @property
     def view(self) -> LogView:

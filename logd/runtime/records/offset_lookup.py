@@ -12,7 +12,7 @@ from logd.runtime.records.partition import Partition
 
 #: The start of a log, its end, the record with the largest timestamp, or the first record at or
 #: after a time in ms.
-Place = Literal["earliest", "latest", "max_time"] | int
+OffsetTarget = Literal["earliest", "latest", "max_time"] | int
 
 
 class OffsetLookup:
@@ -23,7 +23,7 @@ class OffsetLookup:
         self._disk = disk
         self.leader_epoch = partition.leader_epoch
 
-    async def find(self, place: Place, *, read_committed: bool = False) -> tuple[int, int]:
+    async def find(self, place: OffsetTarget, *, read_committed: bool = False) -> tuple[int, int]:
         """Offset and timestamp below the readable end; -1 where there is none."""
         partition = self._partition
         view = partition.view

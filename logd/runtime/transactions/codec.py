@@ -16,7 +16,7 @@ from logd_wire.errors import DataLossError, ErrorCode, LogdError
 
 from logd.model.ids import TopicPartitionId
 from logd.model.transactions import ProducerEpoch
-from logd.transactions import Ended, Entry, Record, State
+from logd.transactions import Ended, Record, State, TransactionEntry
 
 VERSION: Final = 1
 #: Version, state; producer id and epoch of `producer`, `previous_producer` and `last` (-1: none);
@@ -92,7 +92,7 @@ def decode_record(key: bytes | None, value: bytes | None) -> Record:
         ) from None
 
 
-def _decode_entry(value: bytes) -> Entry:
+def _decode_entry(value: bytes) -> TransactionEntry:
     fields = _FIXED.unpack_from(value)
     _, state, producer_id, epoch, previous_id, previous_epoch, last_id, last_epoch = fields[:8]
     committed, raised, timeout_ms, changed_ms, started_ms, ongoing, owed = fields[8:]
@@ -110,7 +110,7 @@ def _decode_entry(value: bytes) -> Entry:
         last = _new(Ended, (_new(ProducerEpoch, (last_id, last_epoch)), committed, raised))
     state = _STATES[state]
     return _new(
-        Entry,
+        TransactionEntry,
         (state, producer, timeout_ms, changed_ms, previous, last, started_ms, partitions, unmarked),
     )
 

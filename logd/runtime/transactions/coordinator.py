@@ -37,7 +37,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.transactions.driver import TRANSACTION_RECORDS, Handle, TransactionDriver
 from logd.runtime.transactions.marker_writer import MarkerContext, WriteMarkers
-from logd.transactions import Entry, NoProducerIdError, Transactions, refusals
+from logd.transactions import NoProducerIdError, TransactionEntry, Transactions, refusals
 from logd.transactions.machine import FIRST_EXPIRY_MS
 
 T = TypeVar("T")
@@ -259,20 +259,20 @@ class TransactionCoordinator:
         verdicts = await driver.read(lambda machine: machine.verdicts(leftovers))
         return driver.serial, verdicts
 
-    async def entry(self, name: str) -> Entry:
+    async def entry(self, name: str) -> TransactionEntry:
         """The committed state of an id; raises TransactionNotFoundError."""
         if not self.is_in_use:
             raise refusals.unknown(name)
         driver = await self._driver(partition_of(name))
         return await driver.read(lambda machine: machine.entry(name))
 
-    async def listing(self, *, only_open: bool = False) -> list[tuple[str, Entry]]:
+    async def listing(self, *, only_open: bool = False) -> list[tuple[str, TransactionEntry]]:
         """The ids that this node coordinates, sorted. Raises CoordinatorLoadingError rather than
         lack some."""
         if not self.is_in_use:
             return []
         await wait_loaded(self._coordinators.all_drivers, self._clock)
-        listed: list[tuple[str, Entry]] = []
+        listed: list[tuple[str, TransactionEntry]] = []
         for driver in self._coordinators.all_drivers():
             with contextlib.suppress(NotCoordinatorError):
                 listed += await driver.read(lambda machine: machine.entries(only_open=only_open))

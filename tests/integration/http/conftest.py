@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from logd.http.connection import Handler, HttpLimits
+from logd.http.connection import HttpHandler, HttpLimits
 from logd.http.messages import Request, Response, text_response
 from logd.http.server import HttpServer
 
@@ -88,7 +88,9 @@ class Client:
 
 
 @asynccontextmanager
-async def web(handler: Handler | None = None, limits: HttpLimits = LIMITS) -> AsyncIterator[Web]:
+async def web(
+    handler: HttpHandler | None = None, limits: HttpLimits = LIMITS
+) -> AsyncIterator[Web]:
     """Serve on a free port; without a `handler` every path is answered with its own length."""
     asked: list[Request] = []
 

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from logd.kafka.apis import APIS
-from logd.kafka.connection import OWED_MAX, Phase
+from logd.kafka.connection import OWED_MAX, ConnectionPhase
 from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.kafka.stream import Stream
@@ -206,7 +206,7 @@ async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
 
 async def test_the_sweep_reaches_the_connections_of_every_piece(kafka, monkeypatch):
     monkeypatch.setattr("logd.node.tcp_listener._SWEPT_PER_ITERATION", 2)
-    monkeypatch.setitem(PHASE_TIMEOUTS_MS, Phase.RECEIVING, 0)
+    monkeypatch.setitem(PHASE_TIMEOUTS_MS, ConnectionPhase.RECEIVING, 0)
     clients = [await kafka.connect() for _ in range(5)]
     await eventually(lambda: kafka.server.connections == 5)
     clients[-1].writer.write(struct.pack(">ihh", 1_000, 0, 9))

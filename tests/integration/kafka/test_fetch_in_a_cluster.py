@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.metadata import TransferLeader
 from logd.node.logins.origin import Origin
@@ -23,7 +23,7 @@ def test_a_session_is_told_of_each_change_of_leadership():
         own, other, _ = topic.partitions[0].replicas
         node, last = cluster.processes[own].node, {"session_id": 0, "session_epoch": 0}
         edge = KafkaEdge(node.services, cluster.clock, dict.fromkeys((1, 2, 3), "node:1"))
-        session = Session(edge, Origin(ME.peer))
+        session = KafkaSession(edge, Origin(ME.peer))
 
         async def told(**fields):
             fields = {"min_bytes": 1, "max_wait_ms": 60_000} | last | fields

@@ -12,7 +12,7 @@ from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
 from logd.kafka.fetch_cache import STALE_MS
 from logd.kafka.fetch_table import FetchTable
-from logd.node.poller import Poller
+from logd.node.poller import PositionReader
 from logd.rpc.edge import Edge
 from logd.rpc.methods import build_methods
 from logd.runtime.pacing import paced
@@ -137,7 +137,7 @@ async def test_a_large_fetch_request_is_followed_with_pauses(kafka, monkeypatch)
             row.answer = b""
         done({})
 
-    monkeypatch.setattr(Poller, "poll", poll)
+    monkeypatch.setattr(PositionReader, "poll", poll)
     client, many = await kafka.connect(), fetching("t", *[0] * 4_000)
     gone = [{"topic": "t", "partitions": list(range(1, 4_000))}]
     apart = [{"topic": "t", "partitions": [each]} for each in many["topics"][0]["partitions"]]

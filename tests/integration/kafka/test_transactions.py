@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.kafka.transactions.producer import OFFSETS_SILENCE_MS
 from logd.node.logins.origin import Origin
@@ -27,7 +27,7 @@ class Producer:
     @classmethod
     async def start(cls, cluster, timeout_ms=60_000):
         edge = KafkaEdge(services_of(cluster), cluster.clock, {1: "k:1"})
-        producer = cls(partial(call_in, Session(edge, Origin("test"))))
+        producer = cls(partial(call_in, KafkaSession(edge, Origin("test"))))
         await producer.call("CreateTopics", 7, topics=[NEW_TOPIC])
         for key_type, key in enumerate("gx"):
             found = await producer.call("FindCoordinator", 2, key=key, key_type=key_type)
@@ -154,7 +154,7 @@ def test_other_refusals():
 
 def test_where_transactions_are_switched_off_a_client_fails_at_once():
     async def scenario(cluster):
-        session = Session(KafkaEdge(services_of(cluster), cluster.clock), Origin("test"))
+        session = KafkaSession(KafkaEdge(services_of(cluster), cluster.clock), Origin("test"))
         found = await call_in(session, "FindCoordinator", 2, key="x", key_type=1)
         assert found["error_code"] == Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         assert "transactions.enabled" in found["error_message"]
@@ -203,7 +203,9 @@ def test_followers_describe_producers_too():
         await cluster.producer().send_and_wait("t", b"v")
         topics = [{"name": "t", "partition_indexes": [0]}]
         for node in (1, 2, 3):
-            session = Session(KafkaEdge(services_of(cluster, node), cluster.clock), Origin("test"))
+            session = KafkaSession(
+                KafkaEdge(services_of(cluster, node), cluster.clock), Origin("test")
+            )
             response = await call_in(session, "DescribeProducers", 0, topics=topics)
             assert [len(each) for each in column(response, "active_producers")] == [1]
 

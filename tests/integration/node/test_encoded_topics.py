@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from logd_proto.v1 import log_pb2
 
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.metadata import TopicImage
 from logd.node.encoded_topics import SLICE_PARTITIONS, EncodedTopics
 from logd.node.logins.origin import Origin
@@ -88,7 +88,7 @@ class Ports:
         self._grpc = HandshakeHandlers(Edge(services, cluster.clock, None))
 
     async def kafka(self, caller, version=12, topics=None, **fields):
-        session = Session(self._kafka, Origin("test"))
+        session = KafkaSession(self._kafka, Origin("test"))
         session.caller = caller
         return (await call_in(session, "Metadata", version, topics=topics, **fields))["topics"]
 

@@ -19,7 +19,7 @@ import demo
 import providers
 import saga
 from logd_client import Producer
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client.sql import Database
 
 from tests.integration.orders.scenes import recipes
@@ -34,7 +34,7 @@ counts = contextvars.ContextVar("counts", default=False)
 
 def die_at(step):
     steps = itertools.count(1)
-    commit, request = Connection.commit, providers._request
+    commit, request = PooledConnection.commit, providers._request
 
     def reach():
         if counts.get() and next(steps) == step:
@@ -45,7 +45,7 @@ def die_at(step):
         await commit(self)
         reach()
 
-    Connection.commit = counted_commit
+    PooledConnection.commit = counted_commit
     providers._request = lambda *arguments: contextvars.Context().run(request, *arguments)
     counts.set(True)
 

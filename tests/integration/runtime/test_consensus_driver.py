@@ -23,7 +23,7 @@ from logd.runtime.peers import PeerAnswer, PeerCall, SnapshotChunk
 from logd.runtime.quorum import snapshot_taker
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.log_member import LogMember
-from logd.runtime.quorum.raft_store import Found, RaftStore
+from logd.runtime.quorum.raft_store import RaftStore, StoredRaftState
 from logd.runtime.quorum.snapshots import Snapshot, encode_snapshot
 from logd.storage import DataDirectory, MemoryFiles
 from logd.testing.clock import SimClock
@@ -137,7 +137,7 @@ class Node:
             address_of=lambda node: voter(node).address,
         )
 
-    def _open(self) -> tuple[RaftStore, Found]:
+    def _open(self) -> tuple[RaftStore, StoredRaftState]:
         return RaftStore.open(self.files, clean=False, now_ms=0, voters_of=voters_of)
 
     async def start(self) -> None:

@@ -13,7 +13,7 @@ import traceback
 from logd_client import App, Consumer, Producer, TopicPartition
 from logd_client._engine.jobs.planned_jobs import JobSender
 from logd_client._engine.transactional import TransactionalEngine
-from logd_client._sql.connection import Connection
+from logd_client._sql.connection import PooledConnection
 from logd_client._sql.link import Link
 from logd_client._sql.store import Store
 from logd_client.sql import Database, Outbox, idempotent
@@ -40,7 +40,7 @@ def die_at(step):
         setattr(owner, name, wrapper)
 
     counted(Link, "execute")
-    counted(Connection, "_call_driver")
+    counted(PooledConnection, "_call_driver")
     counted(TransactionalEngine, "commit", flushes=True)
     counted(JobSender, "_produce")
 

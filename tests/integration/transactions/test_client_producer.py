@@ -18,7 +18,7 @@ from logd_client import (
     TransactionAbortedError,
     TransactionStateError,
 )
-from logd_client._engine.cluster import Connection
+from logd_client._engine.cluster import NodeConnection
 
 from tests.integration.transactions.client_scenes import (
     IN,
@@ -263,7 +263,7 @@ async def test_a_timeout_above_the_nodes_limit_is_refused_at_once(cluster):
 
 
 def test_a_node_of_an_earlier_release_is_named(monkeypatch):
-    ready = Connection.ready
+    ready = NodeConnection.ready
 
     async def without_the_feature(self):
         hello = await ready(self)
@@ -276,7 +276,7 @@ def test_a_node_of_an_earlier_release_is_named(monkeypatch):
             await write(await writer(cluster), 1)
         assert refused.value.code is ErrorCode.UNSUPPORTED_VERSION
 
-    monkeypatch.setattr(Connection, "ready", without_the_feature)
+    monkeypatch.setattr(NodeConnection, "ready", without_the_feature)
     scenario()
 
 

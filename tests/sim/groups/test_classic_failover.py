@@ -10,7 +10,7 @@ import pytest
 
 from logd.groups.classic.consumers import assigned, encode_assignment
 from logd.kafka.apis import APIS
-from logd.kafka.edge import Call, KafkaEdge, Session
+from logd.kafka.edge import KafkaCall, KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.kafka.framing import decode_request
 from logd.node.logins.origin import Origin
@@ -41,7 +41,7 @@ async def call_at(cluster, node_id, api, version, **fields):
 
     async def handle():
         response = await APIS[api].handler(
-            Call(edge, ME, Session(edge, Origin(ME.peer)), version, "test"), request
+            KafkaCall(edge, ME, KafkaSession(edge, Origin(ME.peer)), version, "test"), request
         )
         return {"error_code": 0} | (response if isinstance(response, dict) else await response)
 

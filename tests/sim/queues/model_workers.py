@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Session
+from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, WorkSession
 from logd_wire import decode_batch
 from logd_wire.errors import LogdError
 
@@ -110,7 +110,7 @@ class Stream:
 class Worker:
     def __init__(self, world, number):
         self.number = number
-        self.session = Session(number, world.rng.choice((1_500, 1_500, 3_000, 9_000)))
+        self.session = WorkSession(number, world.rng.choice((1_500, 1_500, 3_000, 9_000)))
         #: Its own latest stream, and the one that a leader has attached last.
         self.stream = self.served = None
         self.cut_until = 0.0

@@ -19,7 +19,7 @@ from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, LogIndex, NodeId
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.image_codec import decode_image
-from logd.runtime.quorum.raft_store import Found
+from logd.runtime.quorum.raft_store import StoredRaftState
 from logd.runtime.quorum.snapshots import Snapshot
 from logd.testing.disk import CrashError
 from tests.sim.raft.clock import DriftingClock
@@ -58,7 +58,7 @@ class WatchedDriver(ConsensusDriver):
 
     # --- the start
 
-    def _make_core(self, found: Found) -> RaftCore:
+    def _make_core(self, found: StoredRaftState) -> RaftCore:
         world = self.world
         if self._member.founder and (found.hard_state is None or not found.hard_state.term):
             world.found(self.voter)
@@ -74,7 +74,7 @@ class WatchedDriver(ConsensusDriver):
             setattr(core, name, self._looking(core, name))
         return core
 
-    def _shadow(self, found: Found) -> Disk:
+    def _shadow(self, found: StoredRaftState) -> Disk:
         disk, world = Disk(self.disk.directory_id), self.world
         disk.hard_state = found.hard_state
         if found.snapshot is not None:
@@ -91,7 +91,7 @@ class WatchedDriver(ConsensusDriver):
             self._fault(f"has a snapshot {meta} of what was never committed")
         return Contents(meta, state.digest)
 
-    def _check_found(self, found: Found) -> None:
+    def _check_found(self, found: StoredRaftState) -> None:
         """What was durable before is there again, but for what a save under way took back."""
         old, saving = self.disk, self.machine.saving
         before, now = old.hard_state, found.hard_state

@@ -8,7 +8,7 @@ from logd_proto.v1 import log_pb2
 from logd_wire import iter_headers
 from logd_wire.errors import ErrorCode
 
-from logd.kafka.edge import KafkaEdge, Session
+from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.kafka.fetch import fetch
 from logd.kafka.schema import SCHEMAS
@@ -68,7 +68,7 @@ class KafkaReader(Reader):
 
     async def read(self):
         rng, edge = self.rng, KafkaEdge(self.node.services, self.checker.cluster.clock)
-        session = Session(edge, Origin(self.caller.peer))
+        session = KafkaSession(edge, Origin(self.caller.peer))
         session.caller, self.version = self.caller, rng.choice([4, 11, 12, 17])
         self.terms = {
             "isolation_level": int(self.committed),

@@ -9,14 +9,14 @@ from logd_client._core.consumer.group_member import (
     JOIN,
     LEAVE,
     LEAVE_FOR_A_WHILE,
-    Answer,
     Beat,
     Change,
     GiveUp,
     GroupMember,
+    HeartbeatAnswer,
     Held,
     Lost,
-    Phase,
+    MemberPhase,
     Subscription,
     TakeUp,
 )
@@ -37,9 +37,11 @@ def held(number: int, topic_id: bytes = b"1") -> Held:
 P0, P1, P2 = held(0), held(1), held(2)
 
 
-def answer(epoch: int, *assigned: Held, unchanged: bool = False, interval: float = -1) -> Answer:
+def answer(
+    epoch: int, *assigned: Held, unchanged: bool = False, interval: float = -1
+) -> HeartbeatAnswer:
     assignment = None if unchanged else frozenset(assigned)
-    return Answer(epoch, INTERVAL_MS if interval < 0 else interval, SESSION_MS, assignment)
+    return HeartbeatAnswer(epoch, INTERVAL_MS if interval < 0 else interval, SESSION_MS, assignment)
 
 
 def beat_of(member: GroupMember, now_ms: float) -> Beat:
@@ -131,7 +133,7 @@ def test_the_session_counts_from_the_heartbeat_that_was_sent() -> None:
     assert member.tick(10 + SESSION_MS - 1) == []
     (change,) = member.tick(10 + SESSION_MS)
     assert isinstance(change, Lost) and change.partitions == (P0,)
-    assert (member.phase, member.deadline_ms, member.held) == (Phase.JOINING, -math.inf, {})
+    assert (member.phase, member.deadline_ms, member.held) == (MemberPhase.JOINING, -math.inf, {})
     assert beat_of(member, 10 + SESSION_MS).epoch == JOIN
 
 
@@ -187,7 +189,7 @@ def test_an_answer_that_comes_a_session_late_is_none() -> None:
     beat = beat_of(member, 10)
     (change,) = member.on_answer(beat, answer(2, P0, P1), 10 + SESSION_MS)
     assert isinstance(change, Lost) and change.partitions == (P0,)
-    assert member.phase is Phase.JOINING
+    assert member.phase is MemberPhase.JOINING
 
 
 def test_after_a_failure_everything_is_said_again() -> None:
@@ -213,7 +215,7 @@ def test_some_refusals_are_final(code: ErrorCode) -> None:
     member = joined(P0)
     changes = member.on_failure(beat_of(member, 10), error_for(code, "no"), 20)
     assert changes == [Lost((P0,), "no")]
-    assert member.phase is Phase.FAILED
+    assert member.phase is MemberPhase.FAILED
     assert member.failure is not None and member.failure.code is code
     assert member.next_beat(10_000) is None
     assert member.next_deadline_ms() == math.inf
@@ -232,7 +234,7 @@ def test_a_static_member_waits_for_the_session_of_its_predecessor() -> None:
     member.subscribe(SUBSCRIPTION, 0)
     unreleased = error_for(ErrorCode.UNRELEASED_INSTANCE_ID, "another one lives")
     now_ms = 0.0
-    while member.phase is Phase.JOINING:
+    while member.phase is MemberPhase.JOINING:
         beat = member.next_beat(now_ms)
         if beat is not None:
             assert member.on_failure(beat, unreleased, now_ms) in (
@@ -252,11 +254,11 @@ def test_it_leaves_when_it_may_speak_again(static: bool, epoch: int) -> None:
     goodbye = beat_of(member, 20)
     assert goodbye == Beat(20, epoch)
     member.on_answer(kept, answer(1, unchanged=True), 21)
-    assert member.phase is Phase.LEAVING
+    assert member.phase is MemberPhase.LEAVING
     member.on_failure(goodbye, NetworkError("gone"), 25)
     goodbye = beat_of(member, 1_025)
     member.on_answer(goodbye, answer(epoch, unchanged=True), 1_030)
-    assert (member.phase, member.held, member.next_beat(9_000)) == (Phase.OUT, {}, None)
+    assert (member.phase, member.held, member.next_beat(9_000)) == (MemberPhase.OUT, {}, None)
 
 
 def test_a_join_that_is_under_way_is_left_after_its_answer() -> None:

@@ -1,6 +1,6 @@
 """The decisions of a transactional producer that no cluster in a test brings about."""
 
-from logd_client._core.producer.transaction import Phase, Transactions
+from logd_client._core.producer.transaction import TransactionPhase, Transactions
 from logd_client.transaction_values import TransactionId
 from logd_wire.errors import AuthError, NetworkError, TransactionNotFoundError
 
@@ -24,7 +24,7 @@ def test_a_commit_that_was_asked_for_stays_owed_until_it_is_answered():
         assert not machine.on_refusal(error)
         machine.fail(progress, error)
         assert not machine.abort(progress)
-        assert (machine.phase, machine.begin()) == (Phase.COMMITTING, None)
+        assert (machine.phase, machine.begin()) == (TransactionPhase.COMMITTING, None)
     machine.on_ended(SECOND)
     assert (progress.failure, machine.last) == (None, (FIRST, True))
 
@@ -41,7 +41,7 @@ def test_an_ended_transaction_cannot_touch_the_next():
 
 def test_an_id_that_the_coordinator_has_forgotten_is_taken_anew():
     machine, progress = committing()
-    for phase in (Phase.ABORTING, Phase.NEW):
+    for phase in (TransactionPhase.ABORTING, TransactionPhase.NEW):
         assert machine.on_refusal(TransactionNotFoundError("unknown"))
         assert (machine.phase, progress.committed) == (phase, False)
     machine.on_initialized(TransactionId(8, 0), None)

@@ -1,14 +1,14 @@
 """A worker's session and its windows, frame by frame."""
 
 import pytest
-from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Session
+from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, WorkSession
 from logd_client._core.jobs.work_windows import Windows
 from logd_client._engine.jobs.work_link import request_of
 from logd_proto.v1.queue_pb2 import WorkResponse
 
 
 def holding(*offsets, **fields):
-    session = Session(7, 30_000)
+    session = WorkSession(7, 30_000)
     session.window = 10
     session.connect()
     session.frame(0)
@@ -116,7 +116,7 @@ def test_the_window_is_the_handlers_and_what_they_just_finished(limited, job_byt
 
 
 def test_a_session_that_was_passed_over_is_offered_the_next_idle_handler_alone():
-    windows, sessions = Windows(), [Session(1, 1000), Session(2, 1000)]
+    windows, sessions = Windows(), [WorkSession(1, 1000), WorkSession(2, 1000)]
     for session in sessions:
         windows.add(session)
     windows.passed_over(sessions[1])

@@ -1,11 +1,11 @@
 """The windows of a worker whose queues have limits of their own."""
 
-from logd_client._core.jobs.work_session import Session
+from logd_client._core.jobs.work_session import WorkSession
 from logd_client._core.jobs.work_shares import Shares
 
 
 def shared():
-    shares, sessions = Shares(), [Session(1, 30_000, name) for name in ("free", "a", "b")]
+    shares, sessions = Shares(), [WorkSession(1, 30_000, name) for name in ("free", "a", "b")]
     for session in sessions:
         shares.add(session)
     for name in "ab":

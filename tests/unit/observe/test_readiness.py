@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.observe import NodeFacts, Phase, QuorumStatus, find_reasons
+from logd.observe import NodeFacts, NodePhase, QuorumStatus, find_reasons
 from logd.observe.readiness import WRITE_STALLED_MS
 
 STATUS = QuorumStatus(
@@ -19,7 +19,7 @@ STATUS = QuorumStatus(
     voters=(NodeId(0), NodeId(1), NodeId(2)),
 )
 WELL = NodeFacts(
-    phase=Phase.SERVING,
+    phase=NodePhase.SERVING,
     status=STATUS,
     registered=True,
     in_session=True,
@@ -40,15 +40,15 @@ def test_a_node_that_is_well_is_ready() -> None:
 @pytest.mark.parametrize(
     ("facts", "expected"),
     [
-        (replace(WELL, phase=Phase.STARTING), ["starting"]),
-        (replace(WELL, phase=Phase.STOPPING), ["stopping"]),
-        (replace(WELL, phase=Phase.FAILED), ["failed"]),
+        (replace(WELL, phase=NodePhase.STARTING), ["starting"]),
+        (replace(WELL, phase=NodePhase.STOPPING), ["stopping"]),
+        (replace(WELL, phase=NodePhase.FAILED), ["failed"]),
         (replace(WELL, status=replace(STATUS, leader_id=None)), ["no_leader"]),
         (replace(WELL, status=replace(STATUS, caught_up=False)), ["not_caught_up"]),
-        (replace(WELL, phase=Phase.JOINING), ["joining"]),
-        (replace(WELL, phase=Phase.JOINING, waits_for="it waits for 2"), ["joining"]),
+        (replace(WELL, phase=NodePhase.JOINING), ["joining"]),
+        (replace(WELL, phase=NodePhase.JOINING, waits_for="it waits for 2"), ["joining"]),
         (
-            replace(WELL, phase=Phase.JOINING, waits_for="it waits for 2", is_overdue=True),
+            replace(WELL, phase=NodePhase.JOINING, waits_for="it waits for 2", is_overdue=True),
             ["no_cluster"],
         ),
         (replace(WELL, registered=False), ["not_registered"]),
@@ -79,10 +79,10 @@ def test_everything_that_is_wrong_is_told_at_once() -> None:
 
 
 def test_who_waits_says_for_whom() -> None:
-    (reason,) = find_reasons(NodeFacts(Phase.JOINING, "waiting for node 2"))
+    (reason,) = find_reasons(NodeFacts(NodePhase.JOINING, "waiting for node 2"))
     assert reason.message == "waiting for node 2"
 
 
 def test_before_and_after_serving_nothing_else_is_told() -> None:
-    for phase in (Phase.STARTING, Phase.JOINING, Phase.STOPPING, Phase.FAILED):
+    for phase in (NodePhase.STARTING, NodePhase.JOINING, NodePhase.STOPPING, NodePhase.FAILED):
         assert len(names(NodeFacts(phase))) == 1

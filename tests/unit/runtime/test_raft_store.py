@@ -20,7 +20,7 @@ from logd.consensus.log_types import (
     Voters,
 )
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
-from logd.runtime.quorum.raft_store import Found, RaftStore
+from logd.runtime.quorum.raft_store import RaftStore, StoredRaftState
 from logd.runtime.quorum.snapshots import Snapshot, encode_snapshot
 from logd.storage import DataDirectory, MemoryFiles
 
@@ -62,7 +62,7 @@ def new_files() -> MemoryFiles:
     return files
 
 
-def open_store(files: MemoryFiles, *, clean: bool = False) -> tuple[RaftStore, Found]:
+def open_store(files: MemoryFiles, *, clean: bool = False) -> tuple[RaftStore, StoredRaftState]:
     return RaftStore.open(files, clean=clean, now_ms=0, voters_of=voters_of)
 
 
@@ -79,7 +79,7 @@ def receive(store: RaftStore, taken: Snapshot, part_bytes: int = 300) -> None:
     assert store.snapshots.finish_received(taken.meta) == taken
 
 
-def reopen(files: MemoryFiles) -> Found:
+def reopen(files: MemoryFiles) -> StoredRaftState:
     files.kill()
     return open_store(files)[1]
 
@@ -365,7 +365,7 @@ def _install_below(store: RaftStore) -> None:
 BEFORE = tuple(run_of(0, 8, 1))
 
 
-def _fits(found: Found, step: Step) -> bool:
+def _fits(found: StoredRaftState, step: Step) -> bool:
     """Whether this is the state before the step, after it, or one in between."""
     entries = found.entries
     if step is _append:

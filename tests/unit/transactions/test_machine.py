@@ -16,11 +16,11 @@ from logd.runtime.transactions.codec import decode_record, encode_record
 from logd.transactions import (
     PARTITIONS_MAX,
     Ended,
-    Entry,
     LateRequestError,
     NoProducerIdError,
     Record,
     State,
+    TransactionEntry,
     Transactions,
 )
 
@@ -264,7 +264,7 @@ def test_what_a_leader_is_told_of_a_leftover():
     assert rig.machine.verdicts([Leftover(B, 10, 1)]) == [Verdict.ABORTED]
 
 
-ENTRY = Entry(
+ENTRY = TransactionEntry(
     State.ONGOING, ProducerEpoch(1, 2), 3, 4, None, Ended(ProducerEpoch(1, 1), True), 5, (A,), (B,)
 )
 STORED = bytes.fromhex(

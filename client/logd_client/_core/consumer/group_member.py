@@ -60,7 +60,7 @@ class Subscription:
     pattern: str = ""
 
 
-class Phase(Enum):
+class MemberPhase(Enum):
     """Where a member stands. FAILED is final: the group will not have it."""
 
     OUT = "out"
@@ -84,7 +84,7 @@ class Beat(NamedTuple):
     wait_ms: float = 0.0
 
 
-class Answer(NamedTuple):
+class HeartbeatAnswer(NamedTuple):
     """The coordinator's answer to a heartbeat. `assignment` None: unchanged."""
 
     epoch: int
@@ -134,7 +134,7 @@ class GroupMember:
         """`session_ms` counts until the coordinator has said which one is in force."""
         self.member_id = member_id
         self.static = static
-        self.phase = Phase.OUT
+        self.phase = MemberPhase.OUT
         self.epoch = JOIN
         self.subscription = Subscription()
         #: What was not given up; a dict keeps the order in which it came.
@@ -168,22 +168,22 @@ class GroupMember:
     @property
     def settled(self) -> bool:
         """Whether it holds exactly what it shall hold."""
-        return self.phase is Phase.STABLE and self._target == self.held.keys()
+        return self.phase is MemberPhase.STABLE and self._target == self.held.keys()
 
     # ---- what the application wants ------------------------------------------------------------
 
     def subscribe(self, subscription: Subscription, now_ms: float) -> None:
         """Be a member with this subscription; joins, also after `leave`."""
         self.subscription = subscription
-        if self.phase is Phase.OUT:
+        if self.phase is MemberPhase.OUT:
             self._join(now_ms)
         self._beat_at_ms = now_ms
 
     def leave(self, now_ms: float) -> None:
         """Be a member no longer. What was held must have been finished with."""
         self._drop_all()
-        if self.phase in (Phase.JOINING, Phase.STABLE):
-            self.phase = Phase.LEAVING
+        if self.phase in (MemberPhase.JOINING, MemberPhase.STABLE):
+            self.phase = MemberPhase.LEAVING
             self._attempts = 0
             self._beat_at_ms = now_ms
 
@@ -194,20 +194,20 @@ class GroupMember:
             self._giving_up.discard(partition)
         self._beat_at_ms = now_ms
         # It may have come back meanwhile.
-        return self._reconcile() if self.phase is Phase.STABLE else []
+        return self._reconcile() if self.phase is MemberPhase.STABLE else []
 
     # ---- time ----------------------------------------------------------------------------------
 
     def next_deadline_ms(self) -> float:
         """When `tick` or `next_beat` has something to do; infinity: not by itself."""
-        if self.phase in (Phase.OUT, Phase.FAILED):
+        if self.phase in (MemberPhase.OUT, MemberPhase.FAILED):
             return math.inf
         beat_ms = math.inf if self._is_busy() else self._beat_at_ms
-        return min(beat_ms, self.deadline_ms if self.phase is Phase.STABLE else math.inf)
+        return min(beat_ms, self.deadline_ms if self.phase is MemberPhase.STABLE else math.inf)
 
     def tick(self, now_ms: float) -> list[Change]:
         """Everything is lost once nothing was heard for a session, or giving up took too long."""
-        if self.phase is not Phase.STABLE or now_ms < self.deadline_ms:
+        if self.phase is not MemberPhase.STABLE or now_ms < self.deadline_ms:
             return []
         why = f"the coordinator was not heard for {self.session_ms / 1000:g} s (session_timeout_ms)"
         if now_ms < self._heard_until_ms:
@@ -224,13 +224,13 @@ class GroupMember:
         if self._is_busy() or now_ms < self._beat_at_ms:
             return None
         match self.phase:
-            case Phase.OUT | Phase.FAILED:
+            case MemberPhase.OUT | MemberPhase.FAILED:
                 return None
-            case Phase.LEAVING:
+            case MemberPhase.LEAVING:
                 beat = self._goodbye(now_ms)
-            case Phase.JOINING:
+            case MemberPhase.JOINING:
                 beat = Beat(now_ms, JOIN, True, self.subscription, frozenset())
-            case Phase.STABLE:
+            case MemberPhase.STABLE:
                 beat = self._usual_beat(now_ms)
         self._in_flight = beat
         self._beat_at_ms = math.inf
@@ -248,7 +248,7 @@ class GroupMember:
 
     def hurry(self, now_ms: float) -> None:
         """Somebody has reason to think that there is news."""
-        if self.phase in (Phase.JOINING, Phase.STABLE):
+        if self.phase in (MemberPhase.JOINING, MemberPhase.STABLE):
             self._beat_at_ms = min(self._beat_at_ms, now_ms)
 
     def _is_busy(self) -> bool:
@@ -268,19 +268,19 @@ class GroupMember:
 
     # ---- what the coordinator says -------------------------------------------------------------
 
-    def on_answer(self, beat: Beat, answer: Answer, now_ms: float) -> list[Change]:
+    def on_answer(self, beat: Beat, answer: HeartbeatAnswer, now_ms: float) -> list[Change]:
         """The coordinator took `beat`."""
         if self._in_flight is not beat:
             return []
         self._in_flight = None
         self._attempts = 0
-        if self.phase is Phase.LEAVING:
+        if self.phase is MemberPhase.LEAVING:
             return self._on_left(beat, now_ms)
         deadline_ms = beat.sent_ms + answer.session_ms
         if now_ms >= deadline_ms:
             return self._rejoin(now_ms, now_ms, "the coordinator's answer came a session late")
-        if self.phase is Phase.JOINING:
-            self.phase = Phase.STABLE
+        if self.phase is MemberPhase.JOINING:
+            self.phase = MemberPhase.STABLE
             self._target = frozenset()
         self._was_told(beat)
         if answer.epoch != self.epoch:
@@ -322,7 +322,7 @@ class GroupMember:
         self._said_subscription = self._said_owned = None
         self._attempts += 1
         retry_ms = now_ms + self._backoff.delay_ms(self._attempts, self._rng)
-        if self.phase is Phase.LEAVING:
+        if self.phase is MemberPhase.LEAVING:
             if isinstance(error, RebalanceError | InvalidRequestError):
                 # Whoever is not known does not have to leave.
                 return self._on_left(beat, now_ms)
@@ -332,7 +332,7 @@ class GroupMember:
         if self._waits_for_predecessor(error, now_ms):
             return []
         if _is_final(error):
-            self.phase, self.failure = Phase.FAILED, error
+            self.phase, self.failure = MemberPhase.FAILED, error
             return self._lose(error.message)
         if isinstance(error, RebalanceError):
             return self._rejoin(now_ms, retry_ms, error.message)
@@ -341,7 +341,10 @@ class GroupMember:
     def _waits_for_predecessor(self, error: LogdError, now_ms: float) -> bool:
         """Whether the process before this one, under the same instance id, counts as alive still:
         it may have crashed, and its session goes on."""
-        if error.code is not ErrorCode.UNRELEASED_INSTANCE_ID or self.phase is not Phase.JOINING:
+        if (
+            error.code is not ErrorCode.UNRELEASED_INSTANCE_ID
+            or self.phase is not MemberPhase.JOINING
+        ):
             return False
         wait_ms = _SESSIONS_OF_PREDECESSOR * self.session_ms
         return now_ms < self._joining_since_ms + wait_ms
@@ -364,7 +367,7 @@ class GroupMember:
         return changes
 
     def _join(self, now_ms: float) -> None:
-        self.phase = Phase.JOINING
+        self.phase = MemberPhase.JOINING
         self._joining_since_ms = now_ms
         self.epoch = JOIN
         self._attempts = 0
@@ -397,7 +400,7 @@ class GroupMember:
             # That was an ordinary one, under way when the member decided to leave.
             self._beat_at_ms = now_ms
             return []
-        self.phase = Phase.OUT
+        self.phase = MemberPhase.OUT
         self.epoch = JOIN
         self._beat_at_ms = math.inf
         return []

@@ -26,8 +26,8 @@ class Backlog:
     reader: PartitionReader
     #: The reader's `starts` when these were taken.
     starts: int
-    #: By `Call.number`. Unlike a dict, it finds its first entry at once after many deletions.
-    unfinished: OrderedDict[int, Call] = field(default_factory=OrderedDict)
+    #: By `RecordCall.number`. Unlike a dict, it finds its first entry at once after many deletions.
+    unfinished: OrderedDict[int, RecordCall] = field(default_factory=OrderedDict)
     size_bytes: int = 0
     #: This includes calls whose records were discarded meanwhile.
     running: int = 0
@@ -37,12 +37,12 @@ class Backlog:
     #: When the limit drops to 0, because the partition is handed back.
     deadline_s: float = math.inf
     #: Calls whose turn came while the partition could not run any.
-    parked: list[Call] = field(default_factory=list)
+    parked: list[RecordCall] = field(default_factory=list)
     #: When the reader's buffer is dropped if the backlog is still full; None: it is not full.
     drop_buffer_s: float | None = None
 
     @property
-    def first(self) -> Call | None:
+    def first(self) -> RecordCall | None:
         return next(iter(self.unfinished.values()), None)
 
     @property
@@ -62,7 +62,7 @@ class Backlog:
 
 
 @dataclass(slots=True, eq=False)
-class Call:
+class RecordCall:
     """One record, not deserialized, on its way through the handler."""
 
     backlog: Backlog
@@ -96,9 +96,9 @@ class KeyScheduler:
         self.running = 0
         self._numbers = count()
         #: Only the first call of a key is ready, parked, running or waiting for a retry.
-        self._by_key: dict[Key, deque[Call]] = {}
-        self._ready: list[tuple[int, Call]] = []
-        self._retries: list[tuple[float, int, Call]] = []
+        self._by_key: dict[Key, deque[RecordCall]] = {}
+        self._ready: list[tuple[int, RecordCall]] = []
+        self._retries: list[tuple[float, int, RecordCall]] = []
 
     @property
     def next_retry_s(self) -> float:
@@ -107,7 +107,7 @@ class KeyScheduler:
     def add(self, backlog: Backlog, records: Iterable[Record[Any, Any]]) -> None:
         for record in records:
             key = None if record.key is None else (backlog.reader.tp, record.key)
-            call = Call(backlog, record, next(self._numbers), key, _size_of(record))
+            call = RecordCall(backlog, record, next(self._numbers), key, _size_of(record))
             backlog.unfinished[call.number] = call
             backlog.size_bytes += call.size_bytes
             if key in self._by_key:
@@ -117,7 +117,7 @@ class KeyScheduler:
                 self._by_key[key] = deque([call])
             self._make_ready(call)
 
-    def start_next(self, now_s: float, may_run: Callable[[Backlog], bool]) -> Call | None:
+    def start_next(self, now_s: float, may_run: Callable[[Backlog], bool]) -> RecordCall | None:
         """Return the next call, which counts as running until `stopped`."""
         while self.next_retry_s <= now_s:
             self._make_ready(heappop(self._retries)[2])
@@ -140,19 +140,19 @@ class KeyScheduler:
         while backlog.parked:
             self._make_ready(backlog.parked.pop())
 
-    def stopped(self, call: Call) -> None:
+    def stopped(self, call: RecordCall) -> None:
         """The call has ended. Its record stays unfinished, and keeps its key."""
         call.runs = False
         self.running -= 1
         call.backlog.running -= 1
 
-    def retry(self, call: Call, at_s: float) -> None:
+    def retry(self, call: RecordCall, at_s: float) -> None:
         self.stopped(call)
         if call.backlog.deadline_s < math.inf:
             call.backlog.limit = min(call.backlog.limit, call.number)
         heappush(self._retries, (at_s, call.number, call))
 
-    def finish(self, call: Call) -> None:
+    def finish(self, call: RecordCall) -> None:
         """The call has ended, and the next record of its key may follow."""
         self.stopped(call)
         if call.backlog.unfinished.pop(call.number, None):
@@ -182,7 +182,7 @@ class KeyScheduler:
                 if calls[0] is not before[0]:
                     self._make_ready(calls[0])
 
-    def _make_ready(self, call: Call) -> None:
+    def _make_ready(self, call: RecordCall) -> None:
         heappush(self._ready, (call.number, call))
 
 

@@ -15,9 +15,9 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ConfigError
 
-Place = tuple[int, ...]
-OLDEST: Final[Place] = (0,)
-NOW: Final[Place] = (-1,)
+EventPosition = tuple[int, ...]
+OLDEST: Final[EventPosition] = (0,)
+NOW: Final[EventPosition] = (-1,)
 
 _NUMBER: Final = "[0-9]{1,18}"
 _CURSOR: Final = rf"[0-9a-f]{{8}}(?:_{_NUMBER}(?:(?:\.{_NUMBER}){{2,3}})?)+"
@@ -26,8 +26,8 @@ _CURSOR: Final = rf"[0-9a-f]{{8}}(?:_{_NUMBER}(?:(?:\.{_NUMBER}){{2,3}})?)+"
 class Start(NamedTuple):
     """What `since` means: the places of the first partitions, and that of all others."""
 
-    rest: Place
-    places: tuple[Place, ...] = ()
+    rest: EventPosition
+    places: tuple[EventPosition, ...] = ()
     #: Of the queue that the places are in.
     tag: str = ""
 

@@ -6,19 +6,19 @@ import heapq
 import itertools
 import math
 
-from logd_client._core.jobs.work_session import Session
+from logd_client._core.jobs.work_session import WorkSession
 
 
 class Agenda:
     """A heap of sessions by their earliest deadline."""
 
     def __init__(self) -> None:
-        self._due_ms: dict[Session, float] = {}
+        self._due_ms: dict[WorkSession, float] = {}
         #: An entry whose time is not the session's deadline any more is void.
-        self._heap: list[tuple[float, int, Session]] = []
+        self._heap: list[tuple[float, int, WorkSession]] = []
         self._order = itertools.count()
 
-    def add(self, session: Session, due_ms: float) -> None:
+    def add(self, session: WorkSession, due_ms: float) -> None:
         """An earlier deadline stays."""
         if due_ms < self._due_ms.get(session, math.inf):
             self._due_ms[session] = due_ms
@@ -31,7 +31,7 @@ class Agenda:
             heapq.heappop(heap)
         return heap[0][0] if heap else math.inf
 
-    def take_due(self, now_ms: float) -> list[Session]:
+    def take_due(self, now_ms: float) -> list[WorkSession]:
         due = []
         while self.next_ms <= now_ms:
             due.append(heapq.heappop(self._heap)[2])

@@ -55,7 +55,7 @@ class Failed(NamedTuple):
 
 
 #: An answer of bytes settles the job, and is its result.
-Answer = bytes | Retried | Failed
+RunResult = bytes | Retried | Failed
 RETURNED: Final = Retried(counts=False)
 
 
@@ -125,7 +125,13 @@ class Run:
     )
 
     def __init__(  # noqa: PLR0917 (made by `map`)
-        self, session: Session, now_ms: float, offset: int, failures: int, losses: int, record: Any
+        self,
+        session: WorkSession,
+        now_ms: float,
+        offset: int,
+        failures: int,
+        losses: int,
+        record: Any,
     ) -> None:
         self.session = session
         #: When it arrived or, once `started`, when it started.
@@ -172,7 +178,7 @@ class Linger:
         self._settled_ms = now_ms
 
 
-class Session:
+class WorkSession:
     """The state machine of a worker's session at one partition.
 
     Times are monotonic milliseconds.
@@ -210,7 +216,7 @@ class Session:
         #: The number of the latest lease, and the number and window that the leader was last told.
         self._received = self._told_received = self._told_window = 0
         #: The answers that are in no frame yet, by offset.
-        self._answers: dict[int, Answer] = {}
+        self._answers: dict[int, RunResult] = {}
         self._progress = Reports()
         #: The frames that the leader has to confirm, each with the time when it was sent.
         self._unconfirmed: deque[tuple[Frame, float]] = deque()
@@ -235,7 +241,7 @@ class Session:
 
     # ---- what the worker does ----------------------------------------------------------------
 
-    def answer(self, run: Run, answer: Answer) -> None:
+    def answer(self, run: Run, answer: RunResult) -> None:
         """End `run`. Nothing is sent if the leader has said that its lease is over."""
         offset = run.offset
         if self.held.get(offset) is run:
@@ -306,8 +312,8 @@ class Session:
         self._unconfirmed.clear()
         self._pings.clear()
 
-    def _sent_answers(self) -> dict[int, Answer]:
-        answers: dict[int, Answer] = {}
+    def _sent_answers(self) -> dict[int, RunResult]:
+        answers: dict[int, RunResult] = {}
         for frame, _ in self._unconfirmed:
             answers |= {**frame.settled, **frame.retried, **frame.failed}
         return answers

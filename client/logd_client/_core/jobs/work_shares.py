@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd_client._core.jobs.work_session import Session
+from logd_client._core.jobs.work_session import WorkSession
 from logd_client._core.jobs.work_windows import Windows
 
 #: How many handlers, and the name of the share. All queues in one share divide its handlers.
@@ -21,12 +21,12 @@ class Shares:
         self.changed = self._common.changed
         self._limited: dict[_Share, Windows] = {}
         self._limits: dict[str, dict[str, int]] = {}
-        self._homes: dict[Session, Windows] = {}
+        self._homes: dict[WorkSession, Windows] = {}
 
-    def of(self, session: Session) -> Windows:
+    def of(self, session: WorkSession) -> Windows:
         return self._homes.get(session, self._common)
 
-    def add(self, session: Session) -> None:
+    def add(self, session: WorkSession) -> None:
         home = self._common
         if limits := self._limits.get(session.queue):
             share = min((handlers, name) for name, handlers in limits.items())
@@ -35,7 +35,7 @@ class Shares:
         self._homes[session] = home
         home.add(session)
 
-    def remove(self, session: Session) -> None:
+    def remove(self, session: WorkSession) -> None:
         self._homes.pop(session).remove(session)
 
     def limit(self, queue: str, share: str, handlers: int | None) -> None:

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Collection
 from typing import Final
 
-from logd_client._core.jobs.work_session import Session
+from logd_client._core.jobs.work_session import WorkSession
 
 #: A worker fetches ahead as many jobs as it has run within this time.
 RECENT_MS: Final = 100.0
@@ -36,22 +36,22 @@ class Windows:
     """
 
     def __init__(self) -> None:
-        self._paces: dict[Session, _Pace] = {}
-        self._finished: deque[tuple[float, Session, int]] = deque()
+        self._paces: dict[WorkSession, _Pace] = {}
+        self._finished: deque[tuple[float, WorkSession, int]] = deque()
         #: In order, each with the end of its turn once that has begun.
-        self._turns: dict[Session, float] = {}
+        self._turns: dict[WorkSession, float] = {}
         #: The sum over all paces.
         self._recent = 0
         #: The sessions whose window the next deal sets.
-        self._active: dict[Session, None] = {}
+        self._active: dict[WorkSession, None] = {}
         #: What the last deal to all sessions has offered, and on which terms.
         self._offer = 0
-        self._terms: tuple[int, Session | None] = (0, None)
+        self._terms: tuple[int, WorkSession | None] = (0, None)
         #: Sessions that may have something to tell their leader; the driver clears it.
-        self.changed: dict[Session, None] = {}
+        self.changed: dict[WorkSession, None] = {}
 
     @property
-    def sessions(self) -> Collection[Session]:
+    def sessions(self) -> Collection[WorkSession]:
         return self._paces.keys()
 
     @property
@@ -64,11 +64,11 @@ class Windows:
         """Whether a session that was passed over is to get the next idle handler."""
         return bool(self._turns)
 
-    def add(self, session: Session) -> None:
+    def add(self, session: WorkSession) -> None:
         self._paces[session] = _Pace()
         self._active[session] = None
 
-    def remove(self, session: Session) -> None:
+    def remove(self, session: WorkSession) -> None:
         if recent := self._paces.pop(session).recent:
             self._recent -= recent
             self._finished = deque(each for each in self._finished if each[1] is not session)
@@ -76,25 +76,25 @@ class Windows:
         self.changed.pop(session, None)
         self._turns.pop(session, None)
 
-    def arrived(self, session: Session, jobs: int, size: int) -> None:
+    def arrived(self, session: WorkSession, jobs: int, size: int) -> None:
         """`jobs` of `size` bytes in all have come."""
         pace = self._paces[session]
         pace.job_bytes = max(1, size // jobs, pace.job_bytes * 7 // 8)
         self._active[session] = None
         self._turns.pop(session, None)
 
-    def finished(self, session: Session, jobs: int, now_ms: float) -> None:
+    def finished(self, session: WorkSession, jobs: int, now_ms: float) -> None:
         """`jobs` have ended, each within RECENT_MS of its start."""
         self._count(session, jobs)
         self._finished.append((now_ms + RECENT_MS, session, jobs))
 
-    def _count(self, session: Session, jobs: int) -> None:
+    def _count(self, session: WorkSession, jobs: int) -> None:
         if (pace := self._paces.get(session)) is not None:
             pace.recent += jobs
             self._recent += jobs
             self._active[session] = None
 
-    def passed_over(self, session: Session) -> None:
+    def passed_over(self, session: WorkSession) -> None:
         if session in self._paces:
             self._turns.setdefault(session, math.inf)
 
@@ -132,7 +132,7 @@ class Windows:
         }
         return now_ms + RECENT_MS / 2 if recent or chosen else math.inf
 
-    def _whose_turn(self, now_ms: float) -> Session | None:
+    def _whose_turn(self, now_ms: float) -> WorkSession | None:
         for session, end_ms in list(self._turns.items()):
             if now_ms < end_ms:
                 self._turns[session] = min(end_ms, now_ms + RECENT_MS)

@@ -38,7 +38,7 @@ _OVER: Final = frozenset(
 )
 
 
-class Phase(Enum):
+class TransactionPhase(Enum):
     """Where a producer stands. In NEW, COMMITTING and ABORTING it owes its coordinator a call."""
 
     NEW = auto()
@@ -71,7 +71,7 @@ class Transactions:
 
     def __init__(self, transactional_id: str) -> None:
         self.transactional_id = transactional_id
-        self.phase = Phase.NEW
+        self.phase = TransactionPhase.NEW
         #: The identity of the running transaction, or of the next one.
         self.identity: TransactionId | None = None
         self.current: Progress | None = None
@@ -79,7 +79,11 @@ class Transactions:
 
     @property
     def owes_call(self) -> bool:
-        return self.phase in (Phase.NEW, Phase.COMMITTING, Phase.ABORTING)
+        return self.phase in (
+            TransactionPhase.NEW,
+            TransactionPhase.COMMITTING,
+            TransactionPhase.ABORTING,
+        )
 
     # ---- the application -----------------------------------------------------------------------
 
@@ -88,19 +92,19 @@ class Transactions:
         self.check_not_fenced()
         if self.owes_call:
             return None
-        if self.phase is not Phase.READY:
+        if self.phase is not TransactionPhase.READY:
             raise TransactionStateError(
                 f"a transaction of {self.transactional_id!r} is open already",
                 hint="transactions do not nest; a producer has one at a time, for all its threads",
             )
         assert self.identity is not None
-        self.phase, self.current = Phase.OPEN, Progress(self.identity)
+        self.phase, self.current = TransactionPhase.OPEN, Progress(self.identity)
         return self.current
 
     def check_open(self) -> Progress:
         """The transaction that takes records and offsets; raises why there is none."""
         self.check_not_fenced()
-        if self.phase is not Phase.OPEN:
+        if self.phase is not TransactionPhase.OPEN:
             raise TransactionStateError(
                 f"the producer with the transactional id {self.transactional_id!r} has no open "
                 "transaction",
@@ -112,7 +116,7 @@ class Transactions:
         return self.current
 
     def check_not_fenced(self) -> None:
-        if self.phase is Phase.FENCED:
+        if self.phase is TransactionPhase.FENCED:
             raise FencedError(
                 f"another producer has taken the transactional id {self.transactional_id!r}",
                 hint="close this one; each instance that runs at the same time needs its own id",
@@ -122,23 +126,23 @@ class Transactions:
     def stop_taking(self, progress: Progress) -> None:
         """The application wants to commit."""
         if self._is_undecided(progress):
-            self.phase = Phase.FLUSHING
+            self.phase = TransactionPhase.FLUSHING
 
     def flushed(self, progress: Progress) -> None:
         """Every record and offset has its outcome."""
         if not self._is_undecided(progress):
             return
         if progress.failure is None and progress.has_effect:
-            self.phase = Phase.COMMITTING
+            self.phase = TransactionPhase.COMMITTING
         else:
-            self.phase = Phase.ABORTING
+            self.phase = TransactionPhase.ABORTING
             self._decide(progress, committed=progress.failure is None)
 
     def abort(self, progress: Progress) -> bool:
         """Give it up, unless it is decided or its commit was asked for; return whether it was."""
         if not self._is_undecided(progress):
             return False
-        self.phase = Phase.ABORTING
+        self.phase = TransactionPhase.ABORTING
         self._decide(progress, committed=False)
         return True
 
@@ -182,35 +186,38 @@ class Transactions:
     # ---- the coordinator -----------------------------------------------------------------------
 
     def on_initialized(self, identity: TransactionId, last: EndedTransaction | None) -> None:
-        self.phase, self.identity, self.last = Phase.READY, identity, last or self.last
+        self.phase, self.identity, self.last = TransactionPhase.READY, identity, last or self.last
 
     def on_ended(self, identity: TransactionId) -> None:
         """The commit or abort is durable; `identity` is that of the next transaction."""
         assert self.current is not None
-        if self.phase is Phase.COMMITTING:
+        if self.phase is TransactionPhase.COMMITTING:
             self._decide(self.current, committed=True)
-        self.phase, self.identity = Phase.READY, identity
+        self.phase, self.identity = TransactionPhase.READY, identity
 
     def on_refusal(self, error: LogdError) -> bool:
         """The owed call has failed. False: that decides nothing, and the call is still owed."""
         code, progress = error.code, self.current
         if code in (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH):
-            self.phase = Phase.FENCED
-        elif self.phase is Phase.COMMITTING and (
+            self.phase = TransactionPhase.FENCED
+        elif self.phase is TransactionPhase.COMMITTING and (
             code in _OVER or code is ErrorCode.INVALID_TRANSACTION_STATE
         ):
             assert progress is not None
             # The abort brings the next epoch.
-            self.phase, progress.failure = Phase.ABORTING, self.translated(error)
+            self.phase, progress.failure = TransactionPhase.ABORTING, self.translated(error)
             self._decide(progress, committed=False)
-        elif self.phase is Phase.ABORTING and code is ErrorCode.UNKNOWN_TRANSACTIONAL_ID:
-            self.phase, self.identity = Phase.NEW, None
+        elif self.phase is TransactionPhase.ABORTING and code is ErrorCode.UNKNOWN_TRANSACTIONAL_ID:
+            self.phase, self.identity = TransactionPhase.NEW, None
         else:
             return False
         return True
 
     def _is_undecided(self, progress: Progress) -> bool:
-        return progress is self.current and self.phase in (Phase.OPEN, Phase.FLUSHING)
+        return progress is self.current and self.phase in (
+            TransactionPhase.OPEN,
+            TransactionPhase.FLUSHING,
+        )
 
     def _decide(self, progress: Progress, *, committed: bool) -> None:
         progress.committed = committed

@@ -10,7 +10,7 @@ from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd_client._core.consumer.fetch_state import FetchConfig
 from logd_client._core.consumer.subscriptions import Subscribe
-from logd_client._engine.cluster import Connection
+from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._transport.methods import FETCH
 
@@ -20,7 +20,7 @@ class FetchLink:
 
     def __init__(
         self,
-        connection: Connection,
+        connection: NodeConnection,
         account: str,
         config: FetchConfig,
         on_frames: Callable[[FetchLink, log_pb2.FetchResponse], None],

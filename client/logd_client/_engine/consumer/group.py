@@ -19,14 +19,14 @@ from logd_wire.errors import LogdError
 
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.group_member import (
-    Answer,
     Beat,
     Change,
     GiveUp,
     GroupMember,
+    HeartbeatAnswer,
     Held,
     Lost,
-    Phase,
+    MemberPhase,
     Subscription,
     TakeUp,
 )
@@ -224,7 +224,7 @@ class GroupSession:
     # ---- the heartbeat -------------------------------------------------------------------------
 
     async def _beat(self) -> None:
-        while self.member.phase not in (Phase.OUT, Phase.FAILED):
+        while self.member.phase not in (MemberPhase.OUT, MemberPhase.FAILED):
             now_ms = self._clock.monotonic_ms()
             self._carry_out(self.member.tick(now_ms))
             self._log.look_for_stall(now_ms)
@@ -257,7 +257,7 @@ class GroupSession:
         self._carry_out(changes)
         self._news.set()
 
-    async def _attempt(self, beat: Beat) -> Answer | LogdError:
+    async def _attempt(self, beat: Beat) -> HeartbeatAnswer | LogdError:
         attempt_ms = min(ATTEMPT_TIMEOUT_MS, self.member.session_ms / _ATTEMPTS_PER_SESSION)
         try:
             message = await self.coordinator.attempt(

@@ -13,7 +13,7 @@ from logd_client._core.consumer.subscriptions import Subscriptions, no_offset
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.group import GroupSession
 from logd_client._engine.coordinator import passes
-from logd_client._engine.offsets import Answer, Spec, list_offsets
+from logd_client._engine.offsets import OffsetResult, Spec, list_offsets
 from logd_client._engine.ports import Clock
 from logd_client._engine.tasks import is_idle
 from logd_client.values import TopicPartition
@@ -66,7 +66,7 @@ class PositionLookup:
             for reader, _, reset in lookups
             if reader.tp not in committed and reader.tp not in failures and reset in RESET_SPECS
         }
-        answers: dict[TopicPartition, Answer] = {**failures}
+        answers: dict[TopicPartition, OffsetResult] = {**failures}
         if questions:
             answers |= await list_offsets(
                 self._cluster,
@@ -93,7 +93,7 @@ class PositionLookup:
 
     async def _committed(
         self, readers: Sequence[PartitionReader]
-    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, Answer]]:
+    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, OffsetResult]]:
         """What the group has committed of these, and why that is not known."""
         if self._group is None:
             return {}, {}

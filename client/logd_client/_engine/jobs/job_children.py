@@ -10,7 +10,7 @@ from typing import Final
 from logd_wire import job_headers
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd_client._core.jobs.work_session import Answer, Failed, Retried, Run
+from logd_client._core.jobs.work_session import Failed, Retried, Run, RunResult
 from logd_client._engine.jobs.queue_admin import QueueCalls
 
 logger = logging.getLogger("logd.client.worker")
@@ -29,7 +29,7 @@ class ChildLoader:
         self._room = asyncio.Semaphore(_LOADS_MAX)
 
     def hold_parents(
-        self, runs: list[Run], batch: bytes, then: Callable[[Run, Answer | None], None]
+        self, runs: list[Run], batch: bytes, then: Callable[[Run, RunResult | None], None]
     ) -> list[Run]:
         """Return the runs of `batch` that are no parents.
 
@@ -50,8 +50,8 @@ class ChildLoader:
             task.cancel()
         return list(loading)
 
-    async def _pass_on(self, run: Run, then: Callable[[Run, Answer | None], None]) -> None:
-        answer: Answer | None = None
+    async def _pass_on(self, run: Run, then: Callable[[Run, RunResult | None], None]) -> None:
+        answer: RunResult | None = None
         try:
             await self.load(run)
             if not run.children:

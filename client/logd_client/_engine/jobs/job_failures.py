@@ -12,7 +12,7 @@ from logd_proto.v1 import queue_pb2
 from logd_wire import WireRecord
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd_client._core.jobs.work_session import Run, Session
+from logd_client._core.jobs.work_session import Run, WorkSession
 from logd_client._engine.cluster import ASK_TIMEOUT_MS
 from logd_client._engine.jobs.job_children import is_parent
 from logd_client._engine.jobs.worker import Worker
@@ -80,7 +80,7 @@ class JobFailures:
             if isinstance(error, InvalidRequestError):
                 self._pause_s = max(self._pause_s, _REFUSED_S)
             return []
-        session = Session(0, 0, self._queue, partition)
+        session = WorkSession(0, 0, self._queue, partition)
         failures = [(_run_of(session, job), job) for job in answer.jobs]
         for run, _ in failures:
             if is_parent(run):
@@ -89,7 +89,7 @@ class JobFailures:
         return failures
 
 
-def _run_of(session: Session, job: queue_pb2.JobDescription) -> Run:
+def _run_of(session: WorkSession, job: queue_pb2.JobDescription) -> Run:
     stored = job.record
     key, value = (getattr(stored, it) if stored.HasField(it) else None for it in ("key", "value"))
     headers = tuple((it.key, it.value if it.HasField("value") else None) for it in stored.headers)

@@ -21,7 +21,7 @@ from logd_wire.errors import (
 from logd_client._core.jobs.event_cursor import (
     NOW,
     OLDEST,
-    Place,
+    EventPosition,
     Start,
     cursor_text,
     place_text,
@@ -74,7 +74,7 @@ class EventReading:
         self._calls, self._start, self._timeout_ms = calls, start, timeout_ms
         self._tag = start.tag
         #: By partition: where the next call continues, and the place behind the taken events.
-        self._places: list[Place] = []
+        self._places: list[EventPosition] = []
         self._taken: list[str] = []
         self._idle: deque[int] = deque()
         self._polls: dict[asyncio.Task[Any], _Poll] = {}
@@ -127,7 +127,7 @@ class EventReading:
             self._taken = list(map(place_text, self._places))
             self._start = Start(OLDEST)
 
-    async def _place_now(self, partition: int, began: Moment | None) -> Place:
+    async def _place_now(self, partition: int, began: Moment | None) -> EventPosition:
         answer = await self._calls.events(partition, NOW, 0)
         if began is None:
             return tuple(answer.cursor)

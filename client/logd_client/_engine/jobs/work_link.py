@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff
-from logd_client._core.jobs.work_session import SILENT_MS, Frame, Run, Session
+from logd_client._core.jobs.work_session import SILENT_MS, Frame, Run, WorkSession
 from logd_client._core.metadata import Leader
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._engine.conversation import Conversation
@@ -47,7 +47,7 @@ class WorkLink:
     `attend` does whatever is due.
     """
 
-    def __init__(self, owner: LinkOwner, session: Session, topic_id: bytes) -> None:
+    def __init__(self, owner: LinkOwner, session: WorkSession, topic_id: bytes) -> None:
         self.session = session
         self.topic_id = topic_id
         #: Streams that have broken since a leader last confirmed an attach.

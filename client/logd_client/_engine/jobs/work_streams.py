@@ -10,7 +10,7 @@ from logd_proto.v1 import log_pb2, queue_pb2
 from logd_wire.errors import ErrorCode, LogdError, NetworkError
 from logd_wire.limits import MIB, WORK_LANES_MAX
 
-from logd_client._engine.cluster import Cluster, Connection
+from logd_client._engine.cluster import Cluster, NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._transport.errors import from_proto
 from logd_client._transport.methods import QUEUE_WORK, QUEUE_WORK_MANY
@@ -52,7 +52,7 @@ class Lane:
 class SharedStream:
     """One `Queue.WorkMany` stream. It ends with its last lane."""
 
-    def __init__(self, owner: WorkStreams, connection: Connection) -> None:
+    def __init__(self, owner: WorkStreams, connection: NodeConnection) -> None:
         self._owner = owner
         self.address = connection.address
         self._lanes: dict[int, Lane] = {}
@@ -168,7 +168,7 @@ class WorkStreams:
             self._shared.append(stream)
         return stream.open_lane(callbacks)
 
-    def _open_alone(self, connection: Connection, callbacks: LaneCallbacks) -> Conversation:
+    def _open_alone(self, connection: NodeConnection, callbacks: LaneCallbacks) -> Conversation:
         def heard(response: queue_pb2.WorkResponse) -> None:
             callbacks.heard(response)
             self.on_heard()

@@ -15,7 +15,14 @@ from logd_wire.errors import LogdError
 
 from logd_client._core.jobs.job_types import Codec
 from logd_client._core.jobs.work_agenda import Agenda
-from logd_client._core.jobs.work_session import RETURNED, SILENT_MS, Answer, Linger, Run, Session
+from logd_client._core.jobs.work_session import (
+    RETURNED,
+    SILENT_MS,
+    Linger,
+    Run,
+    RunResult,
+    WorkSession,
+)
 from logd_client._core.jobs.work_shares import Shares
 from logd_client._core.jobs.work_windows import RECENT_MS
 from logd_client._core.refusals import is_refusal
@@ -81,17 +88,17 @@ class Worker:
         self._queues, self._handlers = queues, handlers
         self._timeout_ms, self._exact = timeout_ms, exact
         self.streams = WorkStreams(cluster, self._on_heard)
-        self._links: dict[Session, WorkLink] = {}
+        self._links: dict[WorkSession, WorkLink] = {}
         #: The same by queue and partition.
         self._linked: dict[str, dict[int, WorkLink]] = {name: {} for name in queues}
         #: The sessions to which something has happened since they were attended to.
-        self._touched: dict[Session, None] = {}
+        self._touched: dict[WorkSession, None] = {}
         #: One of them has had a response, and does not linger.
         self._is_pressing = False
         self._agenda = Agenda()
         self._windows = Shares()
         self._linger = Linger()
-        self._answers: deque[tuple[Run, Answer]] = deque()
+        self._answers: deque[tuple[Run, RunResult]] = deque()
         self._reports: deque[tuple[Run, bytes, bool]] = deque()
         self._has_warned_of_lines = False
         self._unanswered = self._number = 0
@@ -103,7 +110,7 @@ class Worker:
 
     # ---- from any thread ---------------------------------------------------------------------
 
-    def answer(self, run: Run, answer: Answer) -> None:
+    def answer(self, run: Run, answer: RunResult) -> None:
         """End a run that was taken from `ready`."""
         self._answers.append((run, answer))
         # The timer that ends a linger collects the answer.
@@ -212,7 +219,7 @@ class Worker:
                 self.ready.extend(runs)
             self._has_arrivals = True
 
-    def _on_loaded(self, parent: Run, answer: Answer | None) -> None:
+    def _on_loaded(self, parent: Run, answer: RunResult | None) -> None:
         if answer is not None:
             self.answer(parent, answer)
             return
@@ -317,7 +324,7 @@ class Worker:
             for session, jobs in Counter(quick).items():
                 self._windows.of(session).finished(session, jobs, now_ms)
 
-    def _note_lost(self, session: Session, now_ms: float) -> None:
+    def _note_lost(self, session: WorkSession, now_ms: float) -> None:
         if lost := session.expire(now_ms):
             logger.warning(
                 "%s[%d]: the lease of %d jobs is over, and other workers may run them",
@@ -329,7 +336,7 @@ class Worker:
             self.lost = True
             self.news()
 
-    def _note_cancelled(self, session: Session) -> None:
+    def _note_cancelled(self, session: WorkSession) -> None:
         runs, session.cancelled = session.cancelled, []
         if not all(run.started for run in runs):
             self._return_ready()
@@ -431,7 +438,7 @@ class Worker:
                 await self._drop(link)
         for partition in state.partitions:
             if partition not in linked and not self.stopping:
-                session = Session(
+                session = WorkSession(
                     self._session_number(), self._timeout_ms, name, partition, self._linger
                 )
                 linked[partition] = self._links[session] = WorkLink(self, session, state.topic_id)

@@ -19,7 +19,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, PART_BYTES
 from logd_client._core.producer.batch import Ack, ProducerBatch
 from logd_client._core.producer.sender import Send
 from logd_client._core.refusals import is_refusal
-from logd_client._engine.cluster import Connection
+from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Clock
 from logd_client._transport.api import Stream
@@ -59,7 +59,7 @@ class ProduceLink:
 
     def __init__(
         self,
-        connection: Connection,
+        connection: NodeConnection,
         acks: int,
         clock: Clock,
         on_result: OnResult,

@@ -30,7 +30,7 @@ else:
 
 logger = logging.getLogger("logd.client.consumer")
 
-Handler = Callable[[Any], object]
+RecordHandler = Callable[[Any], object]
 
 
 class RunnableConsumer(SharesLoop, BaseConsumer):
@@ -74,7 +74,7 @@ class RunLoop:
         self._is_terminated = False
 
     async def run(
-        self, handler: Handler, unit: units.Unit | None, concurrency: int, *, by_record: bool
+        self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
     ) -> None:
         was_inside_run = is_inside_run.get()
         if self._consumer._environment.has_threads and not was_inside_run:
@@ -131,7 +131,7 @@ class RunLoop:
 
     # ---- one call at a time --------------------------------------------------------------------
 
-    async def _run_in_order(self, handler: Handler, unit: units.Unit | None) -> None:
+    async def _run_in_order(self, handler: RecordHandler, unit: units.Unit | None) -> None:
         driver = None
         if unit is not None:
             driver = units.UnitDriver(
@@ -146,7 +146,7 @@ class RunLoop:
             run.end()
 
     async def _run_once(
-        self, run: Run, fetcher: Fetcher, handler: Handler, driver: units.UnitDriver | None
+        self, run: Run, fetcher: Fetcher, handler: RecordHandler, driver: units.UnitDriver | None
     ) -> bool:
         """Handle what is there, or wait for something; False: that was all."""
         run.begin_wait(self._consumer._read_state.iteration_seconds)
@@ -165,7 +165,7 @@ class RunLoop:
                 break
         return False
 
-    async def _handle(self, run: Run, work: Work, handler: Handler) -> None:
+    async def _handle(self, run: Run, work: Work, handler: RecordHandler) -> None:
         batch = self._batch_type(self._life, work.reader, work.records)
         try:
             if work.error is not None:
@@ -193,10 +193,10 @@ class RunLoop:
         else:
             run.done(work, batch)
 
-    def _by_batch(self, each_batch: Handler) -> Handler:
+    def _by_batch(self, each_batch: RecordHandler) -> RecordHandler:
         return lambda batch: self._results.complete(each_batch(batch))
 
-    def _by_record(self, each_record: Handler) -> Handler:
+    def _by_record(self, each_record: RecordHandler) -> RecordHandler:
         time_slice = self._consumer._slice  # asyncio only
 
         async def handle(batch: BatchView[Any, Any]) -> None:
@@ -215,7 +215,7 @@ class RunLoop:
 
     # ---- several calls at a time ---------------------------------------------------------------
 
-    async def _run_concurrently(self, handler: Handler, concurrency: int) -> None:
+    async def _run_concurrently(self, handler: RecordHandler, concurrency: int) -> None:
         has_threads = self._consumer._environment.has_threads
         pool = handler_pool.HandlerPool(handler, self._bell.loop, has_threads=has_threads)
         run = concurrent_run.ConcurrentRun(
