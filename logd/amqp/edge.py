@@ -1,6 +1,6 @@
 """The state that handlers share, at three scopes.
 
-    AmqpEdge (a listener) <- Session (a connection) <- Context (an open channel)
+    AmqpEdge (a listener) <- AmqpSession (a connection) <- Context (an open channel)
 
 A handler gets a `Context`, and reaches the wider scopes through it.
 """

@@ -60,7 +60,7 @@ from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.fetch_once import OnceFetcher
 from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
-from logd.runtime.records.outcomes import Answer, Chunk, ProduceOutcome
+from logd.runtime.records.outcomes import Chunk, OnOutcome, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.read_once import read_once, wait_for_records
 from logd.runtime.records.waiting_readers import WaitingReaders
@@ -301,7 +301,7 @@ class Broker:
         records: Buffer,
         epoch: int,
         acks: int,
-        reply: Answer,
+        reply: OnOutcome,
         *,
         admit: Admit | None = None,
     ) -> None:

@@ -42,7 +42,7 @@ from logd.runtime.queues.roles import (
 )
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
-from logd.runtime.records.outcomes import Answer, Duplicates, ProduceOutcome
+from logd.runtime.records.outcomes import Duplicates, OnOutcome, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import appended_then, not_open_yet
 
@@ -171,7 +171,7 @@ class QueueCoordinator:
         records: Buffer,
         leader_epoch: int,
         acks: int,
-        reply: Answer,
+        reply: OnOutcome,
         *,
         admit: Admit | None = None,
         is_forwarded: bool = False,
@@ -205,7 +205,7 @@ class QueueCoordinator:
         options: Options,
         leader_epoch: int,
         acks: int,
-        reply: Answer,
+        reply: OnOutcome,
     ) -> None:
         config, is_forwarded = partition.config.queue, options.is_forwarded
         assert config is not None
@@ -273,6 +273,6 @@ class QueueCoordinator:
         return outcome._replace(deduplicated=duplicates)
 
 
-def _pass_on(reply: Answer, task: asyncio.Future[ProduceOutcome | LogdError]) -> None:
+def _pass_on(reply: OnOutcome, task: asyncio.Future[ProduceOutcome | LogdError]) -> None:
     is_given_up = task.cancelled() or task.exception()
     reply(appended_then("the node stops") if is_given_up else task.result())

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from logd_wire.errors import LogdError, ShuttingDownError
 
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.records.outcomes import Answer
+from logd.runtime.records.outcomes import OnOutcome
 from logd.runtime.records.partition import Partition
 
 
@@ -19,7 +19,7 @@ class Unchecked(NamedTuple):
     #: Yields after each short step.
     check: Iterable[None]
     append: Callable[[], None]
-    reply: Answer
+    reply: OnOutcome
 
 
 class Intake:

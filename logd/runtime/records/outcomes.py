@@ -32,7 +32,7 @@ class ProduceOutcome(NamedTuple):
 
 
 #: The reply to a batch.
-Answer = Callable[[ProduceOutcome | LogdError], None]
+OnOutcome = Callable[[ProduceOutcome | LogdError], None]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from logd_wire.control import encode_marker
 from logd.model.transactions import Marker
 from logd.runtime.records.control_types import ABORT_MARKER, COMMIT_MARKER
 from logd.runtime.records.disk_operations import QueuedAppend, WrittenLog
-from logd.runtime.records.outcomes import Answer
+from logd.runtime.records.outcomes import OnOutcome
 from logd.storage import Appended
 
 
@@ -26,7 +26,7 @@ class QueuedMarker(QueuedAppend):
         marker: Marker,
         coordinator_epoch: int,
         leader_epoch: int,
-        reply: Answer,
+        reply: OnOutcome,
     ) -> None:
         batch = encode_marker(marker.producer_id, marker.epoch, marker.commit, coordinator_epoch)
         header, control = read_header(batch), COMMIT_MARKER if marker.commit else ABORT_MARKER

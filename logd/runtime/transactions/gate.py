@@ -33,7 +33,7 @@ from logd.runtime.peers import (
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.records.batch_checks import check_size
 from logd.runtime.records.disk_operations import reply_to
-from logd.runtime.records.outcomes import Answer
+from logd.runtime.records.outcomes import OnOutcome
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import other_epoch
 from logd.runtime.transactions.admission import Admissions, PendingWrite
@@ -109,7 +109,7 @@ class TransactionGate:
         records: Buffer,
         leader_epoch: int,
         acks: int,
-        reply: Answer,
+        reply: OnOutcome,
         *,
         transactional: Transactional,
     ) -> None:
