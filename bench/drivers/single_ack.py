@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-import pika
-
 from bench.drivers.single import call_one_by_one
-from bench.drivers.worker import STALLED_SECONDS, Measure, task_of_arguments, value_of
+from bench.drivers.single_pika import publisher
+from bench.drivers.worker import STALLED_SECONDS, Measure, task_of_arguments
 
 
 def main() -> None:
     task = task_of_arguments()
-    measure, persistent = Measure(task, "pika"), pika.BasicProperties(delivery_mode=2)
-    host, *_, port = task.address.split(":")
+    measure = Measure(task, "pika")
     measure.configured({})
-    with pika.BlockingConnection(pika.ConnectionParameters(host, int(port))) as connection:
-        channel = connection.channel()
+    with publisher(task) as (channel, publish):
         channel.queue_purge(task.topic)
-        channel.confirm_delivery()
         for _ in range(round(task.rate * (task.warm_seconds + task.seconds)) + 5):
-            channel.basic_publish("", task.topic, value_of(task), persistent)
+            publish()
         channel.basic_qos(prefetch_count=1)
         messages = channel.consume(task.topic, inactivity_timeout=STALLED_SECONDS)
 
