@@ -99,7 +99,7 @@ GOALS = (
     ),
     *(
         _rate(f"{group}: {text} / baseline", lanes, 1, group=group)
-        for group in ("unsynced", "1-KiB", "synced-3-nodes")
+        for group in ("everyday", "unsynced", "1-KiB", "synced-3-nodes")
         for text, lanes in _WITH_BASELINE
     ),
     *(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from statistics import median
 from typing import Final, NamedTuple
 
 from bench.figures import COMPILING_CORES, Document
@@ -32,6 +33,11 @@ def spaced(number: float) -> str:
 def rounded(number: float) -> str:
     """With one decimal below 100."""
     return f"{number:.1f}" if number < 100 else spaced(number)
+
+
+def _significant(number: float) -> str:
+    """With three significant digits below 100."""
+    return f"{number:.3g}" if number < 100 else spaced(number)
 
 
 def commits_of(*documents: Document) -> str:
@@ -63,6 +69,25 @@ def goal_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     return table([*heads, "bound", "measured", "verdict"], rows, labels=len(heads))
 
 
+def baseline_table(title: str, document: Document, figures: Mapping[str, str]) -> str:
+    """Each run beside its baseline. The range of the rounds' ratios shows the noise.
+
+    `figures` has the label of each figure to compare. The baseline of a run `NAME` or `NAME logd`
+    is the run `NAME baseline`.
+    """
+    runs, rows = document["runs"], []
+    for run, rounds in runs.items():
+        name = run.removesuffix(" logd")
+        pairs = list(zip(rounds, runs.get(f"{name} baseline", []), strict=False))
+        for key, label in figures.items():
+            if found := [(ours[key], theirs[key]) for ours, theirs in pairs if theirs.get(key)]:
+                ratios = [ours / theirs for ours, theirs in found]
+                values = (_significant(median(each)) for each in zip(*found, strict=True))
+                spread = (f"{pick(ratios):.2f}" for pick in (median, min, max))
+                rows.append([f"{name}: {label}", *values, *spread])
+    return table([title, "this checkout", "baseline", "ratio", "lowest", "highest"], rows)
+
+
 class Comparison(NamedTuple):
     """The main figure of one workload on logd and on a peer."""
 
@@ -82,7 +107,7 @@ def lost_rows(comparisons: Iterable[Comparison]) -> Iterator[list[str]]:
     """The cells of each comparison in which the peer is faster."""
     for each in comparisons:
         if each.peer_is_faster:
-            ours, theirs = (f"{n:.3g}" if n < 100 else spaced(n) for n in (each.ours, each.theirs))
+            ours, theirs = _significant(each.ours), _significant(each.theirs)
             yield [each.workload, each.peer, each.unit, theirs, ours]
 
 

@@ -81,7 +81,7 @@ def main() -> None:
     if arguments.append:
         again = {runs[0].group for runs in plan}
         appended(document, arguments.out / tables.FILE, lambda name: Run.named(name).group in again)
-    with running(arguments, tables, document) as runner:
+    with running(arguments, tables, document, tables.beside_baseline) as runner:
         rig = Rig(runner.fleet, load, runner.versions, print_pids=arguments.pids)
         for runs in plan:
             rig.switch_to(runs)

@@ -11,7 +11,18 @@ from typing import NamedTuple
 
 from bench.crowd.plan import SYSTEMS, Run, order_of
 from bench.figures import Document, medians
-from bench.sheet import NOTES, Comparison, Sheet, goal_table, judged, mark, rounded, spaced, table
+from bench.sheet import (
+    NOTES,
+    Comparison,
+    Sheet,
+    baseline_table,
+    goal_table,
+    judged,
+    mark,
+    rounded,
+    spaced,
+    table,
+)
 
 FILE = "crowd.json"
 _PORTS = {"kafka": "Kafka's port", "grpc": "gRPC", "amqp": "AMQP"}
@@ -130,6 +141,17 @@ def results(document: Document) -> Sheet:
     about = f"Values of {least} to {most} B, in rounds of {load['seconds']:g} s."
     comparisons = list(_comparisons(runs, document))
     return Sheet(document, about, details=tables, comparisons=comparisons, notes=_NOTES)
+
+
+def beside_baseline(document: Document) -> str:
+    figures = {
+        "rate": "a second",
+        "p50": "median, ms",
+        "cpu": "server CPU, µs",
+        **{f"{port}.p95": f"p95 on {label}, ms" for port, label in _PORTS.items()},
+        "served": "neighbour served, a second",
+    }
+    return baseline_table("Row, case and nodes", document, figures)
 
 
 class _Verdict(NamedTuple):

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from statistics import median
 
 from bench.figures import Document, medians
 from bench.jobs.lanes import LANES
-from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table
+from bench.sheet import Comparison, Sheet, baseline_table, goal_table, judged, spaced, table
 
 FILE = "jobs.json"
 #: Ends the name of a run of another checkout.
@@ -96,17 +95,8 @@ def results(document: Document) -> Sheet:
 
 
 def beside_baseline(document: Document) -> str:
-    """The rates of both checkouts. The range of the rounds' ratios shows the noise."""
-    runs, rows = document["runs"], []
-    for name in LANES:
-        pairs = list(zip(runs.get(name, []), runs.get(name + BASELINE, []), strict=False))
-        for phase in ("send", "work", "both"):
-            if found := [(ours[phase], theirs[phase]) for ours, theirs in pairs if phase in ours]:
-                ratios = [ours / theirs for ours, theirs in found]
-                rates = (spaced(median(each)) for each in zip(*found, strict=True))
-                spread = (f"{pick(ratios):.2f}" for pick in (median, min, max))
-                rows.append([f"{name}: {phase}", *rates, *spread])
-    return table(["Jobs a second", "this checkout", "baseline", "ratio", "lowest", "highest"], rows)
+    phases = {phase: phase for phase in ("send", "work", "both")}
+    return baseline_table("Jobs a second", document, phases)
 
 
 def goals(document: Document) -> str:

@@ -85,7 +85,7 @@ def document_of(arguments: argparse.Namespace) -> Document:
 def main() -> None:
     arguments = arguments_of()
     load = Load(0, _JOB_RATE, _SIZE, arguments.seconds, 0, arguments.warm_up_limit)
-    with running(arguments, tables, document_of(arguments)) as runner:
+    with running(arguments, tables, document_of(arguments), tables.beside_baseline) as runner:
         for runs in plan_of(arguments):
             runner.fleet.keep_only(run.setup for run in runs if not LANES[run.lane].rate)
             rig = Rig(runner.fleet, load, runner.versions)

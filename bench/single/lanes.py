@@ -31,7 +31,7 @@ def _beside_rabbitmq(
 
 
 LANES = {
-    "send": Lane("`send_and_wait`", "log", "logd-kafka", "single_logd", {1: 1.5, 3: 1.5}, "kafka"),
+    "send": Lane("`send_and_wait`", "log", "logd-kafka", "single_logd", {1: 1, 3: 1.5}, "kafka"),
     "job": Lane("a job's `send`", "log", "logd-kafka", "single_logd", {1: 2, 3: 2}, "kafka"),
     "confluent": Lane(
         "confluent-kafka on logd",
@@ -42,7 +42,7 @@ LANES = {
         "kafka",
     ),
     "kafka": Lane("confluent-kafka on Kafka, synced", "log", "kafka", "single_confluent"),
-    "pika": Lane("pika on logd", "amqp", "logd-amqp", "single_pika", {1: 1.3, 3: 1.5}, "rabbitmq"),
+    "pika": Lane("pika on logd", "amqp", "logd-amqp", "single_pika", {1: 1.2, 3: 1.5}, "rabbitmq"),
     "rabbitmq": Lane("pika on a RabbitMQ quorum queue", "amqp", "rabbitmq", "single_pika"),
     "handler": Lane("from `send` to the handler", "jobs", "logd-kafka", bounds={1: 2.5, 3: 6}),
     "command": Lane("a command that connects", "cli", "logd-kafka", bounds={1: 100}),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import product
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, mark, spaced, table
+from bench.sheet import Comparison, Sheet, baseline_table, goal_table, judged, mark, spaced, table
 from bench.single.lanes import LANES, Run
 
 FILE = "single.json"
@@ -73,3 +73,8 @@ def results(document: Document) -> Sheet:
     ]
     waits = [_waits(runs, nodes) for nodes in _NODES]
     return Sheet(document, about, waits, [_commands(runs)], comparisons=comparisons)
+
+
+def beside_baseline(document: Document) -> str:
+    figures = {"p50": "median, ms", "server": "server CPU, µs"}
+    return baseline_table("Nodes and lane", document, figures)

@@ -148,3 +148,14 @@ def test_a_peer_is_faster_by_a_higher_rate_or_a_shorter_wait():
         ["lone requests on Kafka's port", "Kafka", "a second", "2", "1"],
         ["a record to 100 readers", "Kafka", "ms", "3", "4"],
     ]
+
+
+def test_only_logd_is_compared_with_the_baseline_and_never_with_a_zero():
+    runs = {
+        "lone kafka 1 logd": [{"p50": 1.25, "rate": 5}],
+        "lone kafka 1 baseline": [{"p50": 2.5, "rate": 0}],
+        "lone kafka 1 kafka": [{"p50": 9, "rate": 5}],
+    }
+    assert tables.beside_baseline({"runs": runs}).splitlines()[2:] == [
+        "| lone kafka 1: median, ms | 1.25 | 2.5 | 0.50 | 0.50 | 0.50 |"
+    ]

@@ -105,7 +105,7 @@ def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
     (tmp_path / "single.json").write_text(json.dumps(document))
     goals = publish_part("single", tmp_path, tmp_path)
     assert [row.strip("| ").split(" | ")[-4:] for row in goals.splitlines()[2:]] == [
-        ["1", "≤ 1.5", "1.50", "met"],
+        ["1", "≤ 1", "1.50", "MISSED"],
         ["1", "≤ 2", "2.20 §", "MISSED"],
         ["1", "≤ 100", "101.00", "MISSED"],
         ["3", "≤ 1.5", "1.00 ‡", "met"],
@@ -117,3 +117,11 @@ def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
     assert "baseline" not in page
     assert "one node | confluent-kafka on Kafka, synced | ms | 0.5 | 0.75 |" in page
     assert "| `logd topic list` | 80 |" in (tmp_path / DETAILS).read_text()
+
+
+def test_wait_and_cpu_are_compared_with_the_baseline():
+    runs = {"1 fanout": rounds_of(1, 3, 8, server=300), "1 fanout baseline": rounds_of(4, 4, 4)}
+    assert tables.beside_baseline({"runs": runs}).splitlines()[2:] == [
+        "| 1 fanout: median, ms | 3 | 4 | 0.75 | 0.25 | 2.00 |",
+        "| 1 fanout: server CPU, µs | 300 | 1 200 | 0.25 | 0.25 | 0.25 |",
+    ]
