@@ -11,8 +11,8 @@ from collections.abc import Callable
 from logd_wire.errors import LogdError
 from logd_wire.records import Buffer
 
-from logd.node.answer_pass import AnswerPass
 from logd.node.incidents import presentable
+from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.ports import Clock
 
 
@@ -42,7 +42,7 @@ class ResponseQueue:
     def __init__(
         self,
         clock: Clock,
-        answers: AnswerPass,
+        answers: CallbackQueue,
         write: Callable[[list[Buffer]], None],
         abort: Callable[[LogdError | None], None],
     ) -> None:
@@ -74,7 +74,7 @@ class ResponseQueue:
         """Have the complete responses sent."""
         if not self._is_woken:
             self._is_woken = True
-            self._answers.add(self._send, len(self._pending) == 1)
+            self._answers.add(self._send, eager=len(self._pending) == 1)
 
     async def progress(self) -> None:
         """Wait until a response has left."""

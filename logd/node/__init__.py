@@ -15,7 +15,6 @@ logins                             who a caller is: passwords, certificates, SAS
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 protection, queue_changes          the check of `deletion.protection`; changes of a queue's jobs
 writer                             the write path of one stream, with its byte budget
-write_pass, answer_pass            what the writes of all connections share in one loop iteration
 client_calls, connections          the limits that clients share, and the operators' reserve
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges

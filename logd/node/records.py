@@ -24,7 +24,6 @@ from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
-from logd.node.answer_pass import AnswerPass
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -40,9 +39,9 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles, reach_level
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import PositionReader
-from logd.node.write_pass import WritePass
-from logd.node.writer import Answer, Batch, Writer
+from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
+from logd.runtime.callbacks import ANSWERS, WRITES, CallbackQueue
 from logd.runtime.ports import Clock
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.fetch_session import FetchSession
@@ -133,16 +132,13 @@ class RecordService:
         self._broker = broker
         self._access = access
         self._clock = clock
-        self.answers = AnswerPass()
+        self._writes = CallbackQueue(WRITES)
+        self.answers = CallbackQueue(ANSWERS)
 
     @cached_property
     def arrivals(self) -> ByteBudget:
         """Large batches between their first part and the produce budget."""
         return ByteBudget(self._broker.config.limits.produce_bytes)
-
-    @cached_property
-    def _writes(self) -> WritePass[list[Batch]]:
-        return WritePass(self._broker.check_writable, self._clock.monotonic_ns)
 
     def writer(self, caller: Caller, answer: Answer, *, meter: ApiMeter, where: str) -> Writer:
         """The write path of a new stream. `where` names the request in incidents."""

@@ -1,6 +1,6 @@
 """The write path of one stream or connection.
 
-    request -> checks -> budget -> the pass of writes -> broker.append -> ... -> result -> response
+    request -> checks -> budget -> the queue of writes -> broker.append -> ... -> result -> response
 
 A request's bytes are on the connection's account from before the next one is read until the
 broker has let go of them, whatever becomes of the stream: a client that leaves gives back nothing
@@ -19,10 +19,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import (
     BASE_BATCH_BYTES_MAX,
     BASE_RECORD_BYTES_MAX,
-    BATCH_BYTES_MAX,
-    BATCH_HEADER_BYTES,
     KIB,
-    PARTITIONS_PER_TOPIC_MAX,
 )
 from logd_wire.records import Buffer
 
@@ -35,8 +32,6 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
-    ACKS,
-    INT32_MAX,
     check_acks,
     check_batch_size,
     check_leader_epoch,
@@ -46,16 +41,16 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles, reach_level
 from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
-from logd.node.write_pass import WritePass
 from logd.observe import ApiMeter
+from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.ports import Clock
 from logd.runtime.queues.options import may_be_marked
 from logd.runtime.records.outcomes import ProduceOutcome
 
 #: Topics whose authorization a writer remembers.
 TOPICS_REMEMBERED_MAX: Final = 10_000
-#: A larger write joins no pass, so that its checksums count towards the share of its connection.
-_PASS_BYTES_MAX: Final = 32 * KIB
+#: A larger write is not queued, so that its checksums count towards the share of its connection.
+_QUEUED_BYTES_MAX: Final = 32 * KIB
 
 
 @dataclass(slots=True, eq=False)
@@ -95,7 +90,7 @@ class Writer:
         broker: Broker,
         access: Access,
         clock: Clock,
-        writes: WritePass[list[Batch]],
+        writes: CallbackQueue,
         meter: ApiMeter,
         where: str,
     ) -> None:
@@ -123,11 +118,6 @@ class Writer:
         #: The transactional id that the caller has been allowed last, under `_rights`.
         self._transactional: Transactional | None = None
 
-    @property
-    def has_room(self) -> bool:
-        """Whether `wait_for_room` would return at once."""
-        return self._budget.has_room
-
     async def wait_for_room(self) -> None:
         """Wait while the budget is used up; an edge calls this before it reads a request."""
         if not self._budget.has_room:
@@ -136,13 +126,14 @@ class Writer:
 
     async def write(self, batches: Iterable[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
-        if rest := self.start(batches, at_once=True):
+        if rest := self.start(batches):
             await rest
 
-    def start(self, batches: Iterable[Batch], *, at_once: bool = False) -> Rest | None:
+    def start(self, batches: Iterable[Batch]) -> Rest | None:
         """As `write`, for a callback: it does what needs no wait, which is usually all.
 
-        Unless `at_once`, the batches may reach the broker at the end of this iteration of the loop.
+        Small writes of all connections reach the broker back to back, in the next iteration of
+        the loop, which keeps the broker's code in the CPU's caches.
         """
         self._follow_rights()
         accepted, total = [], 0
@@ -152,15 +143,13 @@ class Writer:
                 total += len(batch.records)
         if total > BASE_RECORD_BYTES_MAX or not self._budget.try_acquire(total):
             return self._write_in_budget(accepted)
-        at_once = at_once or total > _PASS_BYTES_MAX
-        if self._may_send_jobs and not at_once:
-            # A schedule or flow may wait for metadata, and its edge must not read on meanwhile.
-            at_once = any(may_be_marked(batch.records) for batch in accepted)
-        if not at_once:
-            self._writes.add(self._hand_over, accepted)
-            return None
-        deferred = self._produce(accepted, asked_level=0)
-        return self._write_deferred(deferred) if deferred else None
+        # A schedule or flow may wait for metadata, and its edge must not read on meanwhile.
+        may_wait = self._may_send_jobs and any(may_be_marked(each.records) for each in accepted)
+        if may_wait or total > _QUEUED_BYTES_MAX:
+            deferred = self._produce(accepted, asked_level=0)
+            return self._write_deferred(deferred) if deferred else None
+        self._writes.add(partial(self._hand_over, accepted), eager=True)
+        return None
 
     async def _write_in_budget(self, accepted: list[Batch]) -> None:
         accepted = await self._wait_for_budget(accepted)
@@ -229,18 +218,6 @@ class Writer:
 
     def _passes(self, batch: Batch) -> bool:
         """Whether the batch may be written. One that may not is answered with its refusal."""
-        # This condition repeats the checks of `_check` inline, to spare each batch their calls.
-        # A batch that fails it goes through `_check`, which raises the precise error, or authorizes
-        # a topic that is not remembered yet. A new check belongs in both places.
-        if (
-            self._authorized.get(batch.topic_id)
-            and 0 <= batch.partition < PARTITIONS_PER_TOPIC_MAX
-            and -1 <= batch.leader_epoch <= INT32_MAX
-            and batch.acks in ACKS
-            and BATCH_HEADER_BYTES <= len(batch.records) <= BATCH_BYTES_MAX
-            and (batch.transactional is None or batch.transactional == self._transactional)
-        ):
-            return True
         try:
             self._check(batch, len(batch.records))
         except Exception as error:
@@ -276,8 +253,12 @@ class Writer:
         check_acks(batch.acks)
         check_batch_size(size)
         named = batch.transactional
-        if named is not None and self._access.check_transactional_id(
-            self._caller, Operation.WRITE, named.transactional_id
+        if (
+            named is not None
+            and named != self._transactional
+            and self._access.check_transactional_id(
+                self._caller, Operation.WRITE, named.transactional_id
+            )
         ):
             self._transactional = named
         if self._authorized.get(topic_id):
@@ -296,30 +277,30 @@ class Writer:
     ) -> list[Batch]:
         """Hand batches over at once, and return the deferred ones, as `_hand_over` does.
 
-        The pass is flushed first, because it may hold earlier batches of the same producer.
+        The queue is flushed first, because it may hold earlier batches of the same producer.
         """
-        closed = self._writes.flush()
-        return self._hand_over(batches, self._now_ns(), closed, asked_level, refusal)
+        self._writes.flush()
+        return self._hand_over(batches, asked_level, refusal)
 
     def _hand_over(
         self,
         batches: list[Batch],
-        begun_ns: int,
-        closed: LogdError | None,
         asked_level: int = METADATA_VERSION,
         refusal: LogdError | None = None,
     ) -> list[Batch]:
-        """Give the broker batches whose bytes are on the budget, or fail them all with `closed`.
+        """Give the broker batches whose bytes are on the budget.
 
         A batch may lack metadata. If it needs a level above `asked_level`, it is returned with all
         batches behind it, and their bytes leave the budget. Otherwise `reach_level` has been tried
         for it already, and it fails, with `refusal` if that attempt raised one.
         """
-        broker = self._broker
-        if closed is not None:
+        broker, begun_ns = self._broker, self._now_ns()
+        try:
+            broker.check_writable()
+        except LogdError as error:
             for batch in batches:
                 size, batch.records = len(batch.records), b""
-                self._failed(batch, size, begun_ns, closed)
+                self._failed(batch, size, begun_ns, error)
             return []
         for batch in batches:
             # The batch must not keep its bytes: the broker decides how long they stay.

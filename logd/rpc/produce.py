@@ -27,9 +27,9 @@ RESULTS_PER_RESPONSE_MAX: Final = 2_000
 
 
 class ProduceStream:
-    """One stream: callbacks take its requests and send its results.
+    """One stream. Every request goes through `_start`, and every result through `_send`.
 
-    What has to wait goes to two tasks: that of `run` reads, and a second one writes.
+    Both run in callbacks, and leave to a task only what has to wait.
     """
 
     def __init__(self, edge: Edge, stream: ServerStream) -> None:
@@ -42,59 +42,63 @@ class ProduceStream:
         #: Batches that get an answer and whose answer is not written.
         self._unanswered = 0
         self._answers = edge.services.records.answers
-        #: Whether the pass of answers or the writing task is going to look at `_ready`.
-        self._is_woken = False
-        #: What the request that `_take` has begun last leaves for the reading task.
+        #: Whether `_send` is queued, or its response is being written.
+        self._is_sending = False
+        #: The write of a response that the stream did not take at once. A failed one stays here.
+        self._writing: asyncio.Task[None] | None = None
+        #: What the last request has left to wait for.
         self._rest: Rest | None = None
-        self._is_taking = False
-        self._reading = True
-        self._news = Wake(edge.clock)
+        self._is_starting = self._is_closed = False
         self._written = Wake(edge.clock)
 
     async def run(self) -> None:
         """Serve the stream to its end; everything accepted is answered before an error ends it."""
-        writer = asyncio.ensure_future(self._write_results())
-        writer.add_done_callback(lambda _: self._written.set())
-        ending: LogdError | None = None
         try:
             try:
-                await self._read_requests(writer)
-            except LogdError as error:
-                ending = error
-            await self._finish_taken()
-            self._reading = False
-            self._news.set()
-            await writer
+                await self._read_requests()
+            except LogdError:
+                await self._catch_up(0)
+                raise
+            await self._catch_up(0)
         finally:
-            # It must have ended before the call does: a write may not follow the call's status.
-            writer.cancel()
-            self._reading = False
+            self._is_closed = True
             if self._rest is not None:
                 self._rest.close()
-            await asyncio.gather(writer, return_exceptions=True)
-        if ending is not None:
-            raise ending
+            if self._writing is not None:
+                # It must have ended before the call does: a write may not follow the call's status.
+                self._writing.cancel()
+                await asyncio.gather(self._writing, return_exceptions=True)
 
-    async def _read_requests(self, writer: asyncio.Future[None]) -> None:
-        while not writer.done():
-            if self._unanswered >= UNANSWERED_MAX or not self._batches.has_room:
-                await self._wait_for_room(writer)
-            request = await self._stream.read(self._take)
-            if await self._finish_taken():
-                continue
-            if request is None:
+    async def _read_requests(self) -> None:
+        while True:
+            await self._catch_up(UNANSWERED_MAX - 1)
+            # A request has to be read before its size is known, so each stream may hold one beyond
+            # the budget; those that come to a full budget do not even read that.
+            await self._batches.wait_for_room()
+            if (request := await self._stream.read(self._take)) is None:
                 return
-            assert isinstance(request, log_pb2.ProduceRequest)
-            batches, size = self._taken(request)
-            # While this stream waits below, one copy of its bytes is enough.
+            # With a rest, this is the request that `_take` has started already.
+            if self._rest is None:
+                assert isinstance(request, log_pb2.ProduceRequest)
+                check_count("batches", len(request.batches), PRODUCE_BATCHES_MAX)
+                self._start(request.batches[:], request.transactional_id)
+            # While this stream waits, one copy of its bytes is enough.
             del request
-            if size:
-                await self._parts.receive(batches[0], size)
-            else:
-                await self._batches.write(batches)
+
+    async def _catch_up(self, unanswered_max: int) -> None:
+        """Finish the last request, and wait while more results are owed. A failed write raises."""
+        rest, self._rest = self._rest, None
+        if rest is not None:
+            await rest
+        while self._writing is None or not self._writing.done():
+            if self._unanswered <= unanswered_max:
+                return
+            await self._written.wait(None)
+        await self._writing
 
     def _take(self, request: log_pb2.ProduceRequest) -> bool:
         """Implements `Take`. A full budget leaves a rest, so the stream then reads no further."""
+        # Slicing is cheaper than iterating, which ends with an IndexError.
         given = request.batches[:]
         if (
             not 0 < len(given) <= PRODUCE_BATCHES_MAX
@@ -102,37 +106,10 @@ class ProduceStream:
             or given[0].size
         ):
             return False
-        self._is_taking = True
-        self._rest = self._batches.start(self._copied(given, request.transactional_id))
-        self._is_taking = False
+        self._start(given, request.transactional_id)
         return self._rest is None
 
-    async def _finish_taken(self) -> bool:
-        """Whether `_take` had left a rest."""
-        rest, self._rest = self._rest, None
-        if rest is not None:
-            await rest
-        return rest is not None
-
-    async def _wait_for_room(self, writer: asyncio.Future[None]) -> None:
-        """Read no further while too many results are owed, or while the budget is used up.
-
-        A request has to be read before its size is known, so each stream may hold one beyond the
-        budget; those that come to a full budget do not even read that.
-        """
-        while self._unanswered >= UNANSWERED_MAX and not writer.done():
-            await self._written.wait(None)
-        await self._batches.wait_for_room()
-
-    def _taken(self, request: log_pb2.ProduceRequest) -> tuple[list[Batch], int]:
-        """Copy the batches out of a request; with the size of one whose parts follow, or 0."""
-        # Slicing is cheaper than iterating, which ends with an IndexError.
-        given = request.batches[:]
-        check_count("batches", len(given), PRODUCE_BATCHES_MAX)
-        size = given[0].size if len(given) == 1 else 0
-        return self._copied(given, request.transactional_id), size
-
-    def _copied(self, given: list[log_pb2.ProduceBatch], transactional_id: str) -> list[Batch]:
+    def _start(self, given: list[log_pb2.ProduceBatch], transactional_id: str) -> None:
         batches = []
         for each in given:
             acks = each.acks
@@ -144,40 +121,44 @@ class ProduceStream:
             transactional = Transactional(transactional_id)
             for batch in batches:
                 batch.transactional = transactional
-        return batches
+        if len(given) == 1 and given[0].size:
+            self._rest = self._parts.receive(batches[0], given[0].size)
+        else:
+            self._is_starting = True
+            self._rest = self._batches.start(batches)
+            self._is_starting = False
 
     def _answer(self, batch: Batch, result: Result) -> None:
         if batch.acks != 0:
             self._ready.append((batch.id, result))
-            if not self._is_woken:
-                self._is_woken = True
-                self._answers.add(self._send, self._unanswered == 1 and not self._is_taking)
+            if not self._is_sending:
+                self._is_sending = True
+                # Eager if no other result could join this one. `Take` must not send.
+                self._answers.add(self._send, eager=self._unanswered == 1 and not self._is_starting)
 
     def _send(self) -> None:
-        ready = self._ready
-        if (
-            self._reading
-            and 0 < len(ready) <= RESULTS_PER_RESPONSE_MAX
-            and self._unanswered < UNANSWERED_MAX
-            and self._stream.offer(_response(ready).SerializeToString())
-        ):
-            self._unanswered -= len(ready)
-            ready.clear()
-            self._is_woken = False
+        if self._is_closed:
+            return
+        ready = self._ready[:RESULTS_PER_RESPONSE_MAX]
+        del self._ready[:RESULTS_PER_RESPONSE_MAX]
+        response = _response(ready)
+        if self._stream.offer(response.SerializeToString()):
+            self._sent(len(ready))
         else:
-            self._news.set()
+            self._writing = asyncio.create_task(self._write(response))
+            self._writing.add_done_callback(lambda _: self._written.set())
 
-    async def _write_results(self) -> None:
-        while self._reading or self._unanswered:
-            if not self._ready:
-                self._is_woken = False
-                await self._news.wait(None)
-                continue
-            ready = self._ready[:RESULTS_PER_RESPONSE_MAX]
-            del self._ready[:RESULTS_PER_RESPONSE_MAX]
-            await self._stream.write(_response(ready))
-            self._unanswered -= len(ready)
-            self._written.set()
+    async def _write(self, response: log_pb2.ProduceResponse) -> None:
+        await self._stream.write(response)
+        self._writing = None
+        self._sent(len(response.results))
+
+    def _sent(self, results: int) -> None:
+        self._unanswered -= results
+        self._written.set()
+        self._is_sending = bool(self._ready)
+        if self._is_sending:
+            self._answers.add(self._send)
 
 
 def _response(ready: list[tuple[int, Result]]) -> log_pb2.ProduceResponse:

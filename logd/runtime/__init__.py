@@ -14,5 +14,6 @@ records       one partition: its writer, its readers, and who waits for its reco
 quorum        consensus over its files, and the metadata that it agrees on
 
 None of these imports one above it. All stand on `ports`, the protocols of the outside world, which
-`adapters` implements, and on `peers`, which is how nodes talk. `pacing` lets long work pause.
+`adapters` implements, and on `peers`, which is how nodes talk. `pacing` lets long work pause,
+and `callbacks` spreads many short calls over the iterations of the loop.
 """

@@ -19,8 +19,8 @@ from logd.kafka.responses import ResponseQueue
 from logd.kafka.schema import SCHEMAS
 from logd.kafka.server import KafkaServer
 from logd.model.node_config import load_node_config
-from logd.node.answer_pass import AnswerPass
 from logd.node.node import Node
+from logd.runtime.callbacks import ANSWERS, CallbackQueue
 
 
 def frame(api, version, correlation_id=0, /, **fields):
@@ -90,7 +90,9 @@ async def call_in(session, api, version, /, **fields):
     schema, served = SCHEMAS[api], APIS[api]
     if isinstance(served, FramesApi):
         sent = []
-        responses = ResponseQueue(session.edge.clock, AnswerPass(), sent.extend, sent.append)
+        responses = ResponseQueue(
+            session.edge.clock, CallbackQueue(ANSWERS), sent.extend, sent.append
+        )
         if rest := served.handler(session, [frame(api, version, **fields)], responses):
             await rest
         await responses.drain()

@@ -22,7 +22,7 @@ from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.topology import QueueRef
 from logd.model.work import SessionOptions
-from logd.runtime.messages.agenda import Agenda
+from logd.runtime.callbacks import PUBLISHES, CallbackQueue
 from logd.runtime.messages.dead_letters import DeadLetterMover
 from logd.runtime.messages.expiry import QueueExpiry
 from logd.runtime.messages.forwarder import Forwarder
@@ -71,7 +71,7 @@ class Messages:
             self._own_id, local, lambda: metadata.image, ports.transport, ports.clock
         )
         self.memory = ByteBudget(config.limits.memory_queue_bytes)
-        self._appends = Agenda()
+        self._publishes = CallbackQueue(PUBLISHES)
         self._encoder = SharedEncoder()
         self._arrivals = SharedDecoder(sized_records)
         self._deliveries = SharedDecoder(partial(decode_batch, verify=False))
@@ -99,7 +99,7 @@ class Messages:
         for queue_id in queue_ids:
             if queue_id not in producers:
                 producers[queue_id] = QueueProducer(
-                    queue_id, self._relay, self._new_producer, self._appends, self._encoder
+                    queue_id, self._relay, self._new_producer, self._publishes, self._encoder
                 )
             producers[queue_id].add(parcel)
 

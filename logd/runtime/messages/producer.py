@@ -25,7 +25,7 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import BATCH_RECORDS_MAX, KIB, MIB
 
-from logd.runtime.messages.agenda import Agenda
+from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.messages.relay import (
     ATTEMPT_MS,
     RETRY_TIMEOUT_MS,
@@ -46,6 +46,8 @@ BATCH_BYTES: Final = 256 * KIB
 BATCH_MESSAGES: Final = 1_000
 EPOCH_MAX: Final = 2**15 - 1
 _MAYBE_APPENDED: Final = (ErrorCode.OUTCOME_UNKNOWN, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+#: The estimated cost of each message of a batch.
+_MESSAGE_US: Final = 3
 
 
 class Sender(Protocol):
@@ -112,13 +114,13 @@ class QueueProducer:
         queue_id: bytes,
         relay: Relay,
         new_producer: NewProducer,
-        agenda: Agenda,
+        publishes: CallbackQueue,
         encoder: SharedEncoder,
     ) -> None:
         self._queue_id = queue_id
         self._relay = relay
         self._new_producer = new_producer
-        self._agenda = agenda
+        self._publishes = publishes
         self._encoder = encoder
         self._waiting: deque[Parcel] = deque()
         #: How many messages of the first parcel have their result.
@@ -146,21 +148,21 @@ class QueueProducer:
             self._begin_soon()
 
     def _begin_soon(self) -> None:
-        self._agenda.add(next(iter(self._waiting[0].senders)), self._begin)
+        self._publishes.add(self._begin, next(iter(self._waiting[0].senders)))
 
-    def _begin(self, at_most: int = BATCH_RECORDS_MAX) -> int:
-        """Send the next batch, and return how many messages it has."""
+    def _begin(self, at_most: int = BATCH_RECORDS_MAX) -> None:
+        """Send the next batch."""
         together, records = self._waiting[0].together, self._take(at_most)
         try:
             builder = self._encoder.encode(records, MIB if together else BATCH_BYTES)
         except LogdError as error:
             self._give_up(1, error)
-            return 1
+            return
         self._is_cut = builder.count < len(records)
         now_ms = self._relay.clock.monotonic_ms()
         self._flight = _InFlightBatch(builder, now_ms + RETRY_TIMEOUT_MS, not together)
         self._attempt(self._flight, now_ms)
-        return builder.count
+        self._publishes.spent_us += builder.count * _MESSAGE_US
 
     def _take(self, at_most: int) -> list[WireRecord]:
         """The records that the next batch may have.

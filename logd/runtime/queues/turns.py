@@ -1,21 +1,19 @@
 """When the queues of a node take their turns.
 
 Queues that are due together take them in one callback of the loop, so that their control batches
-share a round of the writer, and their frames a message. The callback ends after about a
-millisecond. It counts work instead of reading a clock, which keeps simulations deterministic.
+share a round of the writer, and their frames a message.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
+from functools import partial
 from typing import Final, Protocol
 
+from logd.runtime.callbacks import TURNS, CallbackQueue
 from logd.runtime.records.disk_driver import ClockNow
 
-#: The work after which a callback begins no further turn, in the unit of `State.work`.
-STEP_WORK: Final = 2_000
-#: A queue is busy if its last turn was more work than this.
+#: A queue is busy if its last turn was more work than this. `State.work` counts as microseconds.
 BUSY_WORK: Final = 300
 #: How long after the last commit settlements that nothing waits for may wait for the next jobs.
 SETTLED_DELAY_MS: Final = 5
@@ -34,54 +32,34 @@ class TurnTaker(Protocol):
     def take_turn(self) -> None: ...
 
 
+def _take_turn(taker: TurnTaker, callbacks: CallbackQueue) -> None:
+    taker.take_turn()
+    callbacks.spent_us += taker.turn_work
+
+
 class TurnScheduler:
     """The order of the turns of several queues: quiet queues first, and busy ones in rotation."""
 
     def __init__(self, clock: ClockNow) -> None:
         self._clock = clock
-        self._quiet: OrderedDict[TurnTaker, None] = OrderedDict()
-        self._busy: OrderedDict[TurnTaker, None] = OrderedDict()
-        self._is_scheduled = False
-        #: The work of the busy queues' turns in `take_early` since the last callback.
-        self._early_work = 0
+        self._quiet = CallbackQueue(TURNS)
+        self._busy = CallbackQueue(TURNS, after=self._quiet)
         #: The queues that hold settlements, and since when; oldest first.
         self._holding: dict[TurnTaker, int] = {}
         self._has_timer = False
 
     def add(self, taker: TurnTaker) -> None:
         """Let a queue take its turn soon."""
-        (self._busy if taker.turn_work > BUSY_WORK else self._quiet)[taker] = None
-        if not self._is_scheduled:
-            self._schedule()
-
-    def _schedule(self) -> None:
-        self._is_scheduled = True
-        asyncio.get_running_loop().call_soon(self._take_some)
+        callbacks = self._busy if taker.turn_work > BUSY_WORK else self._quiet
+        if taker not in callbacks:
+            callbacks.add(partial(_take_turn, taker, callbacks), taker)
 
     def take_early(self, taker: TurnTaker) -> None:
         """Let a queue that is due take its turn at once, unless busy ones have had their share."""
         if taker in self._quiet:
-            del self._quiet[taker]
-            taker.take_turn()
-        elif taker in self._busy and self._early_work < STEP_WORK:
-            del self._busy[taker]
-            taker.take_turn()
-            self._early_work += taker.turn_work
-
-    def _take_some(self) -> None:
-        work = self._early_work = 0
-        try:
-            # The first of each line always gets its turn, so that neither starves the other.
-            for line, count in ((self._quiet, len(self._quiet)), (self._busy, len(self._busy))):
-                for _ in range(count):
-                    taker, _none = line.popitem(last=False)
-                    taker.take_turn()
-                    if (work := work + taker.turn_work) >= STEP_WORK or not line:
-                        break
-        finally:
-            self._is_scheduled = False
-            if self._quiet or self._busy:
-                self._schedule()
+            self._quiet.flush(taker)
+        elif self._busy.spent_us < TURNS.budget_us:
+            self._busy.flush(taker)
 
     def hold(self, taker: TurnTaker, now_ms: int) -> None:
         """Wake a queue for its settlements later, unless `release` comes first.

@@ -44,16 +44,16 @@ from logd.runtime.records.fetch_session import (
     RESERVE_BYTES,
 )
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
+from logd.runtime.records.waiting_readers import BYTES_PER_US, PARTITION_US, WaitingReaders
 from logd.storage import ReadResult
 from logd.storage.no_wait import WouldWait, without_waiting
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
 STEP_POSITIONS: Final = 128
-#: An answer also counts for the request that follows it. A piece thus brings no more requests than
+#: An answer also counts for the request that follows it. A pass thus brings no more requests than
 #: a slice reads, and a crowd waits here, where its answers grow, and not in front of producers.
-_NEXT_REQUEST_WORK: Final = 26
+_NEXT_REQUEST_US: Final = 100
 
 
 class OnceFetcher:
@@ -172,13 +172,13 @@ class OnceFetcher:
 
     def _queue(self, cause: object) -> None:
         self._is_waiting = False
-        self._readers.queue(cause, self._resume)
+        self._readers.add(self._resume, cause)
 
     def _resume(self) -> None:
         if self._request is None:
             return
         find, terms, done = self._request
-        self._readers.work += _NEXT_REQUEST_WORK
+        self._readers.spent_us += _NEXT_REQUEST_US
         try:
             if self._steps is None:
                 self._looked_ms = self._readers.now_ms
@@ -194,7 +194,7 @@ class OnceFetcher:
     def _fresh_frames(
         self, find: Find, terms: Terms
     ) -> list[tuple[Position, Partition, FetchFrame]]:
-        """The piece's frames for all touched positions, or none if one of them needs a survey."""
+        """The pass's frames for all touched positions, or none if one of them needs a survey."""
         readers, frames = self._readers, []
         if len(self._touched) > STEP_POSITIONS:
             return []
@@ -222,7 +222,7 @@ class OnceFetcher:
             ):
                 return []
             frames.append((position, partition, frame))
-        readers.work += 2 * len(frames) + (room - left) // BYTES_PER_WORK
+        readers.spent_us += 2 * len(frames) * PARTITION_US + (room - left) // BYTES_PER_US
         return frames
 
     def _tell(self, frames: list[tuple[Position, Partition, FetchFrame]], committed: bool) -> News:
@@ -283,7 +283,7 @@ class OnceFetcher:
             if not count % STEP_POSITIONS:
                 self._queue(self)
                 yield
-            self._readers.work += 1
+            self._readers.spent_us += PARTITION_US
             try:
                 partition = find(position)
             except LogdError as error:
@@ -321,7 +321,7 @@ class OnceFetcher:
                 size = without_waiting(read_all, readers.reads, step, room, results, size)
             except WouldWait:
                 return None
-            readers.work += len(step) + size // BYTES_PER_WORK
+            readers.spent_us += len(step) * PARTITION_US + size // BYTES_PER_US
             if len(results) < at + len(step):
                 break
         return results if size <= RESERVE_BYTES else None

@@ -41,7 +41,7 @@ from logd.runtime.records.fetch_frames import (
     too_large,
 )
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.waiting_readers import BYTES_PER_WORK, WaitingReaders
+from logd.runtime.records.waiting_readers import BYTES_PER_US, PARTITION_US, WaitingReaders
 
 #: What a session may hold without asking the shared budget.
 RESERVE_BYTES = 128 * KIB
@@ -181,7 +181,7 @@ class FetchSession:
             self._wake.set()
         elif not self._is_queued:
             self._is_queued = True
-            self._readers.queue(subscription.partition, self._push)
+            self._readers.add(self._push, subscription.partition)
 
     def push_to(self, offer: Offer) -> None:
         """While `next_frames` waits, fresh frames go to `offer` first."""
@@ -228,7 +228,7 @@ class FetchSession:
         else:
             self._touched = dict(islice(self._touched.items(), len(frames), None))
         self._credit -= room - left
-        readers.work += len(frames) + (room - left) // BYTES_PER_WORK
+        readers.spent_us += len(frames) * PARTITION_US + (room - left) // BYTES_PER_US
         return frames
 
     def _share(self, place: tuple[Partition, int, bool]) -> FetchFrame | None:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
 from typing import Final
 
+from logd.runtime.callbacks import NEWS, CallbackQueue
 from logd.runtime.records.partition import Partition
 
-#: One step of the loop calls so many listeners.
+#: One callback calls so many listeners, because queueing each would cost as much as calling it.
 STEP_LISTENERS: Final = 512
 
 Listener = Callable[[], None]
@@ -24,7 +24,7 @@ class ReaderListeners:
         self._of: dict[Partition, tuple[Listener, dict[Listener, None]]] = {}
         #: Those that have news and are not called yet. Further news keeps their order.
         self.due: dict[Listener, None] = {}
-        self._is_scheduled = False
+        self._steps = CallbackQueue(NEWS)
 
     def count(self, partition: Partition) -> int:
         """Its readers. Any thread."""
@@ -59,12 +59,11 @@ class ReaderListeners:
                 listener()
         else:
             self.due.update(listeners)
-            if not self._is_scheduled:
-                self._step()
+            if not self._steps.waiting:
+                self._steps.add(self._step, eager=True)
 
     def _step(self) -> None:
         for listener in list(islice(self.due, STEP_LISTENERS)):
             self.call_if_due(listener)
-        self._is_scheduled = bool(self.due)
-        if self._is_scheduled:
-            asyncio.get_running_loop().call_soon(self._step)
+        if self.due:
+            self._steps.add(self._step)

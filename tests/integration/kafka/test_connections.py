@@ -14,11 +14,11 @@ from logd.kafka.connection import OWED_MAX, ConnectionPhase
 from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.kafka.stream import Stream
-from logd.node.answer_pass import AnswerPass
 from logd.node.caller import Caller
 from logd.node.writer import Batch
 from logd.observe import ApiMeter
 from logd.runtime.adapters import SystemClock
+from logd.runtime.callbacks import ANSWERS, CallbackQueue
 from tests.integration.kafka.test_records import fetched, produced
 from tests.support.kafka import batch, fetching, frame, kafka_node, producing
 from tests.support.rpc_server import eventually
@@ -83,7 +83,7 @@ async def test_only_a_lone_response_leaves_without_a_turn_of_the_loop(count, at_
             return b"r"
 
     writes, responses = [], [Response(1, 1) for _ in range(count)]
-    queue = ResponseQueue(SystemClock(), AnswerPass(), writes.append, writes.append)
+    queue = ResponseQueue(SystemClock(), CallbackQueue(ANSWERS), writes.append, writes.append)
     for each in responses:
         queue.add(each)
     for each in responses:

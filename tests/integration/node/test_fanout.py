@@ -8,8 +8,8 @@ import pytest
 from logd.model.amqp_properties import NO_PROPERTIES, USUAL
 from logd.model.messages import Message
 from logd.model.topology import Binding
+from logd.runtime.callbacks import PUBLISHES
 from logd.runtime.messages import shared_batches
-from logd.runtime.messages.agenda import ITERATION_MESSAGES, STEP_MESSAGES
 from logd.runtime.messages.subscription import RECEIVED_MAX
 from logd.testing import run
 from tests.integration.node.test_message_options import Publisher
@@ -76,7 +76,7 @@ def test_a_wide_fanout_is_encoded_once_and_lets_a_quiet_publisher_pass(monkeypat
         results = [publish(each, "x", b"m") for each in (loud, other) * 5]
         await publish(quiet, "y", b"m")
         reached = sum(len(each._records) > 1 for each in stores)
-        assert reached <= 3 * ITERATION_MESSAGES // STEP_MESSAGES < len(stores)
+        assert reached <= 3 * PUBLISHES.budget_us // PUBLISHES.callback_us < len(stores)
         assert not any(each.done() for each in results)
         assert not any(await asyncio.gather(*results, publish(loud, "x", b"next")))
         assert len(made) == 3

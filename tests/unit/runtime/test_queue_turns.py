@@ -3,7 +3,8 @@
 import asyncio
 from dataclasses import dataclass
 
-from logd.runtime.queues.turns import STEP_WORK, TurnScheduler
+from logd.runtime.callbacks import TURNS
+from logd.runtime.queues.turns import TurnScheduler
 from logd.testing.loop import VirtualLoop
 
 
@@ -42,13 +43,13 @@ def turns_of(works, early=""):
 
 
 def test_quiet_queues_go_first_and_together_and_busy_ones_each_in_a_step():
-    assert turns_of({"A": STEP_WORK, "B": STEP_WORK, "a": 50, "b": 50}) == "|abA|B"
+    assert turns_of({"A": TURNS.budget_us, "B": TURNS.budget_us, "a": 50, "b": 50}) == "|abA|B"
 
 
 def test_a_crowd_of_quiet_queues_is_cut_and_starves_no_busy_one():
-    works = dict.fromkeys("abcdefghij", STEP_WORK // 8)
-    assert turns_of({**works, "A": STEP_WORK}) == "|abcdefghA|ij"
+    works = dict.fromkeys("abcdefghij", TURNS.budget_us // 8)
+    assert turns_of({**works, "A": TURNS.budget_us}) == "|abcdefghA|ij"
 
 
 def test_only_the_first_busy_queue_decides_before_a_sync():
-    assert turns_of({"A": STEP_WORK, "B": STEP_WORK, "a": 50}, early="ABa") == "Aa|B"
+    assert turns_of({"A": TURNS.budget_us, "B": TURNS.budget_us, "a": 50}, early="ABa") == "Aa|B"
