@@ -75,7 +75,7 @@ async def client_listeners(
     """Serve clients of a node that has started, inside the block."""
     at, servers = node.config.listeners, _ClientServers(node, tls)
     kafka_outside = dict(at.kafka_outside_advertised)
-    sampling = asyncio.create_task(node.shares.keep_sampling())
+    sampling = asyncio.create_task(node.scheduler.keep_sampling())
     try:
         reserved.make_way("grpc")
         await servers.add_grpc("grpc", {}, {})
@@ -131,7 +131,7 @@ class _ClientServers:
             limits=limits,
             requests=requests,
             identity=identity,
-            scheduler=node.shares,
+            scheduler=node.scheduler,
             name=setting,
             connections=node.services.connections,
         )
@@ -158,7 +158,7 @@ class _ClientServers:
         server = KafkaServer(
             edge,
             self._limits,
-            scheduler=node.shares,
+            scheduler=node.scheduler,
             name=setting,
             closed=self._always_needs_login(setting),
             insecure=node.config.security.insecure,
@@ -174,7 +174,7 @@ class _ClientServers:
             node.services,
             node.ports.clock,
             self._limits,
-            scheduler=node.shares,
+            scheduler=node.scheduler,
             closed=self._always_needs_login("amqp"),
             insecure=node.config.security.insecure,
             tls=self._tls.contexts("amqp"),

@@ -76,7 +76,7 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
             return
         spare_the_collector()
         stack.callback(loop.create_task(collect_regularly()).cancel)
-        node.shares.on_load = _set_switch_interval
+        node.scheduler.on_load = _set_switch_interval
         _set_switch_interval(0)
         ready(node.config.listeners)
         ends = [loop.create_task(asked_to_stop.wait()), loop.create_task(node.failed.wait())]

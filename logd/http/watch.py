@@ -137,7 +137,7 @@ class NodeWatch:
             facts.free_bytes,
             facts.free_bytes_min,
             round(tls.current.expires_s * 1000) if tls else None,
-            self._node.shares.busy_share,
+            self._node.scheduler.busy_share,
             self.clock.wall_ms(),
         )
 
@@ -167,7 +167,7 @@ class NodeWatch:
             connections=sum(port.connections for port in self._calls),
             connection_limit_used=self._node.services.connections.used_share,
             calls=sum(port.under_way for port in self._calls),
-            loop_busy_ns=self._node.shares.busy_ns,
+            loop_busy_ns=self._node.scheduler.busy_ns,
             kafka_clients=self._software.count(port.clients() for port in self._kafka),
             amqp_connections=sum(port.connections for port in self._amqp),
             amqp_channels=sum(port.channels for port in self._amqp),

@@ -19,7 +19,8 @@ client_calls, connections          the limits that clients share, and the operat
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
-shares, socket_transport           the rates of client connections; their sockets
+metered_scheduler                  the scheduler, with the rates of client connections
+socket_transport                   their sockets
 scheduler                          gives each connection its share of the loop
 accepting                          takes the TCP connections of a listener
 admission, sockets                 for listeners: calls under way, ports

@@ -38,7 +38,7 @@ from logd.node.checks import (
     check_text,
 )
 from logd.node.connections import Connections
-from logd.node.shares import Shares, Usage
+from logd.node.metered_scheduler import MeteredScheduler, Usage
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
@@ -104,12 +104,12 @@ class ClusterService:
         access: Access,
         audit: Audit,
         clock: Clock,
-        shares: Shares,
+        scheduler: MeteredScheduler,
         *,
         connections: Connections,
     ) -> None:
         self._audit = audit
-        self._shares = shares
+        self._scheduler = scheduler
         self._connections = connections
         self._clock = clock
         self._broker = broker
@@ -150,9 +150,9 @@ class ClusterService:
         """This node's connections, the largest share of the loop first. A limit of 0 lists all."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
         check_range("limit", limit, 0, INT32_MAX)
-        found = await paced(self._clock, self._shares.usage())
+        found = await paced(self._clock, self._scheduler.usage())
         found.sort(key=attrgetter("loop_share"), reverse=True)
-        return Clients(found[: limit or None], len(found), self._shares.busy_share)
+        return Clients(found[: limit or None], len(found), self._scheduler.busy_share)
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""

@@ -26,8 +26,8 @@ from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.broker import Broker, NodeIdentity
 from logd.node.gauges import Gauges, measure
 from logd.node.logins.founding import Founding
+from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.services import Services
-from logd.node.shares import Shares
 from logd.observe import Meters, NodeFacts, NodePhase
 from logd.runtime.cluster.formation import Formation, founding_level
 from logd.runtime.cluster.lineage import check_standing
@@ -319,8 +319,8 @@ class Node:
             spawn=self._spawn,
             meters=self.meters,
         )
-        self.shares = Shares()
-        self.services = Services(self.broker, ports.clock, ports.hashing, self.shares)
+        self.scheduler = MeteredScheduler()
+        self.services = Services(self.broker, ports.clock, ports.hashing, self.scheduler)
         self.peers.serve(
             relay=self.broker.messages.serve,
             denials=self.services.security.own_denials,

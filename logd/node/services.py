@@ -12,11 +12,11 @@ from logd.node.connections import Connections
 from logd.node.groups import GroupService
 from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
+from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
 from logd.node.security import SecurityService
-from logd.node.shares import Shares
 from logd.node.topics import TopicService
 from logd.node.topology import TopologyService
 from logd.node.transactions import TransactionService
@@ -35,7 +35,7 @@ class Services:
         broker: Broker,
         clock: Clock,
         hashing: Disk | None = None,
-        shares: Shares | None = None,
+        scheduler: MeteredScheduler | None = None,
     ) -> None:
         audit = Audit(clock)
         access = Access(broker, audit)
@@ -53,5 +53,10 @@ class Services:
         self.schemas = SchemaService(broker, access, audit, clock, has_threads=hashing is not None)
         self.backups = BackupService(broker, access, audit)
         self.cluster = ClusterService(
-            broker, access, audit, clock, shares or Shares(), connections=self.connections
+            broker,
+            access,
+            audit,
+            clock,
+            scheduler or MeteredScheduler(),
+            connections=self.connections,
         )

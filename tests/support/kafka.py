@@ -187,7 +187,7 @@ async def kafka_node(directory, settings=None, **options):
         server = KafkaServer(
             edge,
             node.config.limits,
-            **{"scheduler": node.shares, **options},
+            **{"scheduler": node.scheduler, **options},
         )
         listening = socket.create_server(("127.0.0.1", 0), backlog=1_024)
         listening.setblocking(False)

@@ -84,10 +84,10 @@ async def test_the_page_needs_a_known_node_and_its_right(console):
 
 
 async def test_the_metric_and_the_quorum_tell_how_busy_the_loop_is(console):
-    shares = console.node.shares
-    before_ns = shares.busy_ns
+    scheduler = console.node.scheduler
+    before_ns = scheduler.busy_ns
     seconds = value(await scrape(console.node), "logd_loop_busy_seconds_total")
-    assert before_ns / 1e9 <= seconds <= shares.busy_ns / 1e9
+    assert before_ns / 1e9 <= seconds <= scheduler.busy_ns / 1e9
     assert 0 < (await console.admin.describe_quorum()).busy_share <= 1
     assert (await console.admin.describe_quorum()).clock_ahead_ms <= 0
 

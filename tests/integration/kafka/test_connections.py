@@ -217,7 +217,7 @@ async def test_the_sweep_reaches_the_connections_of_every_piece(kafka, monkeypat
 async def test_a_frame_that_waits_for_its_turns_is_no_stall(kafka):
     client, swept = await kafka.connect(), 0
     await client.call("ApiVersions", 3)
-    (share,) = kafka.node.shares.connections.values()
+    (share,) = kafka.node.scheduler.connections.values()
     call = asyncio.create_task(client.call("Produce", 9, **producing("t", batch(LARGE))))
     while not call.done():
         if share.awaits_read:

@@ -12,7 +12,7 @@ import pytest
 import uvloop
 
 from logd.fairness import READ_REQUESTS, SLICE_NS
-from logd.node.shares import Shares
+from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.socket_transport import SocketTransport
 from logd.platform.polling import LoopPoller, new_poller
 from logd.rpc.api import URGENT_METHODS
@@ -36,7 +36,7 @@ class Edge(asyncio.Protocol):
             # Linux doubles this to its default. That of macOS is 8 KiB.
             for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
                 end.setsockopt(socket.SOL_SOCKET, option, 106_496)
-        self.share = rig.shares.share(f"ipv4:127.0.0.1:{ours.fileno()}", "kafka")
+        self.share = rig.scheduler.share(f"ipv4:127.0.0.1:{ours.fileno()}", "kafka")
         self.share.identify("ann", client_id)
         self.transport = SocketTransport(ours, self, self.share)
         rig.callback(self.client.close)
@@ -63,7 +63,7 @@ class Edge(asyncio.Protocol):
 class Rig(ExitStack):
     def __init__(self):
         super().__init__()
-        self.shares, self.reads = Shares(), []
+        self.scheduler, self.reads = MeteredScheduler(), []
 
     def connect(self, client_id="app"):
         return Edge(self, client_id)
@@ -132,7 +132,7 @@ async def test_an_end_that_comes_with_the_last_bytes_is_seen(rig):
     edge.client.send(REQUEST)
     edge.client.shutdown(socket.SHUT_WR)
     await until(lambda: "lost" in edge.events, 5)
-    assert (edge.received, edge.events, unpaced(rig.shares.usage())) == (
+    assert (edge.received, edge.events, unpaced(rig.scheduler.usage())) == (
         REQUEST,
         ["eof", "lost"],
         [],
@@ -157,7 +157,7 @@ async def test_unread_bytes_of_a_paused_connection_cause_no_more_slices(rig):
     edge.client.send(REQUEST)
     await until(lambda: edge.share.has_input, 5)
     await settle()
-    rig.shares._slice = lambda: slices.append(None)
+    rig.scheduler._slice = lambda: slices.append(None)
     await settle()
     assert not slices
 
@@ -172,7 +172,7 @@ async def test_a_reset_ends_a_connection_and_its_descriptor_serves_the_next(rig)
         edge.transport.write(bytes(unread))
         edge.client.close()
         await until(lambda edge=edge: "lost" in edge.events, 5)
-    assert list(rig.shares.connections.values()) == [other.share]
+    assert list(rig.scheduler.connections.values()) == [other.share]
 
 
 @on_both_loops
@@ -201,8 +201,8 @@ async def test_a_defect_ends_only_its_own_connection(rig):
     await until(lambda: broken.events == ["lost"] and other.received == REQUEST)
 
 
-@pytest.mark.parametrize(("callback_ns", "turns"), [(0, 2), (SLICE_NS, 11)])
-def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, monkeypatch):
+@pytest.mark.parametrize(("callback_ns", "slices"), [(0, 2), (SLICE_NS, 11)])
+def test_short_callbacks_share_the_gap_between_busy_slices(callback_ns, slices, monkeypatch):
     cpu_ns = steps = 0
     monkeypatch.setattr("logd.node.scheduler.thread_time_ns", lambda: cpu_ns)
 
@@ -212,14 +212,14 @@ def test_short_callbacks_share_the_gap_between_busy_turns(callback_ns, turns, mo
 
     async def main():
         nonlocal cpu_ns
-        share = Shares().share("ipv4:127.0.0.1:1", "kafka")
+        share = MeteredScheduler().share("ipv4:127.0.0.1:1", "kafka")
         tasks = [asyncio.create_task(share.run(busy_step)) for _ in range(100)]
         while steps < 20:
             await asyncio.sleep(0)
         for _ in range(22):
             cpu_ns += callback_ns
             await asyncio.sleep(0)
-        assert steps - 20 == turns
+        assert steps - 20 == slices
         await asyncio.wait(tasks)
 
     asyncio.run(main())
@@ -245,9 +245,9 @@ async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
 @on_both_loops
 async def test_a_turn_reports_the_load_once_the_loop_has_been_busy(rig):
     edge, loads = rig.connect(), []
-    rig.shares.on_load = loads.append
+    rig.scheduler.on_load = loads.append
     for count in (1, 2):
-        rig.shares.stalled_ns += 3_600 * 10**9
+        rig.scheduler.stalled_ns += 3_600 * 10**9
         edge.client.send(REQUEST)
         await until(lambda count=count: edge.share.requests == count)
     assert len(loads) >= 2 and max(loads[1:]) > 1

@@ -19,7 +19,7 @@ def ready(_address):
     [node] = [each for each in gc.get_objects() if type(each) is Node]
     print(round(sys.getswitchinterval() * 1e6))
     for busy_share in (0.7, 0.71, 0.1):
-        node.shares.on_load(busy_share)
+        node.scheduler.on_load(busy_share)
         print(round(sys.getswitchinterval() * 1e6))
     signal.raise_signal(signal.SIGTERM)
 

@@ -66,7 +66,7 @@ class _History:
         return max(now_ns - self.older.at_ns, _SPAN_NS_MIN)
 
 
-class Shares(Scheduler):
+class MeteredScheduler(Scheduler):
     """The scheduler of a node's clients, with their rates. Use it on the loop's thread only."""
 
     def __init__(self) -> None:
