@@ -3,16 +3,10 @@
 from __future__ import annotations
 
 import _thread
-import contextlib
 import importlib.util
-import marshal
-import os
-import struct
 import sys
-from collections.abc import Sequence
 from functools import partial
-from importlib.machinery import ModuleSpec, SourceFileLoader
-from types import CodeType, ModuleType
+from types import ModuleType
 from typing import Any
 
 _SYSTEMS = {"linux": "Linux", "darwin": "Darwin", "win32": "Windows"}
@@ -41,14 +35,10 @@ SELDOM_USED: dict[str, dict[str, object]] = {
     "zstandard": {},
 }
 _REPLACING = _thread.allocate_lock()
-#: Python's version, no flags, and the time and size of the source (PEP 552).
-_BYTECODE_HEADER = struct.Struct("<4s4xII")
 
 
 def shorten() -> None:
     """Call it before the imports that are to gain."""
-    if not (sys.flags.optimize or sys.pycache_prefix):
-        sys.meta_path.insert(0, SubmoduleFinder)
     for name, given in SELDOM_USED.items():
         import_at_first_use(name, given)
     if importlib.util.find_spec("lz4"):
@@ -78,43 +68,3 @@ def import_at_first_use(name: str, given: dict[str, object]) -> None:
         setattr(stand_in, attribute, partial(call, attribute) if value is ... else value)
     vars(stand_in)["__getattr__"] = find
     sys.modules.setdefault(name, stand_in)
-
-
-class SubmoduleFinder:
-    """Finds a module of a package whose bytecode is up to date, with one `stat` and one read.
-
-    Python's own finders and loader take twice as long. They get every other case.
-    """
-
-    @staticmethod
-    def find_spec(
-        name: str, path: Sequence[str] | None, _target: object = None, /
-    ) -> ModuleSpec | None:
-        if not isinstance(path, list) or len(path) != 1:
-            return None
-        stem = name.rpartition(".")[2]
-        source = f"{path[0]}{os.sep}{stem}.py"
-        cached = f"{path[0]}/__pycache__/{stem}.{sys.implementation.cache_tag}.pyc"
-        with contextlib.suppress(OSError, struct.error), open(cached, "rb", buffering=0) as file:
-            status, data = os.stat(source), file.read()
-            expected = (importlib.util.MAGIC_NUMBER, int(status.st_mtime), status.st_size)
-            if _BYTECODE_HEADER.unpack_from(data) == expected:
-                code = marshal.loads(data[_BYTECODE_HEADER.size :])
-                # In a tree that was moved, the code names other files.
-                if code.co_filename == source:
-                    spec = ModuleSpec(name, _Loader(name, source, code), origin=source)
-                    spec.has_location, spec.cached = True, cached
-                    return spec
-        return None
-
-
-class _Loader(SourceFileLoader):
-    """Has the code of its module already, for one use."""
-
-    def __init__(self, name: str, source: str, code: CodeType) -> None:
-        super().__init__(name, source)
-        self._code: CodeType | None = code
-
-    def get_code(self, fullname: str) -> CodeType | None:
-        code, self._code = self._code, None
-        return code or super().get_code(fullname)

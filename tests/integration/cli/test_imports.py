@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import ast
 import importlib
-import os
-import py_compile
 import sys
 from pathlib import Path
 
@@ -53,29 +51,6 @@ def test_what_stand_ins_are_given_is_what_their_modules_have():
                 assert ours is ... or ours() == theirs()
             else:
                 assert ours == theirs
-
-
-@pytest.mark.parametrize("change", [None, "time", "size", "place", "no source", "cut"])
-def test_only_bytecode_that_is_up_to_date_is_loaded(tmp_path, change):
-    (folder := tmp_path / "a").mkdir()
-    (source := folder / "part.py").write_text("SIZE = 1")
-    os.utime(source, (5, 5))
-    by_time = py_compile.PycInvalidationMode.TIMESTAMP
-    cached = Path(py_compile.compile(str(source), invalidation_mode=by_time))
-    if change in ("time", "size"):
-        source.write_text("SIZE = 2" if change == "time" else "SIZE = 22")
-        os.utime(source, (5, 5 + (change == "time")))
-    elif change == "place":
-        folder = folder.rename(tmp_path / "b")
-    elif change == "no source":
-        source.unlink()
-    elif change == "cut":
-        cached.write_bytes(cached.read_bytes()[:10])
-    spec = imports.SubmoduleFinder.find_spec("sample.part", [str(folder)])
-    assert (spec is None) == bool(change)
-    if spec:
-        spec.loader.exec_module(module := importlib.util.module_from_spec(spec))
-        assert (module.SIZE, module.__file__, module.__package__) == (1, str(source), "sample")
 
 
 def test_each_name_of_the_client_is_the_one_that_type_checkers_see():
