@@ -22,7 +22,6 @@ from weakref import WeakValueDictionary
 
 from logd_wire.errors import (
     LogdError,
-    NetworkError,
     NotLeaderError,
     ShuttingDownError,
 )
@@ -47,7 +46,7 @@ from logd.runtime.cluster.stall import Stall
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.messages import Messages
-from logd.runtime.peers import PeerAnswer, PeerCall
+from logd.runtime.peers import PeerAnswer, PeerCall, ask_node
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.queues.roles import Admit
@@ -228,10 +227,7 @@ class Broker:
 
     async def ask(self, node_id: NodeId, call: PeerCall, *, timeout_ms: int) -> PeerAnswer:
         """Call another registered node; raises LogdError."""
-        node = self.image.nodes.get(node_id)
-        if self._transport is None or node is None or not node.peer_address:
-            raise NetworkError(f"there is no peer connection to node {node_id}")
-        return await self._transport.call(node.peer_address, call, timeout_ms=timeout_ms)
+        return await ask_node(self._transport, self.image, node_id, call, timeout_ms)
 
     def check_running(self) -> None:
         """Raise ShuttingDownError once the node is stopping."""

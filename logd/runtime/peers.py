@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from logd_wire.deferred import dataclass
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, NetworkError
 
 from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
 from logd.consensus.messages import Message
-from logd.metadata import METADATA_VERSION, Command, Reply
+from logd.metadata import METADATA_VERSION, ClusterImage, Command, Reply
 from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
@@ -332,6 +332,16 @@ class PeerTransport(Protocol):
         ...
 
     async def close(self) -> None: ...
+
+
+async def ask_node(
+    peers: PeerTransport | None, image: ClusterImage, to: NodeId, call: PeerCall, timeout_ms: int
+) -> PeerAnswer:
+    """Call a node at its registered address. Raises LogdError."""
+    node = image.nodes.get(to)
+    if peers is None or node is None or not node.peer_address:
+        raise NetworkError(f"there is no peer connection to node {to}")
+    return await peers.call(node.peer_address, call, timeout_ms=timeout_ms)
 
 
 class PeerHandler(Protocol):

@@ -264,23 +264,23 @@ class ConsensusDriver:
         return await self._pending.proposal(proposal.index, proposal.term, timeout_ms=timeout_ms)
 
     async def read_barrier(self, *, timeout_ms: int, patience_ms: int = 0) -> LogIndex:
-        context = self._pending.new_read()
-        self._core.read_index(context, patience_ms=patience_ms)
-        self._wake.set()
-        return await self._pending.read(context, timeout_ms=timeout_ms)
+        return await self._read_index(timeout_ms, patience_ms, lead_only=False)
 
     async def confirm_lead(self, *, timeout_ms: int, patience_ms: int = 0) -> None:
         """Wait until a majority has confirmed this leader. Raises as `read_barrier`.
 
         Once the earlier leaders' entries are applied, this does not wait for the node's own disk.
         """
+        await self._read_index(timeout_ms, patience_ms, lead_only=self.leads)
+
+    async def _read_index(self, timeout_ms: int, patience_ms: int, *, lead_only: bool) -> LogIndex:
         context = self._pending.new_read()
         self._core.read_index(context, patience_ms=patience_ms)
-        if self.leads:
+        if lead_only:
             self._lead_reads.add(context)
         self._wake.set()
         try:
-            await self._pending.read(context, timeout_ms=timeout_ms)
+            return await self._pending.read(context, timeout_ms=timeout_ms)
         finally:
             self._lead_reads.discard(context)
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, NamedTuple
 
-from logd_wire.errors import LogdError, NetworkError
+from logd_wire.errors import LogdError
 from logd_wire.shield import shield
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId
-from logd.runtime.peers import RangeRead, ReadRange
+from logd.runtime.peers import RangeRead, ReadRange, ask_node
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.replica import Replica
@@ -164,10 +164,7 @@ class Repairs:
         partition.repair_ended(unavailable=left if is_best else lost, lost=lost)
 
     async def _ask(self, node_id: NodeId, call: ReadRange) -> RangeRead:
-        node, transport = self._image().nodes.get(node_id), self._ports.transport
-        if node is None or transport is None:
-            raise NetworkError(f"there is no peer connection to node {node_id}")
-        answer = await transport.call(node.peer_address, call, timeout_ms=ASK_TIMEOUT_MS)
+        answer = await ask_node(self._ports.transport, self._image(), node_id, call, ASK_TIMEOUT_MS)
         assert isinstance(answer, RangeRead), "each call has one type of answer"
         return answer
 
