@@ -42,6 +42,7 @@
 # _fork         what a forked child does about the clients that it inherits
 # _process_end  the ends of a process that run no `atexit` functions
 # _log_relay    keeps logging handlers off the I/O thread; `_log_text` escapes what is logged
+# _warnings     logs a warning once
 # _engine       the asyncio drivers on the I/O thread
 # _core         their decisions, without I/O
 # _transport    gRPC over HTTP/2

@@ -7,7 +7,6 @@ import logging
 import math
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from logd_wire import BatchBuilder, Compression, deferred
@@ -23,6 +22,7 @@ from logd_wire.security_names import DOTTED, KEYWORDS
 from logd_client._engine.cluster import ClusterConfig
 from logd_client._securing import NOT_OFFERED, SecurityOptions
 from logd_client._transport.security import is_socket_file
+from logd_client._warnings import warn_once
 from logd_client.values import Partitioner
 
 if TYPE_CHECKING:
@@ -39,6 +39,8 @@ else:
     consumer = deferred.module("logd_client._engine.consumer.engine")
     member = deferred.module("logd_client._engine.consumer.group_config")
     producer = deferred.module("logd_client._engine.producer.engine")
+
+logger = logging.getLogger("logd.client")
 
 DEFAULT_PORT: Final = 7171
 
@@ -423,18 +425,16 @@ def options_from(client: str, conf: Mapping[str, Any]) -> dict[str, Any]:
             raise _unknown_option(client, dotted, table)
         converted = _converted(dotted, value, table[name])
         if name in options and options[name] != converted:
-            _warn_once(
-                f"{spellings[name]!r} has no effect, because {dotted!r} sets that option too"
+            warn_once(
+                logger,
+                f"{spellings[name]!r} has no effect, because {dotted!r} sets that option too",
             )
         options[name], spellings[name] = converted, dotted
     if options.get("enable_auto_commit") and options.get("group_id") is None:
-        _warn_once("'enable.auto.commit' has no effect without 'group.id': no offset is stored")
+        warn_once(
+            logger, "'enable.auto.commit' has no effect without 'group.id': no offset is stored"
+        )
     return options
-
-
-@lru_cache(maxsize=128)
-def _warn_once(text: str) -> None:
-    logging.getLogger("logd.client").warning("%s", text)
 
 
 def _converted(dotted: str, value: object, kind: Callable[[str], object]) -> object:

@@ -8,8 +8,9 @@ The partition waits at the record that failed; the others go on.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import field
+from functools import lru_cache
 from importlib import import_module
 from typing import Any, Protocol
 
@@ -21,6 +22,7 @@ from logd_client._user_functions import NotRunError, check_function
 from logd_client.read_errors import ReadSerializationError
 
 _CONFLICT_PAUSE_S = 0.1
+_cached_signature = lru_cache(maxsize=128)(inspect.signature)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +178,7 @@ def _action_for(policy: OnError, failures: int, error: Exception | None) -> Acti
         return Stop()
     if error is not None and conflicts.is_marked(error):
         return Retry(_CONFLICT_PAUSE_S)
-    named = {"error": error} if "error" in inspect.signature(policy.decide).parameters else {}
+    named = {"error": error} if _takes_error(policy.decide) else {}
     action = policy.decide(failures, **named)
     if not isinstance(action, Action):
         raise ConfigError(f"on_error decided {action!r}", hint="logd_client.on_error.Skip()")
@@ -185,6 +187,13 @@ def _action_for(policy: OnError, failures: int, error: Exception | None) -> Acti
         # The deserializer cannot reach its schema registry, which says nothing about the record.
         return Retry(min(0.1 * failures, 5.0))
     return action
+
+
+def _takes_error(decide: Callable[..., Action]) -> bool:
+    # A policy may be unhashable or short-lived, so only the function of its class is remembered.
+    if inspect.ismethod(decide) and inspect.isfunction(decide.__func__):
+        return "error" in _cached_signature(decide.__func__).parameters
+    return "error" in inspect.signature(decide).parameters
 
 
 def _classes_of(error: Exception | None) -> list[type]:

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from logd_client import _threads
-from logd_client._user_functions import check_result, is_coroutine_function
+from logd_client._user_functions import awaited, check_result, is_coroutine_function
 from logd_client.values import Record
 
 #: Called once, on any thread, with what the handler has raised, or with None.
@@ -122,9 +122,7 @@ class HandlerPool:
         try:
             answer = call()
             if inspect.isawaitable(answer):
-                answer = await answer
-            while inspect.iscoroutine(answer):
-                answer = await answer
+                answer = await awaited(await answer)
             check_result("the handler", answer)
         except BaseException as error:
             # Raised from a task, SystemExit would stop the loop.

@@ -21,6 +21,7 @@ from logd_client._sql import errors
 from logd_client._sql.link import Link, Parameters, Result, driver_of, sqlite_begin
 from logd_client._sql.modes import Mode
 from logd_client._sql.sources import Source, is_proactor_loop
+from logd_client._warnings import warn_once
 
 #: libpq's status of a transaction that is open, and of one in which a statement has failed.
 IN_TRANSACTION: Final = 2
@@ -107,9 +108,10 @@ class PooledConnection(Link):
             await self.run("COMMIT")
         self._is_query_only = (1,) in (await self.run("PRAGMA query_only")).rows
         if self._source.schema is not None:
-            errors.warn_once(
+            warn_once(
+                errors.logger,
                 f"schema {self._source.schema!r} has no effect on database {self._source.where}: "
-                "all users of one SQLite file share its offsets, keys and outboxes"
+                "all users of one SQLite file share its offsets, keys and outboxes",
             )
 
     async def _look_for_pooler(self) -> None:
@@ -121,9 +123,10 @@ class PooledConnection(Link):
         if not self.is_pooled:
             native.prepare_threshold = threshold
         elif native.info.options:
-            errors.warn_once(
+            warn_once(
+                errors.logger,
                 f"database {self._source.where} is behind a pooler, which may drop the `options` "
-                "of a connection; set an isolation level or a search path with ALTER ROLE"
+                "of a connection; set an isolation level or a search path with ALTER ROLE",
             )
 
     async def configure(self, settings: Sequence[str], channel: str | None) -> None:

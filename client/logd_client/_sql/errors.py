@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import logging
 import sqlite3
 from typing import Final
@@ -109,12 +108,6 @@ def read_only(where: str) -> DatabaseError:
         f"database {where} is read-only, so logd cannot store offsets, keys or outbox rows",
         hint="use a Database whose function does not set read_only",
     )
-
-
-@functools.cache
-def warn_once(message: str) -> None:
-    """For a setting that has no effect, but with which a program may be correct."""
-    logger.warning("%s", message)
 
 
 def _state_of(error: BaseException) -> str:

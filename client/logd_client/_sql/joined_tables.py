@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import logging
 from typing import Any, Final
 
@@ -12,6 +11,7 @@ from logd_client._sql import tables
 from logd_client._sql.link import Link, driver_of
 from logd_client._sql.pool import NAMED_SCHEMAS, Pool
 from logd_client._sql.schemas import VARIABLE, named_schema
+from logd_client._warnings import warn_once
 
 logger = logging.getLogger("logd.client.outbox")
 
@@ -77,7 +77,8 @@ async def _exist_in_sqlite(link: Link) -> bool:
     if driver_of(native) == "django" and not native.is_in_memory_db():
         mode = getattr(native, "transaction_mode", None)
         if mode not in ("IMMEDIATE", "EXCLUSIVE"):
-            _warn_once(native.alias)
+            problem = f"Django's database {native.alias!r} has deferred transactions."
+            warn_once(logger, f"{problem} {SQLITE_ADVICE}")
     try:
         # A transaction that reads first does not wait for a relay's lock: it fails.
         await link.run("DELETE FROM logd_outbox WHERE 0")
@@ -88,8 +89,3 @@ async def _exist_in_sqlite(link: Link) -> bool:
             error.add_note(SQLITE_ADVICE)
         raise
     return True
-
-
-@functools.cache
-def _warn_once(alias: str) -> None:
-    logger.warning("Django's database %r has deferred transactions. %s", alias, SQLITE_ADVICE)

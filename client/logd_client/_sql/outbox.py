@@ -10,10 +10,11 @@ from logd_client._config import integer
 from logd_client._producing import BaseProducer
 from logd_client._sql import rows
 from logd_client._sql.database import BaseDatabase, checked_database
-from logd_client._sql.errors import warn_once
+from logd_client._sql.errors import logger
 from logd_client._sql.joining import join
 from logd_client._sql.relay import Relay
 from logd_client._sql.store import FailedRow, Store
+from logd_client._warnings import warn_once
 
 
 class BaseOutbox:
@@ -47,8 +48,9 @@ class BaseOutbox:
         for option in ("key_serializer", "value_serializer"):
             if producer._options.get(option) is not None:
                 warn_once(
+                    logger,
                     f"the relay of outbox {self.name!r} does not use the producer's {option}; "
-                    "to encode or encrypt records, pass bytes to outbox.add"
+                    "to encode or encrypt records, pass bytes to outbox.add",
                 )
         await Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby).run()
 

@@ -15,7 +15,8 @@ from typing import Any, Final, NamedTuple
 from logd_wire.errors import ConfigError
 from logd_wire.installing import install_command
 
-from logd_client._sql.errors import warn_once
+from logd_client._sql.errors import logger
+from logd_client._warnings import warn_once
 
 _URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+(\w+))?://(.*)", re.DOTALL)
 _FORMS: Final = "write postgresql://user:password@host:5432/name, or sqlite:///path/to/file.db"
@@ -75,8 +76,9 @@ def source_of(target: object, timeout_s: float) -> Source:
     source = _sqlite(rest, timeout_s)
     if driver not in (None, "pysqlite", "aiosqlite"):
         warn_once(
+            logger,
             f"the driver {driver!r} of the URL is not used: sqlite3 opens {source.where} "
-            "as a plain, unencrypted file"
+            "as a plain, unencrypted file",
         )
     return source
 

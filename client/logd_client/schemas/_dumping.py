@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import Any, Final
 from uuid import UUID
 
+from logd_client._warnings import warn_once
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import at
 from logd_client.schemas._json_values import json_ready
@@ -24,8 +25,8 @@ from logd_client.schemas._models import (
     is_model,
     is_pydantic,
     is_root_model,
+    logger,
     symbols_of,
-    warn_once,
 )
 from logd_client.schemas._scalars import duration_text, is_text
 
@@ -116,7 +117,9 @@ class Dumper:
             return self.plain(dumped)
         if (kind, type(dumped)) == (bytes, str) and not self._avro:
             # A reader would take any other spelling for base64 too.
-            warn_once(f"bytes are base64 in JSON, so {where} is written without its serializer")
+            warn_once(
+                logger, f"bytes are base64 in JSON, so {where} is written without its serializer"
+            )
             return value
         self.retyped.append(where)
         return self.plain(dumped if self._retype else value)

@@ -12,6 +12,7 @@ from typing import Any, Final, Literal, Union
 
 from logd_wire.exact_json import Digits
 
+from logd_client._warnings import warn_once
 from logd_client.schemas._avro_values import NamedRecord
 from logd_client.schemas._decoded import (
     REFUSALS,
@@ -33,8 +34,8 @@ from logd_client.schemas._models import (
     is_model,
     is_pydantic,
     is_root_model,
+    logger,
     member_hints,
-    warn_once,
 )
 from logd_client.schemas._scalars import converted, restored
 
@@ -175,7 +176,9 @@ def _validated(kind: Any, given: Any) -> Any:
         extra = {e["loc"][0] for e in errors if e["type"] in forbidden and len(e["loc"]) == 1}
         if isinstance(given, dict) and extra & given.keys():
             built = _validated(kind, {key: given[key] for key in given if key not in extra})
-            warn_once(f"{kind.__name__} forbids extra fields, so those of a record are left out")
+            warn_once(
+                logger, f"{kind.__name__} forbids extra fields, so those of a record are left out"
+            )
             return built
         others = "".join(f"; {FieldError(each['loc'], each['msg'])}" for each in errors[1:5])
         raise FieldError(errors[0]["loc"], errors[0]["msg"] + others) from problem

@@ -185,8 +185,3 @@ def symbols_of(kind: Any) -> dict[Enum, str]:
     """Avro's symbols are the values if Avro can spell them all, and otherwise the names."""
     spelled = all(isinstance(each.value, str) and AVRO_NAME.fullmatch(each.value) for each in kind)
     return {each: each.value if spelled else each.name for each in kind}
-
-
-@lru_cache(maxsize=1024)
-def warn_once(message: str) -> None:
-    logger.warning("%s", message)

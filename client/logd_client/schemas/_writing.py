@@ -10,10 +10,11 @@ from typing import Any, Literal, Union
 
 from logd_wire.errors import SerializationError
 
+from logd_client._warnings import warn_once
 from logd_client.schemas._decoded import REFUSALS, ModelCodec, at
 from logd_client.schemas._dumping import Dumper
 from logd_client.schemas._into import Builder, form_of
-from logd_client.schemas._models import Hint, fields_of, is_model, warn_once
+from logd_client.schemas._models import Hint, fields_of, is_model, logger
 
 
 def written(codec: ModelCodec, value: Any, *, derived: bool) -> bytes:
@@ -48,8 +49,9 @@ def _encoded(codec: ModelCodec, value: Any, derived: bool) -> bytes:
             continue
         for where in () if retype else dumper.retyped:
             warn_once(
+                logger,
                 f"the serializer of {where} returns another type than schema {codec.id} has, "
-                "so the value is written without it; give a schema with the serializer's type"
+                "so the value is written without it; give a schema with the serializer's type",
             )
         return data
     raise problems[0]
@@ -90,7 +92,7 @@ def _compare(value: Any, read: Any, where: str) -> None:
         problem = f"this {kind.__name__} would be read as {type(read).__name__}"
         if is_model(kind) and is_model(type(read)):
             raise ValueError(f"{problem}; give each class of the union a Literal field of its own")
-        warn_once(f"{where}: {problem}, because a record does not tell them apart")
+        warn_once(logger, f"{where}: {problem}, because a record does not tell them apart")
     elif is_model(kind):
         for field in fields_of(read.__class__):
             if not field.excluded:

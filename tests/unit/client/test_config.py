@@ -15,9 +15,10 @@ from logd_client import (
     UnsupportedCompressionError,
     aio,
 )
-from logd_client._config import TABLES, _warn_once, acks_of, addresses_of, options_from
+from logd_client._config import TABLES, acks_of, addresses_of, options_from
 from logd_client._core.consumer.partition_reader import Reset
 from logd_client._securing import security_of
+from logd_client._warnings import warn_once
 from logd_wire import Compression
 
 
@@ -197,7 +198,7 @@ def test_a_url_is_refused_with_the_address_to_write(url: str) -> None:
 
 
 def test_entries_without_effect_get_one_warning(caplog: pytest.LogCaptureFixture) -> None:
-    _warn_once.cache_clear()
+    warn_once.cache_clear()
     options_from("Consumer", {"group.id": "g", "group_id": "g", "enable.auto.commit": True})
     for _ in range(2):
         both = {"sasl.password": "old", "sasl_plain_password": "new"}
