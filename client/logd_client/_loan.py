@@ -21,11 +21,10 @@ import contextlib
 import os
 from collections.abc import Callable
 from threading import get_ident
-from typing import Final, NamedTuple
+from typing import Final
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
-from logd_wire.joined import Template
 from logd_wire.platform.sockets import CAN_POLL, poller
 
 from logd_client import _fork, _threads
@@ -34,7 +33,7 @@ from logd_client._core.producer.batch import PartitionQueue, ProducerBatch, Topi
 from logd_client._core.producer.partitioner import next_sticky
 from logd_client._core.producer.sequences import Position, position_after
 from logd_client._engine.producer.engine import ProducerEngine
-from logd_client._engine.producer.lender import ANSWER_TIMEOUT_MS, Loan, LoanResult, Record
+from logd_client._engine.producer.lender import ANSWER_TIMEOUT_MS, Loan, LoanResult, LoneRecord
 from logd_client._engine.producer.produce_link import LENT_ID, ack_of
 from logd_client._transport.api import Stream
 from logd_client._transport.channel import Http2Stream
@@ -61,17 +60,6 @@ class _Node:
         self.poll = poller(stream.descriptor, ended)
 
 
-class _Route(NamedTuple):
-    """The leader, stream and prepared request for the batches of one partition.
-
-    It is not updated. A node that has lost the leadership refuses the batch, which ends the loan.
-    """
-
-    leader: Leader
-    node: _Node
-    request: Template
-
-
 class SocketLoan:
     """A `Loan` of streams on sockets.
 
@@ -82,7 +70,7 @@ class SocketLoan:
 
     def __init__(self, engine: ProducerEngine, ask_back: Callable[[], object]) -> None:
         #: The loop writes to this pipe when it ends the loan, which wakes a thread in `wait`.
-        self._pipe = os.pipe()
+        self._pipe = self._ended_reader, self._ended_writer = os.pipe()
         self._accumulator, self._sender = engine.accumulator, engine.sender
         self._leader_of, self._now_ms = engine.cluster.metadata.leader, engine.clock.monotonic_ms
         self._acks, self._rng, self._ask_back = engine.config.acks, engine.rng, ask_back
@@ -102,7 +90,8 @@ class SocketLoan:
         #: The producer id and next sequence of each partition that callers have written to. The
         #: sender learns them when the loan ends.
         self._positions: dict[PartitionQueue, Position] = {}
-        self._routes: dict[PartitionQueue, _Route] = {}
+        #: Never updated: a node that no longer leads refuses the batch, which ends the loan.
+        self._leaders: dict[PartitionQueue, Leader] = {}
         self._sticky: dict[TopicQueues, int] = {}
         #: An asyncio caller waits for this future, which `end` resolves in place of the pipe.
         self._news: asyncio.Future[None] | None = None
@@ -110,7 +99,7 @@ class SocketLoan:
     # ---- callers -------------------------------------------------------------------------------
 
     def send(
-        self, topic: TopicQueues, queue: PartitionQueue | None, record: Record
+        self, topic: TopicQueues, queue: PartitionQueue | None, record: LoneRecord
     ) -> ProducerBatch | None:
         accumulator = self._accumulator
         # The record goes by the loop if it could overtake an earlier one, if it is large, or if its
@@ -119,7 +108,7 @@ class SocketLoan:
         if (
             self._pending
             or accumulator.by_age
-            or len(record[2] or b"") > VALUE_BYTES_MAX
+            or len(record.value or b"") > VALUE_BYTES_MAX
             or accumulator.topics.get(topic.name) is not topic
             or accumulator.lock._is_owned()
             or get_ident() == self._loop_thread
@@ -131,13 +120,13 @@ class SocketLoan:
             if self._pending or self._in_step is not None:
                 return None
             queue = queue or self._next_queue(topic)
-            route = self._routes.get(queue) or self._new_route(queue)
+            leader = self._leaders.get(queue) or self._leader_of(topic.name, queue.partition)
             position = self._positions.get(queue) or self._sender.sequences.position(queue)
-            if route is None or position is None:
+            if leader is None or leader.address not in self._nodes or position is None:
                 return None
-            leader, node, request = route
+            self._leaders[queue] = leader
             batch = self._batch_of(queue, record, leader, position)
-            return batch if self._write(node, batch, request.filled(batch.encode())) else None
+            return batch if self._write(batch) else None
         finally:
             self._step_lock.release()
 
@@ -153,25 +142,20 @@ class SocketLoan:
         self._sticky[topic] = chosen
         return topic.queues[chosen]
 
-    def _new_route(self, queue: PartitionQueue) -> _Route | None:
-        """Prepare the request for `queue`. None: its leader is unknown, or has no lent stream."""
-        leader = self._leader_of(queue.topic.name, queue.partition)
-        if leader is None or leader.address not in self._nodes:
-            return None
-        entry = log_pb2.ProduceBatch(
+    def _request_of(self, batch: ProducerBatch) -> bytes:
+        request = log_pb2.ProduceRequest()
+        request.batches.add(
             id=LENT_ID,
-            topic_id=leader.topic_id,
-            partition=queue.partition,
-            leader_epoch=leader.epoch,
+            topic_id=batch.topic_id,
+            partition=batch.partition,
+            leader_epoch=batch.leader_epoch,
             acks=self._acks,
+            records=batch.encode(),
         )
-        entries = log_pb2.ProduceRequest.BATCHES_FIELD_NUMBER
-        request = Template(entries, entry.RECORDS_FIELD_NUMBER, entry)
-        route = self._routes[queue] = _Route(leader, self._nodes[leader.address], request)
-        return route
+        return request.SerializeToString()
 
     def _batch_of(
-        self, queue: PartitionQueue, record: Record, leader: Leader, position: Position
+        self, queue: PartitionQueue, record: LoneRecord, leader: Leader, position: Position
     ) -> ProducerBatch:
         batch = self._accumulator.new_batch(queue, _FIRST)
         assert batch.builder is not None
@@ -179,13 +163,15 @@ class SocketLoan:
         batch.count = batch.builder.close()
         batch.identify(*position)
         batch.charged_bytes = batch.builder.size_estimate
-        batch.topic_id, _, batch.leader_epoch, batch.address = leader
+        batch.topic_id, batch.leader_epoch = leader.topic_id, leader.epoch
+        batch.address = leader.address
         # The empty `waiter` says that a caller hears of a failure, so it is not logged as a loss.
         batch.waiter = ()
         return batch
 
-    def _write(self, node: _Node, batch: ProducerBatch, request: bytes) -> bool:
+    def _write(self, batch: ProducerBatch) -> bool:
         """Whether `batch` is in flight."""
+        node, request = self._nodes[batch.address], self._request_of(batch)
         node.used_ms = batch.created_ms
         stream = self._in_step = node.stream
         # First look whether the connection has ended. A batch that is written to a dead one would
@@ -282,7 +268,7 @@ class SocketLoan:
             # No descriptor is free.
             return False
         if lent is not None:
-            self._nodes[address] = _Node(lent, self._pipe[0], self._now_ms())
+            self._nodes[address] = _Node(lent, self._ended_reader, self._now_ms())
         return lent is not None
 
     def is_neglected(self) -> bool:
@@ -304,7 +290,7 @@ class SocketLoan:
         interrupted, batch = self._in_step, self._claim()
         for node in self._nodes.values():
             node.stream.give_back(is_intact=node.stream is not interrupted)
-        os.write(self._pipe[1], b"!")
+        os.write(self._ended_writer, b"!")
         if (news := self._news) is not None and not news.done():
             # Its loop may be closed.
             with contextlib.suppress(RuntimeError):

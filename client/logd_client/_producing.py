@@ -19,7 +19,7 @@ from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import TopicQueues
 from logd_client._delivery import place_of
 from logd_client._engine.producer.engine import ProducerEngine
-from logd_client._engine.producer.lender import Loan
+from logd_client._engine.producer.lender import Loan, LoneRecord
 from logd_client._io_thread import check_uninterrupted
 from logd_client._loan import new_loan
 from logd_client._runtime import CallSoon, Environment, Lifecycle
@@ -288,7 +288,7 @@ class Appender:
         queue = queue_for(topic, key, partition)
         stamp = self._wall_ms() if timestamp is None else time_to_ms(timestamp)
         batch = loan.send(
-            topic, queue, (stamp, key, value, wire_headers(headers) if headers else ())
+            topic, queue, LoneRecord(stamp, key, value, wire_headers(headers) if headers else ())
         )
         return None if batch is None else receipt(batch, 0, stamp)
 

@@ -52,23 +52,6 @@ class JoinedMessage:
         return b"".join(self._parts)
 
 
-class Template:
-    """Messages with one entry in the repeated field `entries`, which differ only in its `payload`.
-
-    Both are field numbers, and `entry` holds the other fields.
-    """
-
-    __slots__ = ("_entry_tag", "_head")
-
-    def __init__(self, entries: int, payload: int, entry: Outgoing) -> None:
-        self._entry_tag = varint(entries << 3 | _LENGTH_DELIMITED)
-        self._head = entry.SerializeToString() + varint(payload << 3 | _LENGTH_DELIMITED)
-
-    def filled(self, payload: bytes) -> bytes:
-        entry = self._head + varint(len(payload)) + payload
-        return self._entry_tag + varint(len(entry)) + entry
-
-
 def with_records(
     message: Outgoing, name: str, records: Sequence[bytes], others: bytes = b""
 ) -> Outgoing:

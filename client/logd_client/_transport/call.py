@@ -56,11 +56,6 @@ class Call(StreamState):
         self._missing = 0
         self._pieces: list[Piece] = []
 
-    @property
-    def awaits_message(self) -> bool:
-        """Whether the next byte of the response is the first of a message."""
-        return self._has_headers and not (self._missing or self._prefix or self.status)
-
     def on_data(self, data: Piece, message_bytes_max: int) -> Status | None:
         """Take bytes of the response in. Returns a status if they end the call."""
         if not self._has_headers:

@@ -7,7 +7,7 @@ from typing import Final
 from hpack import Decoder, HPACKError
 from logd_wire.http2 import frames
 from logd_wire.http2.frames import UINT31_MAX, Piece, ProtocolError
-from logd_wire.http2.multiplexer import SOLE_HEAD, Limits, Multiplexer
+from logd_wire.http2.multiplexer import Limits, Multiplexer
 from logd_wire.http2.status import Code, Status
 
 from logd_client._transport.call import Call
@@ -112,14 +112,6 @@ class Http2(Multiplexer[Call]):
             self._renew_window(call, call.unacknowledged)
 
     # Receiving
-
-    def receive_sole(self, call: Call, received: bytes) -> bool:
-        """`receive` in one step, for one small message of `call`. False: nothing is taken in."""
-        if not (call.awaits_message and self._takes_sole(call, received)):
-            return False
-        call.messages.append(received[SOLE_HEAD.size :])
-        self.changed.append(call)
-        return True
 
     def _on_content(self, call: Call, content: Piece, is_last: bool) -> None:
         had = len(call.messages)

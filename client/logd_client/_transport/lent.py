@@ -63,8 +63,8 @@ class LentStream(Wire):
             if message is not None:
                 if not self._write(call, message):
                     self._send()
-            elif not http2.receive_sole(call, received := self._recv(_RECEIVE_BYTES)):
-                http2.receive(received)
+            else:
+                http2.receive(self._recv(_RECEIVE_BYTES))
                 self._send()
         except _FAILURES as error:
             if _is_of_a_signal_handler(error):

@@ -26,7 +26,7 @@ _CONNECTION_WINDOW: Final = 2**30
 RECEIPT: Final = 1
 _HEAD_BYTES: Final = HEAD.size
 #: The head of a DATA frame, and the prefix of the message that it begins with.
-SOLE_HEAD: Final = struct.Struct(">IBIBI")
+_SOLE_HEAD: Final = struct.Struct(">IBIBI")
 
 
 class Limits(NamedTuple):
@@ -187,7 +187,7 @@ class Multiplexer(ABC, Generic[S]):
             return None
         self._send_window -= size
         call.send_window -= size
-        return SOLE_HEAD.pack(size << 8, 0, call.id, 0, len(message)) + message
+        return _SOLE_HEAD.pack(size << 8, 0, call.id, 0, len(message)) + message
 
     def _send(self, call: S, room: int, pieces: list[Piece]) -> int:
         allowed = left = min(room, self._send_window, call.send_window)
@@ -222,24 +222,6 @@ class Multiplexer(ABC, Generic[S]):
                 data = self._next_frame(data)
             if len(self._control) > self._limits.control_frames:
                 raise ProtocolError("the peer asks for answers and does not read them")
-
-    def _takes_sole(self, call: S, received: bytes) -> bool:
-        """Count `received` if it is one frame of `call` with one whole message, and no more."""
-        size = len(received) - _HEAD_BYTES
-        if (
-            not PREFIX.size <= size <= VIEW_BYTES_MIN
-            or SOLE_HEAD.unpack_from(received) != (size << 8, 0, call.id, 0, size - PREFIX.size)
-            or self._data[2]
-            or self._partial
-            or self._block
-            or (self._unacknowledged + size) * 4 >= _CONNECTION_WINDOW
-            or call.unacknowledged + size > self._limits.window_bytes
-            or size > self._limits.message_bytes
-        ):
-            return False
-        self._unacknowledged += size
-        call.unacknowledged += size
-        return True
 
     def _next_frame(self, data: memoryview) -> memoryview:
         """Handle the frame that `data` begins with, or keep its beginning. Returns the rest."""

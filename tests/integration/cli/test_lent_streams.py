@@ -224,7 +224,8 @@ def test_a_refusal_is_raised_and_not_logged(server, patient, producer, caplog):
         producer.send_and_wait(topic, "no key")
     # The I/O thread may read the refusal before the caller comes to wait for it.
     lent = lend(producer, partial(producer.send_and_wait, topic, b"", key="k"))
-    batch = lent.send(producer._appender.topics[topic], None, (0, None, b"no key", ()))
+    record = lender.LoneRecord(0, None, b"no key", ())
+    batch = lent.send(producer._appender.topics[topic], None, record)
     producer.flush()
     assert isinstance(batch.error, InvalidRecordError)
     producer.send_and_wait(topic, "taken", key="k")

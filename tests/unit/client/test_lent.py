@@ -20,11 +20,12 @@ def test_a_broken_frame_fails_the_stream():
     assert "has 1 bytes" in stream.failure
 
 
-def test_an_error_of_the_application_reaches_the_caller():
+@pytest.mark.parametrize("error", [TimeoutError(), BrokenPipeError(32, "stdout"), KeyError("own")])
+def test_an_error_of_the_application_reaches_the_caller(error):
     def interrupted(_):
-        raise TimeoutError
+        raise error
 
     stream = lent(interrupted)
-    with pytest.raises(TimeoutError):
+    with pytest.raises(type(error)):
         stream.step()
     assert not stream.failure

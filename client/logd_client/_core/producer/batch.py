@@ -178,10 +178,10 @@ class ProducerBatch:
 
     def accept(self, ack: Ack) -> None:
         """Note where the leader has it."""
-        self.base_offset, time_ms, self.durable, self.replicas, self.deduplicated, _, _ = ack
-        self.deduplicated_ids = ack.deduplicated_ids
+        self.base_offset, self.durable, self.replicas = ack.base_offset, ack.durable, ack.replicas
+        self.deduplicated, self.deduplicated_ids = ack.deduplicated, ack.deduplicated_ids
         if ack.is_append_time:
-            self.append_time_ms = time_ms
+            self.append_time_ms = ack.append_time_ms
 
     def add_done_callback(self, callback: DoneCallback, lock: Lock) -> None:
         """Call `callback` once, when the batch is done: now, or later on the I/O thread."""

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd_client._core.ports import Lock
 from logd_client._core.producer.batch import PartitionQueue, ProducerBatch
 
 SEQUENCE_MASK: Final = 0x7FFFFFFF
 
-#: Producer id, its epoch, and a sequence.
-Position = tuple[int, int, int]
+
+class Position(NamedTuple):
+    """The place of a batch among those that its producer sends to one partition."""
+
+    producer_id: int
+    producer_epoch: int
+    sequence: int
 
 
 class Sequences:
@@ -66,14 +71,15 @@ class Sequences:
         if queue.in_flight or queue.needs_new_identity:
             return None
         if queue.identity is not None:
-            return *queue.identity, queue.next_sequence
+            return Position(*queue.identity, queue.next_sequence)
         identity = self.identity
-        return None if identity is None else (*identity, 0)
+        return None if identity is None else Position(*identity, 0)
 
     def advance(self, queue: PartitionQueue, position: Position) -> int:
         """Go on at `position` in `queue`; return how many records that passes over."""
         before = 0 if queue.identity is None else queue.next_sequence
-        queue.identity, queue.next_sequence = position[:2], position[2]
+        queue.identity = position.producer_id, position.producer_epoch
+        queue.next_sequence = position.sequence
         return (queue.next_sequence - before) & SEQUENCE_MASK
 
     def take_back(self, queue: PartitionQueue, batch: ProducerBatch) -> bool:
@@ -113,4 +119,5 @@ class Sequences:
 
 
 def position_after(batch: ProducerBatch) -> Position:
-    return batch.producer_id, batch.producer_epoch, (batch.sequence + batch.count) & SEQUENCE_MASK
+    sequence = (batch.sequence + batch.count) & SEQUENCE_MASK
+    return Position(batch.producer_id, batch.producer_epoch, sequence)

@@ -37,7 +37,7 @@ from logd_client._engine.jobs.queue_setup import Declaration, declare
 from logd_client._engine.jobs.worker import Worker
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.producer.engine import NewLoan, ProducerConfig, ProducerEngine
-from logd_client._engine.producer.lender import Loan
+from logd_client._engine.producer.lender import Loan, LoneRecord
 from logd_client._transport.api import Transport
 
 #: While jobs are not acknowledged, the engine looks so often whether their queue was deleted.
@@ -172,7 +172,7 @@ class AppEngine:
             return None
         (envelope, value), stamp = job, self.clock.wall_ms()
         target = queue_for(topic, envelope.key, _partition_of(envelope, topic))
-        batch = loan.send(topic, target, (stamp, envelope.key, value, envelope.headers))
+        batch = loan.send(topic, target, LoneRecord(stamp, envelope.key, value, envelope.headers))
         return None if batch is None else JobReceipt(batch, 0, stamp)
 
     def append_at_once(self, queue: Declaration, job: Outgoing) -> JobReceipt | None:

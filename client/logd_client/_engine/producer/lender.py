@@ -21,8 +21,14 @@ ANSWER_TIMEOUT_MS: Final = 250.0
 #: and recalling cost as much as one call saves, so a single call is not enough.
 LONE_CALLS: Final = 3
 
-#: Timestamp, key, value and headers.
-Record = tuple[int, bytes | None, bytes | None, Headers]
+
+class LoneRecord(NamedTuple):
+    """A record that its caller writes as a batch of its own."""
+
+    timestamp_ms: int
+    key: bytes | None
+    value: bytes | None
+    headers: Headers
 
 
 class LoanResult(NamedTuple):
@@ -40,7 +46,7 @@ class Loan(Protocol):
     """
 
     def send(
-        self, topic: TopicQueues, queue: PartitionQueue | None, record: Record
+        self, topic: TopicQueues, queue: PartitionQueue | None, record: LoneRecord
     ) -> ProducerBatch | None:
         """Write `record` as a batch for `queue` (None: any). None: it has to go by the loop.
 

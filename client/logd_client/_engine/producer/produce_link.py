@@ -7,9 +7,8 @@ import contextlib
 import logging
 from collections import deque
 from collections.abc import Callable
-from functools import partial
 from itertools import accumulate, islice
-from typing import Any, Final
+from typing import Final
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError, OutcomeUnknownError
@@ -270,19 +269,9 @@ class ProduceLink:
                 error = from_proto(result.error, broker=self.connection.address)
                 self._on_result(batch, error, True)
             else:
-                if batch.callbacks and batch.has_company():
-                    self._wake_after_write(batch)
                 self._on_result(batch, ack_of(result), True)
         self._expect()
         self._on_progress()
-
-    def _wake_after_write(self, batch: ProducerBatch) -> None:
-        """Woken threads take the interpreter's lock, and would hold up the batches that this answer
-        lets go. Those need two passes of the loop: the engine's, and the conversation's."""
-        self._on_progress()
-        soon: Callable[..., Any] = asyncio.get_running_loop().call_soon
-        with batch.queue.topic.accumulator.lock:
-            batch.callbacks = [partial(soon, soon, each) for each in batch.callbacks]
 
     def _hand_back(self, error: LogdError) -> None:
         self._all_read.set()
