@@ -73,9 +73,11 @@ class CallbackQueue:
         self.waiting += 1
 
     def flush(self, owner: object = None) -> None:
-        """Call all of this owner's callbacks at once, whatever they cost."""
-        while owner in self._lines:
-            self._call_next(owner)
+        """Call this owner's callbacks at once, whatever they cost, but none that they add."""
+        for _ in range(len(self._lines.get(owner, ()))):
+            # A callback may have flushed the rest.
+            if owner in self._lines:
+                self._call_next(owner)
 
     def _call_next(self, owner: object) -> None:
         line = self._lines[owner]

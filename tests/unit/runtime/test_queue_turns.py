@@ -53,3 +53,20 @@ def test_a_crowd_of_quiet_queues_is_cut_and_starves_no_busy_one():
 
 def test_only_the_first_busy_queue_decides_before_a_sync():
     assert turns_of({"A": TURNS.budget_us, "B": TURNS.budget_us, "a": 50}, early="ABa") == "Aa|B"
+
+
+async def test_an_early_turn_that_is_cut_short_goes_on_in_a_later_iteration():
+    scheduler = TurnScheduler(None)
+
+    class CutShort(Taker):
+        def take_turn(self):
+            super().take_turn()
+            if len(self.taken) < 3:
+                scheduler.add(self)
+
+    taker = CutShort("A", TURNS.budget_us, [])
+    scheduler.add(taker)
+    scheduler.take_early(taker)
+    for count in (1, 2, 3):
+        assert len(taker.taken) == count
+        await asyncio.sleep(0)
