@@ -120,6 +120,7 @@ nav:
   - Internals:
       - internals/contributing.md
       - internals/architecture.md
+      - internals/loop.md
       - internals/invariants.md
       - internals/kafka.md
       - internals/queues.md

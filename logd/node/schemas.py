@@ -74,8 +74,8 @@ class SchemaService:
         #: For the routes, which warn of the ignored parts of a request.
         self.warn_once: Callable[[str], None] = lambda it: warnings.once(f"schema registry: {it}")
         self._intake = SchemaIntake(broker, self._rights, self.warn_once, has_threads=has_threads)
-        #: One node's registrations of a subject take turns, or each would outdate the others.
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        #: One node's registrations of a subject run one by one, or they would outdate each other.
+        self._subject_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def close(self) -> None:
         await self._intake.close()
@@ -241,7 +241,7 @@ class SchemaService:
         else:
             self._rights.check(caller, Operation.WRITE, subject)
         number = version if schema_id and version != LATEST else 0
-        async with self._turns.setdefault(subject, asyncio.Lock()):
+        async with self._subject_locks.setdefault(subject, asyncio.Lock()):
             await self._newest()
             for _ in range(ATTEMPTS_MAX):
                 added = await self._try(caller, subject, given, normalize, (schema_id, number))

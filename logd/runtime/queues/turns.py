@@ -1,6 +1,6 @@
 """When the queues of a node take their turns.
 
-Queues that are due together take them in one callback of the loop, so that their control batches
+Queues that are due together take them in one iteration of the loop, so that their control batches
 share a round of the writer, and their frames a message.
 """
 

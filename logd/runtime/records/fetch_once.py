@@ -354,7 +354,7 @@ class OnceFetcher:
         return True
 
     def _news(self, survey: Survey, reads: list[Read], results: Results) -> News:
-        """Also notes what the client is told, and whose turn it is next."""
+        """Also notes what the client is told, and which position is read next."""
         if survey.read_committed:
             for position, _, view, _ in reads:
                 if isinstance(read := results.get(position), ReadResult):

@@ -73,7 +73,7 @@ class Terms(NamedTuple):
 
 
 class Survey:
-    """What one fetch has found at the positions that it looked at, in the order of their turns."""
+    """What one fetch has found at the positions that it looked at, in the order of reading."""
 
     __slots__ = ("available", "is_new", "is_refused", "read_committed", "sizes")
 

@@ -8,7 +8,7 @@ after they got data. (That the transport took the bytes shows nothing: it buffer
 stalls keeps what it holds until its frames are written, so stalled readers can exhaust the shared
 part, but never the reserve of the others.
 
-Only subscriptions are looked at where something happened since, or whose turn it is to be read:
+Only subscriptions are looked at where something happened since, or that are next to be read:
 what a record costs does not grow with the partitions that a stream reads.
 
 A stream that has caught up is not woken for a few fresh records. `WaitingReaders` calls `_push`,
@@ -395,7 +395,7 @@ class FetchSession:
         return True
 
     def _plan(self, ready: list[Subscription], room: int) -> tuple[list[Read], int]:
-        """Share `room` bytes among the partitions that have data; the rest waits its turn."""
+        """Share `room` bytes among the partitions that have data; the rest waits."""
         behind = max(len(self._behind), 1)
         large = min(room // FRAMES_PER_PUSH, room * WAITED_PUSHES_MAX // behind)
         share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
@@ -417,7 +417,7 @@ class FetchSession:
         return frames
 
     def _ready(self) -> list[Subscription]:
-        """Queue those that have got something to read; return those whose turn it is."""
+        """Queue those that have got something to read; return those to read next."""
         for subscription in list(self._touched.values()):
             if subscription.has_more:
                 self._behind[subscription.id] = self._touched.pop(subscription.id)
@@ -479,7 +479,7 @@ class FetchSession:
                 continue
             del self._touched[subscription.id]
             if self._behind.pop(subscription.id, None) is not None:
-                # It is the turn of another one.
+                # Another one is next.
                 self._wake.set()
             partition = subscription.partition
             end = partition.readable_end(subscription.committed)

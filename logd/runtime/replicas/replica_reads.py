@@ -40,7 +40,7 @@ class FeedReads:
     def __init__(self, disk: Disk, on_done: Callable[[], None]) -> None:
         self._disk = disk
         self._on_done = on_done
-        #: In the order of their turns.
+        #: In the order in which they are read.
         self.waiting: dict[Feed, None] = {}
         self.under_way: asyncio.Future[list[_Found | LogdError]] | None = None
         self._reads: list[_Read] = []
