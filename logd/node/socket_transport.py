@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Final
 
@@ -27,10 +27,24 @@ _JOINED_BYTES_MAX: Final = 32 * KIB
 _PIECES_MAX: Final = 1024
 
 
+def _read_size(allowed: int) -> int:
+    return allowed if allowed < _RECEIVE_BYTES else _RECEIVE_BYTES
+
+
+def _drop(size: int, pieces: deque[_Bytes]) -> deque[_Bytes]:
+    """Remove the first `size` bytes from `pieces`, and return it."""
+    while pieces and len(pieces[0]) <= size:
+        size -= len(pieces.popleft())
+    if size:
+        pieces[0] = memoryview(pieces[0])[size:]
+    return pieces
+
+
 class SocketTransport(asyncio.Transport):
     """The transport of an accepted, non-blocking socket, which it owns.
 
     Large output is not copied, so readers can share it. The caller must not change it later.
+    For a protocol without a buffer, `read_size` turns the scheduler's allowance into a read's size.
     """
 
     def __init__(
@@ -38,12 +52,15 @@ class SocketTransport(asyncio.Transport):
         accepted: socket.socket,
         protocol: asyncio.BufferedProtocol | asyncio.Protocol,
         share: Share,
+        read_size: Callable[[int], int] = _read_size,
     ) -> None:
         super().__init__()
         self._socket = accepted
         self._fileno = accepted.fileno()
         self._protocol = protocol
         self._share = share
+        self._read_size = read_size
+        self._high_water, self._low_water = _HIGH_WATER_BYTES, _LOW_WATER_BYTES
         self._loop = asyncio.get_running_loop()
         #: None while the socket has taken everything.
         self._unsent: deque[_Bytes] | None = None
@@ -57,6 +74,11 @@ class SocketTransport(asyncio.Transport):
         protocol.connection_made(self)
 
     # --- input -------------------------------------------------------------------------------
+
+    def feed(self, received: bytes) -> None:
+        """Deliver bytes that were read from the socket before it had a transport."""
+        assert isinstance(self._protocol, asyncio.Protocol), "a buffer may be too small"
+        self._protocol.data_received(received)
 
     def pause_reading(self) -> None:
         self._share.pause_reading()
@@ -74,7 +96,7 @@ class SocketTransport(asyncio.Transport):
                 if size := receive_into(self._fileno, buffer, wanted):
                     protocol.buffer_updated(size)
             else:
-                wanted = min(wanted, _RECEIVE_BYTES)
+                wanted = self._read_size(wanted)
                 if size := len(data := receive(self._fileno, wanted)):
                     protocol.data_received(data)
             if not size:
@@ -111,14 +133,16 @@ class SocketTransport(asyncio.Transport):
 
     def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
         pieces = list(list_of_data)
-        if sum(map(len, pieces)) <= _JOINED_BYTES_MAX:
+        if (size := sum(map(len, pieces))) <= _JOINED_BYTES_MAX:
             self.write(b"".join(pieces))
         elif self._unsent is not None or self._output_ended:
             self._queue(pieces)
-        else:
-            self._send(rest := deque(pieces))
-            if rest:
-                self._queue(rest)
+        elif (sent := self._send(pieces[:_PIECES_MAX])) < size:
+            self._queue(_drop(sent, deque(pieces)))
+
+    def report_any_backlog(self) -> None:
+        """Pause the protocol's writing for as long as any byte waits for the socket."""
+        self._high_water = self._low_water = 0
 
     def get_write_buffer_size(self) -> int:
         return self._unsent_bytes
@@ -133,10 +157,10 @@ class SocketTransport(asyncio.Transport):
         self._unsent_bytes += sum(map(len, pieces))
         self._check_congestion()
 
-    def _send(self, pieces: deque[_Bytes]) -> int:
-        """Remove from `pieces` what the socket takes, and return its size."""
+    def _send(self, pieces: Iterable[_Bytes]) -> int:
+        """Returns how many bytes the socket has taken."""
         try:
-            sent = left = self._socket.sendmsg(islice(pieces, _PIECES_MAX), (), NO_SIGNAL)
+            sent = self._socket.sendmsg(pieces, (), NO_SIGNAL)
         except BlockingIOError:
             return 0
         except OSError as error:
@@ -144,19 +168,15 @@ class SocketTransport(asyncio.Transport):
             return 0
         self._share.writes += 1
         self._share.bytes_out += sent
-        while pieces and len(pieces[0]) <= left:
-            left -= len(pieces.popleft())
-        if left:
-            pieces[0] = memoryview(pieces[0])[left:]
         return sent
 
     def _on_writable(self) -> None:
         assert self._unsent is not None, "the loop watches the socket only while bytes wait"
-        sent = self._send(self._unsent)
+        sent = self._send(islice(self._unsent, _PIECES_MAX))
         if self._is_lost:
             return
         self._unsent_bytes -= sent
-        if not self._unsent:
+        if not _drop(sent, self._unsent):
             self._drop_unsent()
             self._finish_output()
         self._check_congestion()
@@ -167,10 +187,10 @@ class SocketTransport(asyncio.Transport):
             self._loop.remove_writer(self._fileno)
 
     def _check_congestion(self) -> None:
-        if self._is_congested and self._unsent_bytes <= _LOW_WATER_BYTES:
+        if self._is_congested and self._unsent_bytes <= self._low_water:
             self._is_congested = False
             self._protocol.resume_writing()
-        elif not self._is_congested and self._unsent_bytes > _HIGH_WATER_BYTES:
+        elif not self._is_congested and self._unsent_bytes > self._high_water:
             self._is_congested = True
             self._protocol.pause_writing()
 
@@ -215,4 +235,4 @@ class SocketTransport(asyncio.Transport):
         self._socket.close()
         self._loop.call_soon(self._protocol.connection_lost, error)
         # The protocol refers to its transport. A cycle would keep its buffers until a collection.
-        self._protocol = asyncio.Protocol()
+        self._protocol, self._read_size = asyncio.Protocol(), _read_size

@@ -23,6 +23,7 @@ _Bytes = bytes | bytearray | memoryview
 
 #: Output is encrypted in steps of this size, because a `MemoryBIO` never shrinks.
 _STEP_BYTES: Final = 128 * KIB
+_RECORD_BYTES: Final = 16 * KIB
 
 
 async def connect_accepted(
@@ -96,21 +97,23 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
             self._loop.call_soon(self._resume)
 
     def write(self, data: _Bytes) -> None:
-        self.writelines((data,))
+        self._encrypt(data)
+        self._flush()
 
     def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
-        if self._output_ended or self.is_closing():
-            return
         parts = list(list_of_data)
-        if sum(map(len, parts)) <= _STEP_BYTES:
-            parts = [b"".join(parts)]
-        for part in parts:
-            rest = memoryview(part)
-            while rest:
-                rest = rest[self._tls.write(rest[:_STEP_BYTES]) :]
-                if self._outgoing.pending >= _STEP_BYTES:
-                    self._flush()
+        for part in parts if sum(map(len, parts)) > _STEP_BYTES else [b"".join(parts)]:
+            self._encrypt(part)
         self._flush()
+
+    def _encrypt(self, data: _Bytes) -> None:
+        if self._output_ended or self._socket.is_closing():
+            return
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._tls.write(rest[:_STEP_BYTES]) :]
+            if self._outgoing.pending >= _STEP_BYTES:
+                self._flush()
 
     def get_write_buffer_size(self) -> int:
         return self._socket.get_write_buffer_size()
@@ -144,7 +147,7 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
         self._flush()
 
     def _flush(self) -> None:
-        if (data := self._outgoing.read()) and not self.is_closing():
+        if (data := self._outgoing.read()) and not self._socket.is_closing():
             self._socket.write(data)
 
     # --- as the protocol ---------------------------------------------------------------------
@@ -177,6 +180,8 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
             self._protocol.connection_lost(exc)
         elif not self.handshake.done():
             self.handshake.set_result(ConnectionResetError("closed during the handshake"))
+        # The protocol refers to its transport. A cycle would keep its buffers until a collection.
+        self._protocol = asyncio.Protocol()
 
     def _shake_hands(self) -> None:
         if self.handshake.done():
@@ -209,10 +214,9 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
                 if size:
                     protocol.buffer_updated(size)
             else:
-                buffer = memoryview(bytearray(16 * KIB))
-                size, stop = self._decrypt(buffer)
-                if size:
-                    protocol.data_received(bytes(buffer[:size]))
+                data, stop = self._decrypt_all()
+                if data:
+                    protocol.data_received(data)
             if stop is not None:
                 # Reading may have called for an answer: new keys, or an alert.
                 self._flush()
@@ -234,6 +238,18 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
         except ssl.SSLError as error:
             return size, type(error)
         return size, None
+
+    def _decrypt_all(self) -> tuple[bytes, type[ssl.SSLError]]:
+        """The complete records, and why no more follow."""
+        records = []
+        try:
+            while self._incoming.pending:
+                records.append(self._tls.read(_RECORD_BYTES))
+                if not records[-1]:
+                    return b"".join(records), ssl.SSLZeroReturnError
+        except ssl.SSLError as error:
+            return b"".join(records), type(error)
+        return b"".join(records), ssl.SSLWantReadError
 
     def _end_input(self) -> None:
         if not self._input_ended:

@@ -3,7 +3,6 @@
 frames       the vocabulary: frames, settings and header blocks
 multiplexer  what both ends of a connection do alike: streams, windows and the order of sending
 status       how a gRPC call ended
-tls          TLS between buffers
 
 The client's end is `logd_client._transport.http2`, and the node's is `logd.rpc.http2.machine`.
 """

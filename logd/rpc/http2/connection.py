@@ -1,5 +1,5 @@
-"""One connection from logd's own client: bytes between its socket and `Http2Server`, and a task for
-each call."""
+"""One connection from logd's own client: bytes between its transport and `Http2Server`, and a task
+for each call."""
 
 from __future__ import annotations
 
@@ -7,22 +7,21 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Mapping
-from contextlib import suppress
-from functools import cached_property, partial
+from functools import cached_property
+from ssl import SSLContext
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from logd_wire.errors import InvalidRequestError, LogdError
-from logd_wire.http2.frames import Piece, ProtocolError, after
+from logd_wire.http2.frames import ProtocolError
 from logd_wire.http2.status import Code, Status
-from logd_wire.http2.tls import TlsSession
 from logd_wire.limits import KIB, MIB
-from logd_wire.platform.sockets import NO_SIGNAL
-from logd_wire.sockets import receive, send
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import certificate_names
 from logd.node.scheduler import Share
+from logd.node.socket_transport import SocketTransport
+from logd.node.tls_transport import TlsTransport
 from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone, Take
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto
@@ -34,7 +33,6 @@ _logger = logging.getLogger("logd.rpc")
 
 #: Beyond the DATA frame under way. It bounds the frames that one loop iteration handles.
 _RECEIVE_BYTES: Final = 64 * KIB
-_PIECES_MAX: Final = 1024
 #: Between two receipts. A client pings after 1.5 s of silence.
 _RECEIPT_S: Final = 0.25
 _OK: Final = Status(Code.OK)
@@ -53,14 +51,14 @@ class Timeouts(NamedTuple):
     idle_periods: int = 15
 
 
-class ServerConnection:
-    """Drives `Http2Server` on the running loop. It owns the socket, and calls `ended` once."""
+class ServerConnection(asyncio.Protocol):
+    """The driver of one `Http2Server`. It closes the socket, and calls `ended` once."""
 
     def __init__(
         self,
         accepted: socket.socket,
         share: Share,
-        tls: TlsSession | None,
+        tls: SSLContext | None,
         *,
         methods: Mapping[str, BoundMethod],
         streams_max: int,
@@ -74,23 +72,26 @@ class ServerConnection:
         self.http2 = Http2Server(streams_max, sizer=WindowSizer(windows, self.loop.time))
         self._receipt_at = 0.0
         self._socket = accepted
-        self._tls = tls
         self._methods = methods
         self._timeouts = timeouts
         self._ended = ended
         #: Those whose task runs.
         self._calls: dict[ServedCall, Http2Call] = {}
-        #: What the socket has not taken yet.
-        self._backlog: list[Piece] = []
-        self._awaits_room = self._is_draining = False
-        self._is_open = True
+        #: Whether the transport holds bytes that the socket has not taken.
+        self._is_full = False
+        self._is_open = self._is_draining = self._is_closed = self._is_flush_due = False
         self._quiet_periods = self._idle_periods = 0
-        share.attach(accepted.fileno(), self._receive)
+        secured = None if tls is None else TlsTransport(self, tls)
+        self._plain = SocketTransport(accepted, secured or self, share, self._read_size)
+        self._plain.report_any_backlog()
+        self._transport = secured or self._plain
+        if secured is not None:
+            secured.handshake.add_done_callback(self._on_handshake)
         self._watch = self.loop.call_later(timeouts.handshake_s, self._check_handshake)
 
     @cached_property
     def certificate(self) -> Certificate | None:
-        shown = None if self._tls is None else self._tls.session.getpeercert()
+        shown = self._transport.get_extra_info("peercert")
         if shown is None or (names := certificate_names(shown)) is None:
             return None
         return Certificate(names, hosts_of(shown))
@@ -100,19 +101,37 @@ class ServerConnection:
         return [call.task for call in self._calls.values()]
 
     def take(self, received: bytes) -> None:
-        """Handle bytes that were read from the socket."""
+        """Handle the bytes that the listener has read from the socket."""
+        self._plain.feed(received)
+
+    def connection_made(self, _transport: asyncio.BaseTransport) -> None:
+        self._is_open = True
+
+    def _on_handshake(self, handshake: asyncio.Future[OSError | None]) -> None:
+        if error := handshake.result():
+            self.connection_lost(error)
+        self.flush()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if exc is not None:
+            _logger.debug("closing the connection from %s: %s", self.peer, exc)
+        self.close()
+
+    def eof_received(self) -> None:
+        self.close()
+
+    def _read_size(self, allowed: int) -> int:
+        size = allowed if allowed < _RECEIVE_BYTES else _RECEIVE_BYTES
+        return size + min(missing, MIB) if (missing := self.http2.missing_bytes) else size
+
+    def data_received(self, data: bytes) -> None:
         self._quiet_periods = 0
         try:
-            self.http2.receive(received if self._tls is None else self._tls.decrypt(received))
-        except (OSError, ProtocolError) as error:
-            _logger.debug("closing the connection from %s: %s", self.peer, error)
-            if self._tls is not None and not self._backlog:
-                with suppress(OSError):
-                    # The alert tells the client why.
-                    self._socket.sendmsg(self._tls.encrypt([]), (), NO_SIGNAL)
-            self.close()
+            self.http2.receive(data)
+        except ProtocolError as error:
+            self.connection_lost(error)
             return
-        if self.http2.missing_bytes and not self._backlog:
+        if self.http2.missing_bytes and not self._is_full:
             self._send_receipt_if_due()
         self.flush()
 
@@ -123,103 +142,70 @@ class ServerConnection:
 
     def write(self, state: ServedCall, message: bytes) -> bool:
         """Whether `message` has left at once. If not, `flush` goes on."""
-        is_plain = state.has_responded and not (state.is_ended or self._backlog)
+        is_plain = state.has_responded and not (state.is_ended or self._is_full)
         frame = self.http2.sole_frame(state, message) if is_plain else None
         if frame is None:
             self.http2.write(state, message)
             return False
-        try:
-            if self._tls is not None:
-                frame = b"".join(self._tls.encrypt([frame]))
-            sent = send(self._socket.fileno(), frame)
-        except BlockingIOError:
-            sent = 0
-        except OSError:
-            self.close()
-            return False
-        self.share.writes += 1
-        self.share.bytes_out += sent
-        if sent < len(frame):
-            self._backlog = [frame[sent:]]
+        self._transport.write(frame)
+        if self._is_full:
             self.http2.sent.append(state)
-        return not self._backlog
+        return not self._is_full
 
     def flush(self) -> None:
         """Send one portion, and pass the machine's changes on. The loop sends the rest."""
         if not self._is_open:
             return
-        try:
-            if pieces := self._backlog or self._outgoing():
-                self._send(pieces)
-        except OSError:
-            self.close()
-            return
-        if self.http2.changed:
+        http2 = self.http2
+        if not self._is_full and (pieces := http2.outgoing()):
+            self._transport.writelines(pieces)
+            if not self._is_full:
+                self._report_sent()
+                if http2.has_output and not self._is_flush_due:
+                    self._is_flush_due = True
+                    self.loop.call_soon(self._flush_rest)
+        if http2.changed:
             self._pass_changes_on()
-        if self._is_draining and not (self._backlog or self.http2.has_calls):
+        if self._is_draining and not (self._is_full or http2.has_output or http2.has_calls):
             self.close()
-        elif self._awaits_room != bool(self._backlog):
-            self._awaits_room = not self._awaits_room
-            if self._awaits_room:
-                self.loop.add_writer(self._socket.fileno(), self.flush)
-            else:
-                self.loop.remove_writer(self._socket.fileno())
+
+    def _flush_rest(self) -> None:
+        self._is_flush_due = False
+        self.flush()
+
+    def pause_writing(self) -> None:
+        self._is_full = True
+
+    def resume_writing(self) -> None:
+        self._is_full = False
+        self._report_sent()
+        self.flush()
 
     def drain(self) -> None:
         """Close once the calls under way have ended, and their answers are sent."""
         self._is_draining = True
         self.http2.drain()
         self.flush()
+        if not self._is_open:
+            self.close()
 
     def close(self) -> None:
         """Cancel the calls; idempotent."""
-        if not self._is_open:
+        if self._is_closed:
             return
-        self._is_open = False
-        self.share.detach()
-        self.loop.remove_writer(self._socket.fileno())
-        self._socket.close()
+        self._is_open, self._is_closed = False, True
+        self._transport.abort()
         self._watch.cancel()
-        self._backlog = []
         self.http2.close()
         self._pass_changes_on()
         self._ended(self._socket)
 
-    def _receive(self, allowed: int) -> bool:
-        wanted = min(allowed, _RECEIVE_BYTES) + min(self.http2.missing_bytes, MIB)
-        try:
-            received = receive(self._socket.fileno(), wanted)
-        except BlockingIOError:
-            return False
-        except OSError:
-            received = b""
-        if received:
-            self.share.bytes_in += len(received)
-            self.take(received)
-        else:
-            self.close()
-        return len(received) == wanted
-
-    def _outgoing(self) -> list[Piece]:
-        if self._tls is None:
-            return self.http2.outgoing()
-        return self._tls.encrypt(self.http2.outgoing() if self._tls.is_established else [])
-
-    def _send(self, pieces: list[Piece]) -> None:
-        try:
-            sent = self._socket.sendmsg(pieces[:_PIECES_MAX], (), NO_SIGNAL)
-        except BlockingIOError:
-            sent = 0
-        self.share.writes += 1
-        self.share.bytes_out += sent
-        self._backlog = after(pieces, sent)
-        if not self._backlog:
-            # Only now is the memory of their messages free, which budgets rely on.
-            for state in self.http2.sent:
-                if call := self._calls.get(state):
-                    call.on_sent()
-            self.http2.sent.clear()
-            self._backlog = self._outgoing()
+    def _report_sent(self) -> None:
+        """Only when the socket has taken messages is their memory free, which budgets rely on."""
+        for state in self.http2.sent:
+            if call := self._calls.get(state):
+                call.on_sent()
+        self.http2.sent.clear()
 
     def _pass_changes_on(self) -> None:
         changed, self.http2.changed = self.http2.changed, []
@@ -230,7 +216,7 @@ class ServerConnection:
                 self._idle_periods = 0
                 call = self._calls[state] = Http2Call(self, state)
                 call.task = self.loop.create_task(self._serve(call, state))
-                call.task.add_done_callback(partial(self._forget, state))
+                call.task.add_done_callback(call.on_interrupted)
 
     async def _serve(self, call: Http2Call, state: ServedCall) -> None:
         path = state.headers.get(b":path", b"").decode(errors="replace")
@@ -243,14 +229,15 @@ class ServerConnection:
             if isinstance(outcome, bytes):
                 self.http2.write(state, outcome)
         del self._calls[state]
+        call.task.remove_done_callback(call.on_interrupted)
         self.http2.finish(state, status)
         self.flush()
 
-    def _forget(self, state: ServedCall, _task: object) -> None:
+    def forget(self, state: ServedCall) -> None:
         """For a task that was cancelled, perhaps before it began."""
-        if self._calls.pop(state, None) is not None:
-            self.http2.finish(state, Status(Code.CANCELLED))
-            self.flush()
+        del self._calls[state]
+        self.http2.finish(state, Status(Code.CANCELLED))
+        self.flush()
 
     def _check_handshake(self) -> None:
         if self.http2.is_ready:
@@ -362,6 +349,9 @@ class Http2Call:
     def stop(self) -> None:
         self._is_stopped = True
         _wake(self._reader)
+
+    def on_interrupted(self, _task: object) -> None:
+        self._connection.forget(self._state)
 
     def on_sent(self) -> None:
         self._is_sending = bool(self._state.unsent)

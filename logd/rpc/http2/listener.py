@@ -10,8 +10,6 @@ from contextlib import suppress
 from ssl import SSLContext
 from typing import Final
 
-from logd_wire.http2.tls import TlsSession
-
 from logd.model.addresses import host_of
 from logd.node.accepting import Acceptor, listen_on
 from logd.node.logins.origin import peer_name
@@ -186,7 +184,7 @@ class Listener:
         return ServerConnection(
             accepted,
             share,
-            None if self._tls is None else TlsSession(self._tls()),
+            None if self._tls is None else self._tls(),
             methods=self._methods,
             streams_max=self._streams_max,
             timeouts=self._timeouts,

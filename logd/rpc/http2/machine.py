@@ -89,6 +89,11 @@ class Http2Server(Multiplexer[ServedCall]):
     def has_calls(self) -> bool:
         return bool(self._open)
 
+    @property
+    def has_output(self) -> bool:
+        """Whether frames are queued, even if they wait for a window."""
+        return bool(self._control or self._sending)
+
     def read(self, call: ServedCall) -> bytes | None:
         """The next message. Without one, the client may send all of it, however large it is."""
         buffer, end = call.buffer, _PREFIX_BYTES

@@ -14,7 +14,6 @@ from logd_client._transport.tls import Tls
 from logd_wire.http2.frames import PREFACE, ProtocolError, header_block, header_fields
 from logd_wire.http2.multiplexer import Limits
 from logd_wire.http2.status import Code, Status
-from logd_wire.http2.tls import TlsSession
 
 from logd.rpc.http2.machine import Http2Server
 from logd.rpc.http2.opening import OPENING_BYTES_MAX, is_own_plaintext, is_own_tls
@@ -251,8 +250,10 @@ def test_no_other_client_is_waited_for():
         assert verdicts(is_own_plaintext, opening) == [None, False]
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"])
-    hello = b"".join(TlsSession(context, "logd").encrypt([]))
-    assert verdicts(is_own_tls, hello) == [None, False]
+    hello = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="logd").do_handshake()
+    assert verdicts(is_own_tls, hello.read()) == [None, False]
 
 
 @given(st.sampled_from([b"", PREFACE, b"\x16\3\1"]), st.binary())
