@@ -13,11 +13,11 @@ from logd_wire.errors import ClosedError
 
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._jobs.blocking import BlockingAdded, BlockingApp
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
-from logd_client._jobs.queue import BaseQueue, BaseTask, NewJob
+from logd_client._jobs.queue import BaseQueue, BaseTask
 from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions, job_of_schedule
 from logd_client._jobs.sending import send
 from logd_client._jobs.staged import BaseStaged, peeked, stage
@@ -144,9 +144,9 @@ class Queue(BaseQueue, QueueAdmin):
         """Add the job of a schedule at once, besides its ticks. Raises JobNotFoundError."""
         calls = self._calls()
         job = self._life.run(job_of_schedule(calls, self._declaration, name), "run_schedule")
-        return self._add(NewJob(*job))
+        return self._add(job)
 
-    def _store(self, schedule: Outgoing) -> None:
+    def _store(self, schedule: NewJob) -> None:
         run = self._app._connection.run
         run(lambda engine: engine.schedule(self._declaration, schedule))
 
@@ -161,7 +161,7 @@ class Queue(BaseQueue, QueueAdmin):
         receipt = send(self._app._connection, self._declaration, job)
         return Added(self._app, receipt, job.envelope)
 
-    def _add_all(self, jobs: Iterable[Outgoing]) -> list[Added[Any]]:
+    def _add_all(self, jobs: Iterable[NewJob]) -> list[Added[Any]]:
         has_tx, jobs = peeked(jobs)
         if has_tx:
             staged = stage(self._app, jobs)

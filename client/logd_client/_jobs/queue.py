@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
 from functools import partial
 from itertools import islice
-from typing import Any, Final, Generic, NamedTuple, ParamSpec, Protocol, Self, TypeVar, Unpack
+from typing import Any, Final, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack
 
 from logd_proto.v1 import queue_pb2
 from logd_wire import job_headers
@@ -19,7 +19,7 @@ from logd_client._core.job_deduplication import deduplication_of
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
 from logd_client._core.jobs.job_format import NOT_JSON, check_keys, to_json
 from logd_client._engine.jobs.app import AppEngine, Bulk
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob, checked_children
 from logd_client._engine.jobs.flow_walk import FlowWalk
 from logd_client._engine.jobs.job_receipt import JobReceipt
 from logd_client._engine.jobs.queue_admin import QueueCalls
@@ -57,18 +57,6 @@ _CHUNK_JOBS: Final = 2_000
 _CHUNK_BYTES: Final = 256 * 1024
 
 
-class NewJob(NamedTuple):
-    """A job that is checked and encoded, for `Queue.add_many` or `after`."""
-
-    envelope: Envelope
-    value: bytes
-
-    def after(self, *children: NewJob) -> NewJob:
-        """The same job, held until these jobs have ended. It is added together with them."""
-        envelope = self.envelope
-        return NewJob(envelope._replace(children=envelope.children + _jobs(children)), self.value)
-
-
 class QueueOwner(Protocol):
     """What a queue needs of its app."""
 
@@ -88,7 +76,7 @@ class BaseQueue:
         self._declaration = declaration
         self._handlers = Handlers(self.name, self._wall_ms)
         #: Those of its tasks, which a worker declares.
-        self._schedules: list[Outgoing] = []
+        self._schedules: list[NewJob] = []
         self._policy = Policy(deliveries_max=int(declaration.settings.get("queue.losses.max", -1)))
 
     def _kept_handlers(self) -> Handlers:
@@ -173,7 +161,7 @@ class BaseQueue:
             ) from None
         self._schedules.append(declared_in_code(schedule, self._app._name, handler.function))
 
-    def _schedule(self, name: str, task: str, data: object, options: Mapping[str, Any]) -> Outgoing:
+    def _schedule(self, name: str, task: str, data: object, options: Mapping[str, Any]) -> NewJob:
         of_jobs, timing = split_schedule_options(options)
         return schedule_of(name, self.job(task, data, **of_jobs), timing)
 
@@ -197,13 +185,13 @@ class BaseQueue:
             yield job
 
     def _appends(
-        self, jobs: Iterable[Outgoing], bulk: Bulk
+        self, jobs: Iterable[NewJob], bulk: Bulk
     ) -> Iterator[tuple[Work[None], list[Envelope]]]:
         """For each chunk of `jobs`: how to append it, and its envelopes."""
         rest = iter(jobs)
         while chunk := _chunk(rest):
             append = partial(AppEngine.append, queue=self._declaration, jobs=chunk, bulk=bulk)
-            yield append, [job[0] for job in chunk]
+            yield append, [job.envelope for job in chunk]
 
     def _worker_for_take(self, prefetch: int, timeout: float | None) -> Worker:
         checked_timeout(timeout)
@@ -240,7 +228,7 @@ class BaseTask(Generic[Q, P]):
         queue: Q,
         handler: Handler,
         options: Mapping[str, Any],
-        children: tuple[Outgoing, ...] = (),
+        children: tuple[NewJob, ...] = (),
     ) -> None:
         self.queue = queue
         self.name = handler.name
@@ -267,7 +255,7 @@ class BaseTask(Generic[Q, P]):
 
         It is added together with them, all or nothing. Its handler finds them in `job.children`.
         """
-        together = self._envelope.children + _jobs(children)
+        together = self._envelope.children + checked_children(children)
         return type(self)(self.queue, self._handler, self._options, together)
 
     def job(self, /, *arguments: P.args, **named: P.kwargs) -> NewJob:
@@ -276,14 +264,14 @@ class BaseTask(Generic[Q, P]):
             data = self._handler.signature.named(arguments, named)
         except TypeError as problem:
             raise _unfit(self.name, named, problem) from None
-        return NewJob(*self._outgoing(data))
+        return self._outgoing(data)
 
-    def _schedule(self, name: str, data: object, options: Mapping[str, Any]) -> Outgoing:
+    def _schedule(self, name: str, data: object, options: Mapping[str, Any]) -> NewJob:
         of_jobs, timing = split_schedule_options(options)
         job = self.options(**of_jobs)._outgoing({} if data is None else data)
         return schedule_of(name, job, timing)
 
-    def _outgoing(self, data: object) -> Outgoing:
+    def _outgoing(self, data: object) -> NewJob:
         envelope = self.options()._envelope if self._is_dated else self._envelope
         signature = self._handler.signature
         try:
@@ -296,9 +284,9 @@ class BaseTask(Generic[Q, P]):
                     envelope = envelope._replace(headers=headers)
         except NOT_JSON as problem:
             raise _unfit(self.name, data, problem) from None
-        return envelope.deduplicated(
-            self.name, value
-        ) if envelope.deduplication else envelope, value
+        if envelope.deduplication:
+            envelope = envelope.deduplicated(self.name, value)
+        return NewJob(envelope, value)
 
     def __repr__(self) -> str:
         return f"<Task {printable(self.name)} of {self.queue.name}>"
@@ -384,35 +372,18 @@ def checked_timeout(seconds: float | None, name: str = "timeout") -> float | Non
     return None if seconds is None else number(name, seconds, 0)
 
 
-def _jobs(children: tuple[NewJob, ...]) -> tuple[NewJob, ...]:
-    for child in children:
-        if not isinstance(child, NewJob):
-            raise ConfigError(
-                f"a child cannot be of type {type(child).__name__}",
-                hint="make it with task.job(…) or queue.job(…), and unpack a list with *",
-            )
-        if child.envelope.tx is not None:
-            raise ConfigError("a child has the option tx", hint="give it to the flow's root alone")
-        if child.envelope.deduplication_id:
-            raise ConfigError(
-                "a child has the option deduplication",
-                hint="give it to the flow's root alone; deduplication=False overrides a task's",
-            )
-    return children
-
-
 def mixed_jobs() -> ConfigError:
     return ConfigError("only some of the jobs have the option tx", hint="add them in two calls")
 
 
-def _chunk(jobs: Iterator[Outgoing]) -> list[Outgoing]:
+def _chunk(jobs: Iterator[NewJob]) -> list[NewJob]:
     chunk, size = [], 0
     for job in islice(jobs, _CHUNK_JOBS):
-        if job[0].tx is not None:
+        if job.envelope.tx is not None:
             raise mixed_jobs()
         chunk.append(job)
-        size += len(job[1])
-        if size >= _CHUNK_BYTES or job[0].children:
+        size += len(job.value)
+        if size >= _CHUNK_BYTES or job.envelope.children:
             break
     return chunk
 

@@ -19,7 +19,7 @@ from logd_wire import job_headers
 from logd_wire.errors import LogdError, UnknownTopicError
 
 from logd_client._engine.jobs.app import AppEngine
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.options import declaration_of
@@ -216,8 +216,8 @@ class ScheduleKeeper:
         else:
             logger.info("queue %s has handed schedule %r to queue %s as %r", *old.key, *new.key)
 
-    async def _store(self, engine: AppEngine, job: Outgoing) -> None:
-        await engine.schedule(self._declaration(job[0].queue), job)
+    async def _store(self, engine: AppEngine, job: NewJob) -> None:
+        await engine.schedule(self._declaration(job.envelope.queue), job)
 
     def _declaration(self, queue: str) -> Declaration:
         return self._declarations.get(queue) or declaration_of(queue, {})
@@ -269,5 +269,5 @@ async def _read(calls: QueueCalls, look: _Look) -> None:
     for job in found:
         if (record := job.record) is not None:
             envelope = Envelope(calls.name, record.headers, record.key, job.id)
-            look.stored[calls.name, job.id] = ScheduleEntry((envelope, record.value or b""))
+            look.stored[calls.name, job.id] = ScheduleEntry(NewJob(envelope, record.value or b""))
     look.announced[calls.name] = {each.schedules for part in parts for each in part.workers}

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from logd_wire import job_headers
 
-from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.envelope import NewJob
 from logd_client._jobs.schedules import TRACE
 
 FINGERPRINT_BYTES: Final = 8
@@ -24,22 +24,22 @@ Key = tuple[str, str]
 class ScheduleEntry(NamedTuple):
     """The record of one schedule, in the code or in its queue."""
 
-    job: Outgoing
+    job: NewJob
 
     @property
     def queue(self) -> str:
-        return self.job[0].queue
+        return self.job.envelope.queue
 
     @property
     def name(self) -> str:
-        return self.job[0].id or ""
+        return self.job.envelope.id or ""
 
     @property
     def key(self) -> Key:
         return self.queue, self.name
 
     def header(self, name: str) -> str:
-        return (dict(self.job[0].headers).get(name) or b"").decode(errors="replace")
+        return (dict(self.job.envelope.headers).get(name) or b"").decode(errors="replace")
 
     def content(self, *ignored: str) -> object:
         """What is equal in two schedules that do the same, in whichever queues."""
@@ -55,9 +55,9 @@ class ScheduleEntry(NamedTuple):
     def ticks_like(self, other: ScheduleEntry) -> bool:
         """Whether both have the same times and the same data."""
         same_times = all(self.header(name) == other.header(name) for name in job_headers.TIMING)
-        return same_times and self.job[1] == other.job[1]
+        return same_times and self.job.value == other.job.value
 
-    def marked(self, headers: Mapping[str, str]) -> Outgoing:
+    def marked(self, headers: Mapping[str, str]) -> NewJob:
         """Its record with these headers, and without those of an earlier move."""
         envelope, value = self.job
         kept = [
@@ -66,7 +66,7 @@ class ScheduleEntry(NamedTuple):
             if it[0] not in (job_headers.RESUME, job_headers.RETIRED, *TRACE)
         ]
         added = [(name, text.encode()) for name, text in headers.items()]
-        return envelope._replace(headers=(*kept, *added)), value
+        return NewJob(envelope._replace(headers=(*kept, *added)), value)
 
 
 class Change(NamedTuple):

@@ -13,7 +13,7 @@ from logd_wire.errors import ConfigError
 from logd_client._config import choice, integer
 from logd_client._core.job_policy import Duration, duration_ms
 from logd_client._core.jobs import job_format
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.cron_lines import read_cron
@@ -63,7 +63,7 @@ def module_of(function: object) -> str:
     return getattr(function, "__module__", None) or "?"
 
 
-def declared_in_code(schedule: Outgoing, app: str, function: object) -> Outgoing:
+def declared_in_code(schedule: NewJob, app: str, function: object) -> NewJob:
     """The schedule with the marks by which later releases of the app know it as theirs."""
     envelope, value = schedule
     marks = [
@@ -71,7 +71,7 @@ def declared_in_code(schedule: Outgoing, app: str, function: object) -> Outgoing
         for name, text in ((job_headers.APP, app), (job_headers.MODULE, module_of(function)))
     ]
     headers = (*envelope.headers, *(mark for mark in marks if mark[1]))
-    return envelope._replace(headers=headers), value
+    return NewJob(envelope._replace(headers=headers), value)
 
 
 def split_task_options(options: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -92,7 +92,7 @@ def split_schedule_options(options: Mapping[str, Any]) -> tuple[dict[str, Any], 
     return {name: timing.pop(name) for name in ("priority", "ttl", "key") if name in timing}, timing
 
 
-def schedule_of(name: str, job: Outgoing, timing: Mapping[str, Any]) -> Outgoing:
+def schedule_of(name: str, job: NewJob, timing: Mapping[str, Any]) -> NewJob:
     """The record of a schedule that adds copies of `job`. Raises ConfigError."""
     envelope, value = job
     _check_job(envelope)
@@ -103,17 +103,19 @@ def schedule_of(name: str, job: Outgoing, timing: Mapping[str, Any]) -> Outgoing
             hint=f"the limit is {job_format.SCHEDULE_NAME_BYTES_MAX}",
         )
     headers = {job_headers.KIND: b"schedule", job_headers.ID: raw, **_timing(timing)}
-    return envelope._replace(id=name, headers=(*envelope.headers, *headers.items())), value
+    return NewJob(envelope._replace(id=name, headers=(*envelope.headers, *headers.items())), value)
 
 
-async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> Outgoing:
+async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> NewJob:
     """The job of a tick, without the tick's id and time. Raises JobNotFoundError."""
     raw = text_of("the name of a schedule", name)
     pages = await calls.everywhere(lambda part: calls.jobs(part, state="scheduled", id=raw))
     for record in (job.record for jobs, _ in pages for job in jobs if job.record):
         kept = [header for header in record.headers if header[0] not in _NOT_IN_JOBS]
         headers = (*kept, (job_headers.SCHEDULE, raw))
-        return Envelope(queue.name, headers, record.key, declaration=queue), record.value or b""
+        return NewJob(
+            Envelope(queue.name, headers, record.key, declaration=queue), record.value or b""
+        )
     raise JobNotFoundError(
         f"queue {queue.name} has no schedule {name!r}", hint="see `logd queue schedules`"
     )

@@ -14,14 +14,14 @@ from logd_wire.errors import OutcomeUnknownError, TimeoutError
 
 from logd_client._delivery import await_batch, wait_for_batches
 from logd_client._engine.jobs.app import DELETED_S, Bulk
-from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.envelope import NewJob
 from logd_client._engine.jobs.job_receipt import JobReceipt
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._io_thread import check_may_wait, check_uninterrupted
 from logd_client._jobs.connection import AppConnection
 
 
-def send(connection: AppConnection, queue: Declaration, job: Outgoing) -> JobReceipt:
+def send(connection: AppConnection, queue: Declaration, job: NewJob) -> JobReceipt:
     """Block until the job is stored. Raises LogdError."""
     engine, receipt = connection.life.use(), None
     loan = engine.producer.lender.borrow()
@@ -45,7 +45,7 @@ def send(connection: AppConnection, queue: Declaration, job: Outgoing) -> JobRec
     return _stored(receipt)
 
 
-async def asend(connection: AppConnection, queue: Declaration, job: Outgoing) -> JobReceipt:
+async def asend(connection: AppConnection, queue: Declaration, job: NewJob) -> JobReceipt:
     """Wait on this loop until the job is stored. Raises LogdError."""
     life = connection.life
     engine = life.use()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from logd_wire.errors import ConfigError, LogdError, OutOfOrderSequenceError
 
-from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.envelope import NewJob
 from logd_client._engine.jobs.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
 from logd_client._sql.destination import Destination
@@ -76,7 +76,7 @@ class JobPublisher(Publisher):
         else:
             self._has_compared = True
 
-    async def _plan(self, state: State, jobs: dict[int, Outgoing]) -> None:
+    async def _plan(self, state: State, jobs: dict[int, NewJob]) -> None:
         sender = self._life.use()
         try:
             plan = await self._run(self._life, sender.plan(jobs))
@@ -97,7 +97,7 @@ class JobPublisher(Publisher):
             raise
         await self._send(state, plan, jobs)
 
-    async def _send(self, state: State, plan: list[Planned], jobs: dict[int, Outgoing]) -> None:
+    async def _send(self, state: State, plan: list[Planned], jobs: dict[int, NewJob]) -> None:
         errors = await self._run(self._life, self._life.use().send(plan, jobs))
         sent: list[int] = []
         refused: dict[int, LogdError] = {}

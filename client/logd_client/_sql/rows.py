@@ -21,7 +21,7 @@ from logd_wire.names import check_topic_name
 
 from logd_client._config import integer
 from logd_client._core.jobs.job_types import ANY, NEVER, Codecs
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._sql.alchemy import AlchemyLink
 from logd_client._sql.connection import PooledConnection
@@ -64,7 +64,7 @@ class Row(NamedTuple):
     def wire_headers(self) -> Headers:
         return _headers_from(json.loads(self.headers))
 
-    def outgoing(self) -> Outgoing:
+    def outgoing(self) -> NewJob:
         """The job, with what is left of its delay."""
         waited_ms = max(0, _now_ms() - self.created_ms)
         headers = tuple(
@@ -74,7 +74,9 @@ class Row(NamedTuple):
             )
             for name, text in self.wire_headers()
         )
-        return _envelope_from(headers, self.key, json.loads(self.job or "")), self.value or b""
+        return NewJob(
+            _envelope_from(headers, self.key, json.loads(self.job or "")), self.value or b""
+        )
 
 
 def record_row(
@@ -92,17 +94,17 @@ def record_row(
     return record_id.decode(errors="replace"), row._replace(partition=partition)
 
 
-def with_id(job: Outgoing) -> Outgoing:
+def with_id(job: NewJob) -> NewJob:
     """A job's id fixes its partition, and finds it once it is added."""
     envelope, value = job
     if envelope.id is not None:
         return job
     job_id = uuid.uuid4().hex
     headers = (*envelope.headers, (job_headers.ID, job_id.encode()))
-    return envelope._replace(id=job_id, headers=headers), value
+    return NewJob(envelope._replace(id=job_id, headers=headers), value)
 
 
-def job_row(job: Outgoing) -> Row:
+def job_row(job: NewJob) -> Row:
     envelope, value = job
     row = _row(checked_name("the queue", envelope.queue), envelope.key, value, envelope.headers)
     return row._replace(job=json.dumps(_plain_job(envelope)))
@@ -225,7 +227,7 @@ def _plain_job(envelope: Envelope) -> dict[str, Any]:
 def _envelope_from(headers: Headers, key: bytes | None, plain: dict[str, Any]) -> Envelope:
     queue, job_id = Declaration(*plain["queue"]), dict(headers).get(job_headers.ID)
     children = tuple(
-        (
+        NewJob(
             _envelope_from(_headers_from(child["headers"]), _data(child["key"]), child),
             child["value"].encode("latin-1"),
         )

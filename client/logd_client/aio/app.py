@@ -12,12 +12,12 @@ from logd_wire.errors import ClosedError
 
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._jobs.app import BaseApp
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
 from logd_client._jobs.process_pool import ProcessOptions
-from logd_client._jobs.queue import BaseAdded, BaseQueue, BaseTask, NewJob
+from logd_client._jobs.queue import BaseAdded, BaseQueue, BaseTask
 from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions, job_of_schedule
 from logd_client._jobs.sending import asend
 from logd_client._jobs.staged import BaseStaged, astage, peeked
@@ -148,9 +148,9 @@ class Queue(BaseQueue, QueueAdmin):
         """Add the job of a schedule at once, besides its ticks. Raises JobNotFoundError."""
         calls = await self._calls()
         job = await self._life.arun(job_of_schedule(calls, self._declaration, name))
-        return await self._add(NewJob(*job))
+        return await self._add(job)
 
-    async def _store(self, schedule: Outgoing) -> None:
+    async def _store(self, schedule: NewJob) -> None:
         run = self._app._connection.arun
         await run(lambda engine: engine.schedule(self._declaration, schedule))
 
@@ -165,7 +165,7 @@ class Queue(BaseQueue, QueueAdmin):
         receipt = await asend(self._app._connection, self._declaration, job)
         return Added(self._app, receipt, job.envelope)
 
-    async def _add_all(self, jobs: Iterable[Outgoing]) -> list[Added[Any]]:
+    async def _add_all(self, jobs: Iterable[NewJob]) -> list[Added[Any]]:
         has_tx, jobs = peeked(jobs)
         if has_tx:
             staged = await astage(self._app, jobs)

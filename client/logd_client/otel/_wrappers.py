@@ -16,7 +16,7 @@ from opentelemetry.trace import Span
 
 import logd_client
 from logd_client import aio
-from logd_client._jobs.queue import NewJob
+from logd_client._engine.jobs.envelope import NewJob
 from logd_client._producing import check_values
 from logd_client._user_functions import awaited, is_coroutine_function, is_generator_function
 from logd_client.otel._spans import (
@@ -157,15 +157,15 @@ def _add_to_outbox(
         span.set_attribute(MESSAGE_ID, (yield (outbox, tx, topic, *value), named))
 
 
-def _add_all(spans: Spans, queue: Any, jobs: Iterable[Any]) -> Around:
+def _add_all(spans: Spans, queue: Any, jobs: Iterable[NewJob]) -> Around:
     with spans.sending(queue.name) as (span, carried):
         added = yield (queue, (_job_with(job, carried) for job in jobs)), {}
         span.set_attribute(MESSAGE_COUNT, len(added))
 
 
-def _job_with(job: Any, carried: Headers) -> Any:
-    envelope = job[0]._replace(headers=(*job[0].headers, *carried))
-    return job._replace(envelope=envelope) if isinstance(job, NewJob) else (envelope, job[1])
+def _job_with(job: NewJob, carried: Headers) -> NewJob:
+    envelope = job.envelope._replace(headers=(*job.envelope.headers, *carried))
+    return job._replace(envelope=envelope)
 
 
 # ---- reading -----------------------------------------------------------------------------------

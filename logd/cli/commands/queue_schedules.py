@@ -154,10 +154,10 @@ def schedule(
     }
     with admin_for(invocation, name) as admin, open_app(invocation) as client:
         queue = client.queue(name)
-        envelope, _ = queue._schedule(schedule_name, task, arguments, options)
+        job = queue._schedule(schedule_name, task, arguments, options)
         # An App creates a missing queue, and here the name is more likely mistyped.
         require_queue(admin, name)
-        queue._store((envelope, exact.encode()))
+        queue._store(job._replace(value=exact.encode()))
     invocation.say(f"{schedule_name!r} scheduled; `logd queue schedules` shows its next tick")
     queue_view.emit_result(invocation, [schedule_name], queue=name, name=schedule_name)
 

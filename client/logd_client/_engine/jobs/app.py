@@ -28,7 +28,7 @@ from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import ProducerBatch, TopicQueues
 from logd_client._engine.admin.engine import AdminEngine
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.job_receipt import FlowReceipt, JobReceipt
 from logd_client._engine.jobs.job_results import JobResults
@@ -163,27 +163,27 @@ class AppEngine:
 
     # ---- adding ------------------------------------------------------------------------------
 
-    def send_on(self, loan: Loan, queue: Declaration, job: Outgoing) -> JobReceipt | None:
+    def send_on(self, loan: Loan, queue: Declaration, job: NewJob) -> JobReceipt | None:
         """Write a job to a lent stream, from any thread. None: it has to go by the loop."""
         topic = self.producer.accumulator.topics.get(queue.name)
-        if topic is None or job[0].children or not self.is_in_force(queue):
+        if topic is None or job.envelope.children or not self.is_in_force(queue):
             return None
-        if job[0].deduplication_id and not self._deduplicates(queue):
+        if job.envelope.deduplication_id and not self._deduplicates(queue):
             return None
         (envelope, value), stamp = job, self.clock.wall_ms()
         target = queue_for(topic, envelope.key, _partition_of(envelope, topic))
         batch = loan.send(topic, target, LoneRecord(stamp, envelope.key, value, envelope.headers))
         return None if batch is None else JobReceipt(batch, 0, stamp)
 
-    def append_at_once(self, queue: Declaration, job: Outgoing) -> JobReceipt | None:
+    def append_at_once(self, queue: Declaration, job: NewJob) -> JobReceipt | None:
         """Put a job on its way, from any thread. None: it has to wait, so `add` it."""
         accumulator = self.producer.accumulator
         topic = accumulator.topics.get(queue.name)
-        if topic is None or job[0].children:
+        if topic is None or job.envelope.children:
             return None
         if not (accumulator.has_room() and self.is_in_force(queue)):
             return None
-        if job[0].deduplication_id and not self._deduplicates(queue):
+        if job.envelope.deduplication_id and not self._deduplicates(queue):
             return None
         try:
             return _append(topic, job, self.clock.wall_ms())
@@ -194,14 +194,14 @@ class AppEngine:
     def _deduplicates(self, queue: Declaration) -> bool:
         return self._topic_ids.get(queue.name) in self._deduplicating
 
-    async def _prepare_deduplication(self, queue: Declaration, job: Outgoing) -> None:
+    async def _prepare_deduplication(self, queue: Declaration, job: NewJob) -> None:
         if (topic_id := await self.declare(queue)) not in self._deduplicating:
             count = len(await self.producer.partitions_for(queue.name))
-            partition = partition_for_key(job[0].chooser() or b"", count)
+            partition = partition_for_key(job.envelope.chooser() or b"", count)
             await self.calls(queue.name).prepare(partition, controls=True)
             self._deduplicating.add(topic_id)
 
-    async def add(self, queue: Declaration, job: Outgoing) -> JobReceipt:
+    async def add(self, queue: Declaration, job: NewJob) -> JobReceipt:
         """Add one job, and wait for its outcome."""
         async with self._in_time(queue, bulk := Bulk()):
             await self._append(queue, [job], bulk)
@@ -210,7 +210,7 @@ class AppEngine:
             await self._resend_flows(queue, bulk)
         return bulk.receipts[0]
 
-    async def append(self, queue: Declaration, jobs: Sequence[Outgoing], bulk: Bulk) -> None:
+    async def append(self, queue: Declaration, jobs: Sequence[NewJob], bulk: Bulk) -> None:
         """Put jobs on their way, waiting only for room in the buffer."""
         bulk.check()
         start = len(bulk.receipts)
@@ -218,9 +218,9 @@ class AppEngine:
             await self._append(queue, jobs, bulk)
         bulk.pending += dict.fromkeys([receipt.batch for receipt in bulk.receipts[start:]])
 
-    async def _append(self, queue: Declaration, jobs: Sequence[Outgoing], bulk: Bulk) -> None:
+    async def _append(self, queue: Declaration, jobs: Sequence[NewJob], bulk: Bulk) -> None:
         await self._declare_anew_if_deleted(queue)
-        if first := next((job for job in jobs if job[0].deduplication_id), None):
+        if first := next((job for job in jobs if job.envelope.deduplication_id), None):
             await self._prepare_deduplication(queue, first)
         topic = await self.producer.topic(queue.name)
         add, stamp, receipts = topic.add, self.clock.wall_ms(), bulk.receipts
@@ -298,7 +298,7 @@ class AppEngine:
             assert target is not None
             return self.producer.accumulator.append_atomic(target, builder)
 
-    async def schedule(self, queue: Declaration, job: Outgoing) -> None:
+    async def schedule(self, queue: Declaration, job: NewJob) -> None:
         """Store a schedule. One that exists stays in its partition, though more have been added."""
         (envelope, value), stamp, calls = job, self.clock.wall_ms(), self.calls(queue.name)
         name = (envelope.id or "").encode()
@@ -438,7 +438,7 @@ def _partition_of(envelope: Envelope, topic: TopicQueues) -> int | None:
     return partition_for_key(envelope.chooser() or b"", topic.partitions)
 
 
-def _append(topic: TopicQueues, job: Outgoing, stamp: int) -> JobReceipt:
+def _append(topic: TopicQueues, job: NewJob, stamp: int) -> JobReceipt:
     envelope, value = job
     accumulator, key = topic.accumulator, envelope.key
     with accumulator.lock:

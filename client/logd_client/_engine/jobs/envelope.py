@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from logd_wire import Headers
+from logd_wire.errors import ConfigError
 
 from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.jobs.job_types import ANY, Codec
@@ -23,7 +24,7 @@ class Envelope(NamedTuple):
     declaration: Declaration | None = None
     #: Counts only while the job is a child.
     on_failure: str | None = None
-    children: tuple[tuple[Envelope, bytes], ...] = ()
+    children: tuple[NewJob, ...] = ()
     #: The SQL transaction in which it goes to the outbox.
     tx: object = None
     #: The option, until the job's data are known. `deduplicated` turns it into headers.
@@ -45,4 +46,32 @@ class Envelope(NamedTuple):
         return self.deduplication_id or (None if self.id is None else self.id.encode())
 
 
-Outgoing = tuple[Envelope, bytes]
+class NewJob(NamedTuple):
+    """A job that is checked and encoded, for `Queue.add_many` or `after`."""
+
+    envelope: Envelope
+    value: bytes
+
+    def after(self, *children: NewJob) -> NewJob:
+        """The same job, held until these jobs have ended. It is added together with them."""
+        envelope = self.envelope
+        return NewJob(
+            envelope._replace(children=envelope.children + checked_children(children)), self.value
+        )
+
+
+def checked_children(children: tuple[NewJob, ...]) -> tuple[NewJob, ...]:
+    for child in children:
+        if not isinstance(child, NewJob):
+            raise ConfigError(
+                f"a child cannot be of type {type(child).__name__}",
+                hint="make it with task.job(…) or queue.job(…), and unpack a list with *",
+            )
+        if child.envelope.tx is not None:
+            raise ConfigError("a child has the option tx", hint="give it to the flow's root alone")
+        if child.envelope.deduplication_id:
+            raise ConfigError(
+                "a child has the option deduplication",
+                hint="give it to the flow's root alone; deduplication=False overrides a task's",
+            )
+    return children

@@ -11,7 +11,7 @@ from logd_wire.limits import HEADER_BYTES_MAX
 
 from logd_client._core.jobs import job_format
 from logd_client._core.ports import Rng
-from logd_client._engine.jobs.envelope import Envelope, Outgoing
+from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.queue_setup import Declaration
 
 #: Children take these from the root, so that a trace covers the whole flow.
@@ -39,9 +39,9 @@ class Flow:
     Raises ConfigError or RecordTooLargeError.
     """
 
-    def __init__(self, root: Outgoing, rng: Rng) -> None:
+    def __init__(self, root: NewJob, rng: Rng) -> None:
         self._token = "".join(f"{int(rng.random() * 2**32):08x}" for _ in range(2))
-        self.id = root[0].id or self._token
+        self.id = root.envelope.id or self._token
         self._members = members = [_Member(*root, self.id, 1, -1, 0)]
         #: For each member, the place of its first child.
         self._first: list[int] = []

@@ -22,7 +22,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BASE_RECORD_BYTES_MAX, PART_B
 from logd_client._core.metadata import TopicState
 from logd_client._core.producer.sequences import SEQUENCE_MASK
 from logd_client._engine.admin.engine import AdminEngine
-from logd_client._engine.jobs.envelope import Outgoing
+from logd_client._engine.jobs.envelope import NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration, declare
@@ -75,7 +75,7 @@ class JobSender:
             if topic and any(each.leader_id < 0 for each in topic.partitions.values())
         ]
 
-    async def plan(self, jobs: Mapping[int, Outgoing]) -> list[Planned]:
+    async def plan(self, jobs: Mapping[int, NewJob]) -> list[Planned]:
         """Batches for the first of `jobs`: a flow, or as many plain ones as fit."""
         number, first = next(iter(jobs.items()))
         topic = await self._topic(_queue_of(first))
@@ -107,7 +107,7 @@ class JobSender:
             self._next[batch[:2]] = batch[2:5]
 
     async def send(
-        self, plan: Sequence[Planned], jobs: Mapping[int, Outgoing]
+        self, plan: Sequence[Planned], jobs: Mapping[int, NewJob]
     ) -> list[LogdError | None]:
         """The error of each batch. OutOfOrderSequenceError: it needs a new plan."""
         if not jobs:
@@ -116,7 +116,7 @@ class JobSender:
         return await asyncio.gather(*(self._outcome(topic, batch, jobs) for batch in plan))
 
     async def _outcome(
-        self, topic: TopicState, batch: Planned, jobs: Mapping[int, Outgoing]
+        self, topic: TopicState, batch: Planned, jobs: Mapping[int, NewJob]
     ) -> LogdError | None:
         try:
             if topic.topic_id.hex() != batch.topic_id:
@@ -136,7 +136,7 @@ class JobSender:
             return error
         return None
 
-    async def _builder(self, topic: TopicState, jobs: list[Outgoing]) -> BatchBuilder:
+    async def _builder(self, topic: TopicState, jobs: list[NewJob]) -> BatchBuilder:
         stamp, bytes_max = self._clock.wall_ms(), topic.batch_bytes_max or BASE_BATCH_BYTES_MAX
         if jobs[0][0].children:
             flow = Flow(jobs[0], self._rng)
@@ -220,17 +220,17 @@ class JobSender:
         await self._admin.close()
 
 
-def _queue_of(job: Outgoing) -> Declaration:
-    return job[0].declaration or Declaration(job[0].queue, {})
+def _queue_of(job: NewJob) -> Declaration:
+    return job.envelope.declaration or Declaration(job.envelope.queue, {})
 
 
-def _size(job: Outgoing) -> int:
+def _size(job: NewJob) -> int:
     envelope, value = job
     headers = sum(len(name) + len(text or b"") for name, text in envelope.headers)
     return len(envelope.key or b"") + len(value) + headers
 
 
-def _count(rows: Sequence[int], jobs: Mapping[int, Outgoing]) -> int:
+def _count(rows: Sequence[int], jobs: Mapping[int, NewJob]) -> int:
     """The records of these jobs and of their descendants."""
     members = [jobs[number] for number in rows]
     for envelope, _ in members:
@@ -238,13 +238,13 @@ def _count(rows: Sequence[int], jobs: Mapping[int, Outgoing]) -> int:
     return len(members)
 
 
-def _by_partition(jobs: Mapping[int, Outgoing], partitions: int) -> dict[int, list[int]]:
+def _by_partition(jobs: Mapping[int, NewJob], partitions: int) -> dict[int, list[int]]:
     """The first jobs, up to a flow, another declaration or a full batch."""
     queue = _queue_of(next(iter(jobs.values())))
     chosen: dict[int, list[int]] = {}
     sizes: dict[int, int] = {}
     for number, job in jobs.items():
-        envelope = job[0]
+        envelope = job.envelope
         partition = partition_for_key(envelope.chooser() or b"", partitions)
         sizes[partition] = sizes.get(partition, 0) + _size(job)
         is_full = partition in chosen and sizes[partition] > _BATCH_BYTES
