@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 from logd_wire.errors import ConfigError, InvalidRequestError, LogdError, NetworkError
 
-from logd.node.shares import Usage
+from logd.node.metered_scheduler import Usage
 from logd.rpc.errors import no_such_method
 from logd.testing import run
 
@@ -21,7 +21,7 @@ def usage(shares):
 
 def admin_of(cluster):
     for node, shares in SHARES.items():
-        cluster.processes[node].node.shares.usage = partial(usage, shares)
+        cluster.processes[node].node.scheduler.usage = partial(usage, shares)
     return cluster.admin()
 
 
@@ -53,7 +53,7 @@ def test_a_node_that_is_down_or_older_is_left_out_with_its_reason():
 
     async def scenario(cluster):
         admin = admin_of(cluster)
-        cluster.processes[2].node.shares.usage = unknown
+        cluster.processes[2].node.scheduler.usage = unknown
         await cluster.crash(3)
         well, older, down = (await admin.list_clients()).nodes
         assert (well.connections, older.connections, down.connections) == (3, None, None)
