@@ -74,6 +74,8 @@ class Rig:
         self._topics: dict[Setup, Topics] = {}
         #: The result of each run's last search.
         self._rates: dict[Run, float] = {}
+        #: The runs whose warm-up reached its limit.
+        self._cold: set[Run] = set()
 
     def switch_to(self, runs: Sequence[Run]) -> None:
         """End the servers that these runs do not need, except for a warm JVM."""
@@ -109,7 +111,10 @@ class Rig:
                 # Lone requests have not warmed this path, and a busy JVM compiles slowly.
                 speeds.append([1 / figures["p50"]])
                 is_warm = is_warm and not still_rising(speeds)
-            if is_warm or time.monotonic() > end:
+            if is_warm:
+                return
+            if time.monotonic() > end:
+                self._cold.add(run)
                 return
 
     def _warm_up(self, run: Run, say: Say) -> None:
@@ -130,6 +135,7 @@ class Rig:
                 if compiling <= COMPILING_CORES and not still_rising(rates):
                     break
             else:
+                self._cold.add(run)
                 say(f"Kafka's warm-up reached its limit, {self._load.warm_up_limit:g} s")
         topics.clear()
 
@@ -145,6 +151,7 @@ class Rig:
         }
         figures = rows[run.row](run)
         if run.system == "kafka":
+            figures["cold"] = run in self._cold
             # What Kafka has left in the page cache must not be written during logd's syncs.
             os.sync()
         self._of(run).server.processes.settle()
