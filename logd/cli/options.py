@@ -101,14 +101,14 @@ def invocation_of(context: typer.Context) -> Invocation:
     return found
 
 
-def asks(invocation: Invocation) -> bool:
+def will_ask(invocation: Invocation) -> bool:
     """Whether `confirm` puts its question to the user."""
     return not invocation.yes and sys.stdin.isatty()
 
 
 def confirm(invocation: Invocation, question: str) -> None:
     """Ask at a terminal, unless -y was given; raises KeyboardInterrupt for a no."""
-    if asks(invocation) and not typer.confirm(question, err=True):
+    if will_ask(invocation) and not typer.confirm(question, err=True):
         raise KeyboardInterrupt
 
 

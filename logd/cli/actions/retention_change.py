@@ -12,7 +12,7 @@ from logd_wire.errors import LogdError
 
 from logd.cli.actions.topic_trim import check_same_topic
 from logd.cli.connection.connect import open_admin, open_consumer
-from logd.cli.options import Invocation, asks, confirm
+from logd.cli.options import Invocation, confirm, will_ask
 from logd.reports.retention import RETENTION_SETTINGS, RetentionCut
 
 #: The wait for each answer of the count. A node that is down must not hold up the change.
@@ -47,7 +47,7 @@ def announce_deletions(
             lags = hasty.group_lags() if starts else {}
     words = "\n".join(cut.in_words(starts, lags))
     may_delete = starts or any(each.end_offset < 0 for each in cut.topic.partitions)
-    if may_delete and not dry_run and asks(invocation):
+    if may_delete and not dry_run and will_ask(invocation):
         confirm(invocation, f"{words}\nChange the retention of {name}?")
         check_same_topic(admin, cut.topic)
     else:

@@ -12,7 +12,7 @@ from logd_wire.words import counted
 from logd.cli.actions.range_reader import offset_of_last
 from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Invocation, asks, confirm
+from logd.cli.options import Invocation, confirm, will_ask
 from logd.cli.terminal.output import emit
 from logd.reports.places import Bound, BoundKind, parse_selection
 from logd.reports.times import parse_time_ms
@@ -108,7 +108,7 @@ def trim_topic(
             raise suggest_topic(error, name, invocation) from None
         chosen = chosen_partitions(info, numbers)
         targets = trim_points(name, chosen, before, _looked_up(invocation, info, chosen, before))
-        if not dry_run and asks(invocation):
+        if not dry_run and will_ask(invocation):
             records = counted(removed_by(targets, chosen), "record")
             confirm(invocation, f"Remove {records} of {name} for good?")
             check_same_topic(admin, info)

@@ -13,7 +13,7 @@ from logd_wire.errors import InvalidTopicNameError, LogdError, UnknownTopicError
 from logd_wire.words import counted
 
 from logd.cli.exits import ExitCode, NotFound, UsageProblem, complain, one_line
-from logd.cli.options import Command, Invocation, confirm, invocation_of
+from logd.cli.options import Command, Invocation, confirm, invocation_of, will_ask
 from logd.cli.terminal.completion import failed_job_ids, possible_queues, queue_names
 from logd.cli.terminal.status_line import StatusLine
 from logd.reports.times import parse_option_duration_ms
@@ -404,11 +404,6 @@ def discard(
             until=mark.text,
         )
     report_change(invocation, name, "discarded", count)
-
-
-def will_ask(invocation: Invocation) -> bool:
-    """Whether `confirm` puts its question."""
-    return not invocation.yes and sys.stdin.isatty()
 
 
 def _change_each(

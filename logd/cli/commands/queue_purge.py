@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from logd_wire.errors import AuthError
 
-from logd.cli.commands.queue_jobs import Name, State, admin_for, report_change, will_ask
+from logd.cli.commands.queue_jobs import Name, State, admin_for, report_change
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Command, Invocation, confirm, invocation_of
+from logd.cli.options import Command, Invocation, confirm, invocation_of, will_ask
 from logd.cli.terminal.status_line import StatusLine
 
 if TYPE_CHECKING:

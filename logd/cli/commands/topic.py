@@ -12,7 +12,7 @@ from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_assignment, parse_partitions, parse_topic_settings
-from logd.cli.options import Command, DryRun, asks, confirm, group, invocation_of
+from logd.cli.options import Command, DryRun, confirm, group, invocation_of, will_ask
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
 app = group("Create, list, describe, alter, delete, trim, compact and repair topics.", name="topic")
@@ -310,7 +310,7 @@ def delete(
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
         asked = {}
-        for name in names if asks(invocation) else ():
+        for name in names if will_ask(invocation) else ():
             with contextlib.suppress(UnknownTopicError):
                 asked[name] = admin.describe_topic(name)
         confirm(invocation, f"Delete {', '.join(names)} with all records?")

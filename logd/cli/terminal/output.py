@@ -18,6 +18,9 @@ from logd.cli.options import Format, Invocation
 from logd.platform.streams import has_reader_left
 from logd.reports.times import format_bytes
 
+#: A title, a header and rows.
+TitledTable = tuple[str, Sequence[str], Sequence[Sequence[Any]]]
+
 
 def refuse_list_formats(invocation: Invocation, instead: str) -> None:
     """Raise UsageProblem where a format is asked for that only lists have; `instead` says what the
@@ -30,7 +33,7 @@ def emit(
     invocation: Invocation,
     *,
     document: Any,
-    tables: Sequence[tuple[str, Sequence[str], Sequence[Sequence[Any]]]],
+    tables: Sequence[TitledTable],
     names: Sequence[str],
     wrap: bool = False,
 ) -> None:
@@ -79,7 +82,7 @@ def add_terminal_column(
 
 def _print_tables(
     invocation: Invocation,
-    tables: Sequence[tuple[str, Sequence[str], Sequence[Sequence[Any]]]],
+    tables: Sequence[TitledTable],
     *,
     wrap: bool,
 ) -> None:

@@ -11,17 +11,15 @@ from logd_wire.acl_commands import nameable
 from logd_wire.words import printable
 
 from logd.cli.options import Invocation
-from logd.cli.terminal.output import emit
+from logd.cli.terminal.output import TitledTable, emit
 from logd.reports.times import format_time
 
 if TYPE_CHECKING:
     from logd_client import Acl, Denial, DenialReport, SecurityInfo, UserInfo
 
-Table = tuple[str, Sequence[str], Sequence[Sequence[Any]]]
-
 
 def emit_escaped(
-    invocation: Invocation, document: Any, names: Sequence[str], *tables: Table
+    invocation: Invocation, document: Any, names: Sequence[str], *tables: TitledTable
 ) -> None:
     """`emit`, with control characters as escapes."""
     escaped = [
@@ -37,7 +35,7 @@ def _escaped(cell: Any) -> Any:
     return printable(cell) or None if isinstance(cell, str) else cell
 
 
-def user_table(users: Sequence[UserInfo]) -> Table:
+def user_table(users: Sequence[UserInfo]) -> TitledTable:
     rows = [
         [
             user.name,
@@ -51,7 +49,7 @@ def user_table(users: Sequence[UserInfo]) -> Table:
     return "users", ["NAME", "SUPER", "PASSWORD", "CERTIFICATE", "OLD-PASSWORD-UNTIL"], rows
 
 
-def rule_table(rules: Sequence[Acl]) -> Table:
+def rule_table(rules: Sequence[Acl]) -> TitledTable:
     rows = [
         [rule.principal, rule.permission, rule.operation, rule.resource, rule.name, rule.pattern]
         for rule in rules

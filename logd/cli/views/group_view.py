@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from logd.cli.options import Invocation
-from logd.cli.terminal.output import emit
+from logd.cli.terminal.output import TitledTable, emit
 from logd.reports.groups import (
     group_document,
     lag_document,
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
         GroupMemberInfo,
         OffsetChange,
     )
-
-Table = tuple[str, Sequence[str], Sequence[Sequence[Any]]]
 
 
 def emit_list(invocation: Invocation, groups: Sequence[GroupInfo]) -> None:
@@ -64,7 +62,7 @@ def emit_description(
 ) -> None:
     """`logd group describe`; `parts` of summary, members, commits and topics."""
     document = group_document(group, lags)
-    tables: dict[str, Table] = {
+    tables: dict[str, TitledTable] = {
         "summary": ("summary", ["FIELD", "VALUE"], _summary(group, document)),
         "members": ("members", _MEMBER_HEADER, [_member_row(each) for each in group.members]),
         "commits": ("commits", _LAG_HEADER, [_lag_row(each, queues) for each in lags]),

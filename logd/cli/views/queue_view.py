@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from logd_wire.words import printable
 
 from logd.cli.options import Format, Invocation
-from logd.cli.terminal.output import emit
+from logd.cli.terminal.output import TitledTable, emit
 from logd.model.units import format_duration
 from logd.reports.messages import as_bytes, message_of, priority_of, task_of
 from logd.reports.queues import (
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
         TopicInfo,
     )
 
-    from logd.cli.views.topic_view import Table
 
 _RATES: Final = {"added": "ADDED/S", "settled": "DONE/S", "failed": "FAILED/S"}
 #: Characters of a cell in a list on a terminal.
@@ -199,7 +198,7 @@ def emit_schedules(invocation: Invocation, schedules: Sequence[Schedule]) -> Non
     )
 
 
-def _pairs(title: str, pairs: Iterable[tuple[str, bytes | None]]) -> Table:
+def _pairs(title: str, pairs: Iterable[tuple[str, bytes | None]]) -> TitledTable:
     return _table(title, ("name", "value"), [{"name": k, "value": _text(v)} for k, v in pairs])
 
 
@@ -208,7 +207,7 @@ def _child_fields(child: Child) -> dict[str, Any]:
     return fields | {"result": _cut(_text(child.raw_result))}
 
 
-def _table(title: str, columns: Sequence[str], rows: Iterable[Mapping[str, Any]]) -> Table:
+def _table(title: str, columns: Sequence[str], rows: Iterable[Mapping[str, Any]]) -> TitledTable:
     """Producers and handlers choose the texts, so control characters are escaped."""
     cells = [
         [printable(cell) if isinstance(cell, str) else cell for cell in map(row.get, columns)]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from logd.cli.options import Format, Invocation
-from logd.cli.terminal.output import emit
+from logd.cli.terminal.output import TitledTable, emit
 from logd.reports.diagnosis import problems_of
 from logd.reports.nodes import states_of
 from logd.reports.topics import (
@@ -20,8 +20,6 @@ from logd.reports.topics import (
 
 if TYPE_CHECKING:
     from logd_client import CompactedPartition, MemberInfo, TopicInfo
-
-Table = tuple[str, Sequence[str], Sequence[Sequence[Any]]]
 
 
 def emit_list(invocation: Invocation, topics: Sequence[TopicInfo], *, wide: bool) -> None:
@@ -56,7 +54,7 @@ def emit_description(
     """Everything about each topic, or the chosen sections. `defaults`: unchanged settings too."""
     states = states_of(members)
     documents = [topic_document(info, states) for info in topics]
-    tables: list[Table] = []
+    tables: list[TitledTable] = []
     wide = invocation.format is Format.WIDE
     for info in topics:
         if summary:
@@ -80,7 +78,7 @@ def emit_description(
         invocation.say("settings that have their default are left out; -c shows all")
 
 
-def _summary_table(info: TopicInfo) -> Table:
+def _summary_table(info: TopicInfo) -> TitledTable:
     summary = summary_document(info)
     rows = [
         ["name", info.shown_name],
@@ -94,7 +92,7 @@ def _summary_table(info: TopicInfo) -> Table:
     return f"{info.shown_name}: summary", ["FIELD", "VALUE"], rows
 
 
-def _partitions_table(info: TopicInfo, *, wide: bool) -> Table:
+def _partitions_table(info: TopicInfo, *, wide: bool) -> TitledTable:
     header = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END", "RECORDS", "BYTES"]
     rows = [
         [
@@ -118,7 +116,7 @@ def _partitions_table(info: TopicInfo, *, wide: bool) -> Table:
     return f"{info.shown_name}: partitions", header, [row[: len(header)] for row in rows]
 
 
-def _problems_table(info: TopicInfo, states: Mapping[int, str]) -> list[Table]:
+def _problems_table(info: TopicInfo, states: Mapping[int, str]) -> list[TitledTable]:
     """What is wrong with the replicas, and why; none where nothing is."""
     rows = [
         [item.partition, problem]
@@ -128,7 +126,7 @@ def _problems_table(info: TopicInfo, states: Mapping[int, str]) -> list[Table]:
     return [(f"{info.shown_name}: problems", ["PARTITION", "PROBLEM"], rows)] if rows else []
 
 
-def _cleanup_table(info: TopicInfo) -> Table:
+def _cleanup_table(info: TopicInfo) -> TitledTable:
     """The leader's words, and of a compacted topic with replicas a line for each other copy: those
     compact for themselves, and their oldest segments go when the leader's do."""
     rows = []
@@ -145,7 +143,7 @@ def _cleanup_table(info: TopicInfo) -> Table:
     return f"{info.shown_name}: cleanup", ["PARTITION", "NODE", "RETENTION", "COMPACTION"], rows
 
 
-def _config_table(info: TopicInfo, *, wide: bool, defaults: bool) -> Table:
+def _config_table(info: TopicInfo, *, wide: bool, defaults: bool) -> TitledTable:
     entries = {entry.name: entry for entry in info.config_entries}
     rows = []
     for name, value in sorted(info.config.items()):

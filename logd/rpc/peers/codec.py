@@ -213,7 +213,7 @@ def encode_introduction(route: Route) -> pb.RaftRequest:
 # --- raft messages, in ----------------------------------------------------------------------------
 
 
-def decode_introduction(frame: pb.RaftRequest) -> Route:
+def decode_introduction(frame: pb.RaftRequest | pb.ReplicateRequest) -> Route:
     """Return who speaks to whom; raises InvalidRequestError when the frame does not say."""
     if not frame.HasField("sender"):
         values.malformed("a stream that does not begin with its sender")

@@ -92,14 +92,6 @@ def _position_message(position: ReplicaPosition) -> pb.ReplicaPosition:
     )
 
 
-def decode_replica_introduction(frame: pb.ReplicateRequest) -> Route:
-    """Return who speaks to whom; raises InvalidRequestError when the frame does not say."""
-    if not frame.HasField("sender"):
-        values.malformed("a stream that does not begin with its sender")
-    sender = values.decode_sender(frame.sender)
-    return Route(sender, values.node_id(frame.receiver_id, what="receiver_id"))
-
-
 def decode_positions(frame: pb.ReplicateRequest) -> list[ReplicaPosition]:
     """Return the positions of a frame; raises InvalidRequestError when one makes no sense."""
     values.count_at_most("positions in one frame", len(frame.positions), FRAME_PARTITIONS_MAX)

@@ -15,13 +15,12 @@ from logd_wire.joined import Outgoing
 from logd_wire.limits import KIB
 
 from logd.rpc.api import ServerStream
-from logd.rpc.peers.codec import REPLICATE, Route
+from logd.rpc.peers.codec import REPLICATE, Route, decode_introduction
 from logd.rpc.peers.parts import after_parts, is_large, parts_of
 from logd.rpc.peers.replica_codec import (
     FRAME_PARTITIONS_MAX,
     decode_chunks,
     decode_positions,
-    decode_replica_introduction,
     encode_positions,
     frames_of,
     introduce,
@@ -101,7 +100,7 @@ class PeerReplicaSource:
             return None
         assert isinstance(frame, pb.ReplicateRequest)
         self._first = frame
-        return decode_replica_introduction(frame)
+        return decode_introduction(frame)
 
     async def read(self) -> Sequence[ReplicaPosition] | None:
         first, self._first = self._first, None

@@ -24,7 +24,7 @@ from logd_wire.joined import Outgoing
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
 from logd.rpc.parsing import parse_request
 from logd.rpc.peers import replica_codec as codec
-from logd.rpc.peers.codec import Route
+from logd.rpc.peers.codec import Route, decode_introduction
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition
 from tests.support.needs import compiled_only
@@ -93,7 +93,7 @@ def test_the_first_frame_says_who_speaks_to_whom(
     frame = codec.encode_positions(given_)
     codec.introduce(frame, Route(sender, NodeId(7)))
     arrived = request_over_the_wire(frame)
-    assert codec.decode_replica_introduction(arrived) == Route(sender, NodeId(7))
+    assert decode_introduction(arrived) == Route(sender, NodeId(7))
     assert codec.decode_positions(arrived) == given_
 
 
@@ -180,15 +180,15 @@ def test_frames_of_too_many_are_refused() -> None:
 
 def test_whoever_does_not_say_who_speaks_to_whom_is_refused() -> None:
     with pytest.raises(InvalidRequestError, match="does not begin with its sender"):
-        codec.decode_replica_introduction(codec.encode_positions([]))
+        decode_introduction(codec.encode_positions([]))
     frame = codec.encode_positions([])
     codec.introduce(frame, ROUTE)
     frame.receiver_id = -1
     with pytest.raises(InvalidRequestError, match="receiver_id is -1"):
-        codec.decode_replica_introduction(frame)
+        decode_introduction(frame)
     frame.sender.directory_id = b"short"
     with pytest.raises(InvalidRequestError, match="directory_id has 5 bytes"):
-        codec.decode_replica_introduction(frame)
+        decode_introduction(frame)
 
 
 @given(st.binary(max_size=300))
@@ -218,7 +218,7 @@ def _frame_or_refused(data: bytes) -> None:
     try:
         frame = parse_request(pb.ReplicateRequest, data)
         assert isinstance(frame, pb.ReplicateRequest)
-        codec.decode_replica_introduction(frame)
+        decode_introduction(frame)
         codec.decode_positions(frame)
     except LogdError as error:
         assert error.code in {ErrorCode.INVALID_REQUEST, ErrorCode.UNSUPPORTED_VERSION}
