@@ -20,7 +20,8 @@ from logd.rpc.http2.connection import ServerConnection, Timeouts
 from logd.rpc.http2.windows import WindowBudget
 from tests.support.certificates import Authority
 
-MESSAGES = [bytes([number]) * 1_000 for number in range(100)]
+#: More than a socket takes here, and less than the default high-water mark of a transport.
+MESSAGES = [bytes([number]) * 1_000 for number in range(50)]
 
 
 async def echo_at_the_end(call):
