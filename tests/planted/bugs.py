@@ -153,10 +153,7 @@ BUGS = (
     Bug(
         "a-read-is-answered-without-a-round",
         "logd/runtime/quorum/consensus_driver.py",
-        "        context = self._pending.new_read()\n"
-        "        self._core.read_index(context, patience_ms=patience_ms)\n"
-        "        self._wake.set()\n"
-        "        return await self._pending.read(context, timeout_ms=timeout_ms)\n",
+        "        return await self._read_index(timeout_ms, patience_ms, lead_only=False)\n",
         "        return self._applied_index\n",
         simulation("quorum.run", "1000023:1000123", "cut,one_way,lossy"),
         "stale-read",
