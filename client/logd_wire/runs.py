@@ -11,16 +11,29 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from logd_wire._codec import CODEC
 from logd_wire.records import Buffer
 
 __all__ = ["Run", "RunCounts", "SegmentEnd", "Sequenced", "copied_run", "pwrite_each", "stamp_run"]
 
-#: Next offset, largest offset allowed; size, largest size allowed; position of the last index
-#: entry, bytes between two entries; largest timestamp; leader epoch; append time; CRC of all heads.
-SegmentEnd = tuple[int, int, int, int, int, int, int, int, int, int]
+
+class SegmentEnd(NamedTuple):
+    """Where a run begins, and how far it may go. runs.c reads the fields in this order."""
+
+    offset: int
+    offset_max: int
+    position: int
+    position_max: int
+    indexed_position: int
+    index_interval_bytes: int
+    max_timestamp: int
+    leader_epoch: int
+    append_ms: int
+    header_crc: int
+
+
 #: A batch with a sequence: producer id, producer epoch, and its entry for the producer's window.
 Sequenced = tuple[int, int, bytes]
 #: What a segment counts: batches; index entries of offset, position and the largest timestamp
@@ -71,3 +84,9 @@ if TYPE_CHECKING or CODEC == "pure":
 
 else:
     from logd_wire._speed import copied_run, pwrite_each, stamp_run
+
+if TYPE_CHECKING or CODEC != "pure":
+    # The parts of the node's `WriteThread`. They have no pure twins.
+    from logd_wire._speed import empty_slot, fill_slot, serve_slot, write_slot
+
+    __all__ += ["empty_slot", "fill_slot", "serve_slot", "write_slot"]

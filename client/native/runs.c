@@ -2,9 +2,6 @@
 
 #include "speed.h"
 
-#include <errno.h>
-#include <unistd.h>
-
 enum { TRANSACTIONAL = 0x10, SEQUENCE_MASK = 0x7FFFFFFF, WINDOW_ENTRY_BYTES = 24 };
 /* Copying a larger batch into a run costs more than a write of its own. */
 enum { JOINED_BYTES_MAX = 16 * 1024 };
@@ -314,46 +311,4 @@ done:
     Py_XDECREF(it.index);
     Py_XDECREF(it.sequenced);
     return result;
-}
-
-PyObject *speed_pwrite_each(PyObject *module, PyObject *given)
-{
-    (void)module;
-    /* This tuple keeps the bytes alive while other threads run. */
-    PyObject *writes = PySequence_Tuple(given), *results = NULL;
-    if (writes == NULL)
-        return NULL;
-    const Py_ssize_t count = PyTuple_GET_SIZE(writes);
-    struct {
-        int fd;
-        PyObject *data;
-        long long position;
-        ssize_t result;
-    } *each = PyMem_Calloc((size_t)count, sizeof *each);
-    if (each == NULL) {
-        PyErr_NoMemory();
-        goto done;
-    }
-    for (Py_ssize_t i = 0; i < count; i++)
-        if (!PyArg_ParseTuple(PyTuple_GET_ITEM(writes, i), "iSL", &each[i].fd, &each[i].data,
-                              &each[i].position))
-            goto done;
-    Py_BEGIN_ALLOW_THREADS
-    for (Py_ssize_t i = 0; i < count; i++) {
-        ssize_t written;
-        do
-            written = pwrite(each[i].fd, PyBytes_AS_STRING(each[i].data),
-                             (size_t)PyBytes_GET_SIZE(each[i].data), each[i].position);
-        while (written < 0 && errno == EINTR);
-        each[i].result = written < 0 ? -errno : written;
-    }
-    Py_END_ALLOW_THREADS
-    results = PyList_New(0);
-    for (Py_ssize_t i = 0; results != NULL && i < count; i++)
-        if (push(results, PyLong_FromSsize_t(each[i].result)) < 0)
-            Py_CLEAR(results);
-done:
-    PyMem_Free(each);
-    Py_DECREF(writes);
-    return results;
 }

@@ -224,7 +224,13 @@ PyObject *speed_unpack_flat(PyObject *module, PyObject *args);
 /* runs.c */
 PyObject *speed_stamp_run(PyObject *module, PyObject *args);
 PyObject *speed_copied_run(PyObject *module, PyObject *args);
+
+/* writes.c */
 PyObject *speed_pwrite_each(PyObject *module, PyObject *writes);
+PyObject *speed_write_slot(PyObject *module, PyObject *none);
+PyObject *speed_fill_slot(PyObject *module, PyObject *args);
+PyObject *speed_serve_slot(PyObject *module, PyObject *args);
+PyObject *speed_empty_slot(PyObject *module, PyObject *slot);
 
 /* produced.c */
 PyObject *speed_produced_header(PyObject *module, PyObject *bytes);

@@ -20,4 +20,5 @@ name alone.
 * `resources`: the limit of open files, and the C library's heaps.
 * `streams`: encodings, terminals and closed pipes.
 * `system`: whether this is Linux, and facts of its sockets.
+* `write_thread`: writes and syncs without the GIL.
 """

@@ -16,15 +16,18 @@ from collections.abc import Awaitable, Callable, Coroutine
 from functools import cached_property, partial
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from logd_wire.shield import shield
 
 from logd.platform.boot import BOOT_CLOCK, read_boot_id
 from logd.platform.children import child_environ
+from logd.platform.write_thread import HAS_WRITE_THREAD, WriteThread
 from logd.runtime.ports import BootTime, WriteJob
+from logd.runtime.write_list import WriteList
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
 from logd.storage.no_wait import WouldWait, without_waiting
+from logd.storage.real_files import RealFile
 
 T = TypeVar("T")
 
@@ -76,7 +79,7 @@ class _Threads:
         self._work: SimpleQueue[tuple[Callable[[Any, Any], None], Any, Any] | None] = SimpleQueue()
         self._threads: list[threading.Thread] = []
         #: Pieces that were handed over and have not come back; only the loop counts.
-        self._under_way = 0
+        self.under_way = 0
         self._ended = False
 
     @cached_property
@@ -87,8 +90,8 @@ class _Threads:
     def do(self, work: Callable[[], T]) -> asyncio.Future[T]:
         """Queue `work`; what is cancelled before it begins is not done."""
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        self._provide(self._under_way + 1)
-        self._under_way += 1
+        self._provide(self.under_way + 1)
+        self.under_way += 1
         self._work.put((self._do, work, future))
         return future
 
@@ -141,7 +144,7 @@ class _Threads:
     def _settle(
         self, future: asyncio.Future[Any], result: Any, error: BaseException | None
     ) -> None:
-        self._under_way -= 1
+        self.under_way -= 1
         if future.done():
             return
         if error is None:
@@ -174,22 +177,86 @@ def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:
         return None, error
 
 
+class _ListWriter:
+    """The loop's side of a `WriteThread`, which starts with the first list."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._thread: WriteThread | None = None
+        self._is_usable = HAS_WRITE_THREAD
+        self._job: WriteList | None = None
+        #: Held by the loop while a list is under way.
+        self._busy = threading.Lock()
+
+    def start(self, job: WriteList) -> bool:
+        """Begin to execute a list. False: a Python thread has to."""
+        writes = [run.write for run in job.runs]
+        if job.frame is not None:
+            writes.append(job.frame.write)
+        plain = [(file.fd, data, at) for file, data, at in writes if type(file) is RealFile]
+        if not self._is_usable or len(plain) < len(writes):
+            return False
+        if self._thread is None:
+            try:
+                self._thread = thread = WriteThread(self._name)
+            except OSError:
+                return False
+            asyncio.get_running_loop().add_reader(thread.descriptor, self._finish, thread)
+        self._thread.start(plain, commits=job.frame is not None)
+        self._busy.acquire()
+        self._job = job
+        return True
+
+    def _finish(self, thread: WriteThread) -> None:
+        job, results, error = self._job, thread.results(), None
+        assert job is not None, "the thread reports each list once"
+        self._job = None
+        for run, result in zip(job.runs, results, strict=False):
+            run.written = result if result >= 0 else cast("RealFile", run.write.file).error(-result)
+        if job.frame is not None:
+            file, result = cast("RealFile", job.frame.write.file), results[-1]
+            if result < 0:
+                error = file.error(-result)
+            elif result:
+                file.note_synced(result * 1000)
+                job.frame.note_synced()
+        self._busy.release()
+        job.done(error)
+
+    def after_list(self, work: Callable[[], T]) -> T:
+        """On a thread: do `work` once no list is under way, whose files it might close."""
+        with self._busy:
+            return work()
+
+    async def close(self) -> None:
+        self._is_usable = False
+        thread, self._thread = self._thread, None
+        if thread is not None:
+            loop = asyncio.get_running_loop()
+            await loop.run_in_executor(None, self.after_list, lambda: None)
+            loop.remove_reader(thread.descriptor)
+            thread.close()
+
+
 class ThreadDisk:
-    """Implements `Disk` with a thread that writes, some that sync, and some that read."""
+    """Implements `Disk` with threads: two that take turns to write, some that sync or read."""
 
     def __init__(self, name: str) -> None:
         self._writer = _Threads(f"{name}-write", 1)
+        self._lists = _ListWriter(f"{name}-lists")
         self._syncers = _Threads(f"{name}-sync", SYNC_THREADS)
         self._readers = _Threads(f"{name}-read", READ_THREADS)
 
     def write(self, work: Callable[[], T]) -> Awaitable[T]:
-        return self._writer.do(work)
+        return self._writer.do(partial(self._lists.after_list, work))
 
     def sync(self, work: Callable[[], T]) -> Awaitable[T]:
         return self._syncers.do(work)
 
     def write_then_sync(self, job: WriteJob) -> None:
-        self._writer.do_job(job)
+        # A list must not pass the work that is queued for the writer.
+        if self._writer.under_way or not (isinstance(job, WriteList) and self._lists.start(job)):
+            self._writer.do_job(job)
 
     def read(self, work: Callable[[], T], *, recent: bool = False) -> Awaitable[T]:
         if not recent:
@@ -204,7 +271,7 @@ class ThreadDisk:
         return future
 
     async def close(self) -> None:
-        for threads in (self._writer, self._syncers, self._readers):
+        for threads in (self._lists, self._writer, self._syncers, self._readers):
             await threads.close()
 
 

@@ -58,8 +58,10 @@ AfterWrite = tuple[Callable[[], None] | None, bool]
 class WriteJob(Protocol):
     """Writes and the sync behind them, which the writer does without a change of threads."""
 
-    #: Whether `write` mostly computes, so that the loop could not run beside it anyway.
-    computes: bool
+    @property
+    def computes(self) -> bool:
+        """Whether `write` mostly computes, so that the loop could not run beside it anyway."""
+        ...
 
     def write(self) -> AfterWrite:
         """Do the writes, on the writer's thread. It raises nothing."""
@@ -91,7 +93,7 @@ class Disk(Protocol):
     def sync(self, work: Callable[[], T]) -> Awaitable[T]: ...
 
     def write_then_sync(self, job: WriteJob) -> None:
-        """Queue a job like a `write`. It is called back directly, which saves loop iterations."""
+        """Queue a job like a `write`, after the last job is done. It is called back directly."""
         ...
 
     def read(self, work: Callable[[], T], *, recent: bool = False) -> Awaitable[T]: ...

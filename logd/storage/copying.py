@@ -38,7 +38,7 @@ def append_copied(
         if plan is not None:
             try:
                 log.add_run(plan)
-                position += len(plan.run[0])
+                position += len(plan.data)
             except StorageFullError:
                 # Its first batches may fit.
                 runs_fit = False

@@ -51,8 +51,12 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
-#: A file, bytes for it, and their position.
-Write = tuple[File, bytes, int]
+class Write(NamedTuple):
+    """Bytes for a position of a file."""
+
+    file: File
+    data: bytes
+    position: int
 
 
 class Lock(Protocol):

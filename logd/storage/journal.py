@@ -1,6 +1,7 @@
 """The journal: one file in which a single sync makes small appends to many logs durable.
 
     log.stage -> log.append ... -> reserve -> Frame.run -> log.complete_staged
+    log.stage -> plan -> Frame.run -> log.add_run -> Frame.track -> log.complete_staged
     a full file is sealed -> its spans are synced -> delete_sealed -> forget_sealed
 
 Batches are written to their segments as always; the journal holds a copy until a checkpoint has
@@ -10,7 +11,7 @@ checkpoint. `replay` reads them after a crash. docs/decisions/0037-journal.md ha
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -18,15 +19,19 @@ from typing import Final
 from logd_wire import Buffer
 
 from logd.storage.data_dir import DataDirectory
-from logd.storage.files import File, is_no_space, join, pwrite_all, remove_tree
+from logd.storage.files import File, Write, is_no_space, join, pwrite_all, remove_tree
 from logd.storage.journal_format import ENTRY, JOURNAL, JournalName, encode_frame
 from logd.storage.journaling import Journaling, UnsyncedSpans
 from logd.storage.ledger import Ledger, LogKey
+from logd.storage.runs import PlannedRun
 from logd.storage.sync import Staged
 
 #: A file grows by its own size, within these bounds.
 _STEP_BYTES_MIN: Final = 4 * 1024
 _STEP_BYTES_MAX: Final = 512 * 1024
+
+#: A log that has an entry in a frame.
+StagedLog = tuple[LogKey, Journaling, Staged]
 
 
 @dataclass(slots=True, eq=False)
@@ -47,18 +52,36 @@ class Frame:
     _journal: Journal
     _into: _JournalFile
     _data: bytes
+    _logs: Sequence[StagedLog]
     done: bool = False
+
+    @property
+    def write(self) -> Write:
+        into = self._into
+        assert not self.done, "a frame is written once"
+        assert into.position + len(self._data) <= into.size, "the file has room for it"
+        return Write(into.file, self._data, into.position)
 
     def run(self) -> None:
         """Write and sync, once, on any thread. OSError: nothing may be acknowledged any more."""
-        into = self._into
-        assert not self.done, "a frame is written once"
-        assert into.position + len(self._data) <= into.size, "`reserve` has made room for it"
-        pwrite_all(into.file, self._data, into.position)
-        into.file.sync()
-        into.position += len(self._data)
+        pwrite_all(*self.write)
+        self._into.file.sync()
+        self.note_synced()
+
+    def note_synced(self) -> None:
+        """`write` is done and durable."""
+        self._into.position += len(self._data)
         self._journal.sequence += 1
         self.done = True
+
+    def track(self) -> None:
+        """Note the entries for the next checkpoint, once their logs have counted them."""
+        tracked = self._into.logs
+        for key, log, staged in self._logs:
+            if (spans := tracked.get(key)) is None:
+                spans = tracked[key] = UnsyncedSpans(log)
+                log.void_entries = partial(self._journal.void, key)
+            spans.add(staged)
 
 
 class Journal:
@@ -92,21 +115,12 @@ class Journal:
         """Whether every frame has had its checkpoint."""
         return self._sealed is None and not (self._current and self._current.position)
 
-    def reserve(
-        self, staged: Sequence[tuple[LogKey, Journaling, Staged]], free_bytes: int
-    ) -> Frame | None:
+    def reserve(self, staged: Sequence[StagedLog], free_bytes: int) -> Frame | None:
         """Make room for a frame; None: the journal is full, or the disk nearly. Raises OSError.
 
         `free_bytes`: what the disk has to spare.
         """
-        parts: list[Buffer] = []
-        for (topic_id, partition), _, each in staged:
-            segment = each.segment
-            assert each.position + each.size == segment.size, "an entry ends where its segment does"
-            place = (segment.base_offset, each.position, segment.next_offset, each.size)
-            parts.append(ENTRY.pack(topic_id, partition, *place))
-            parts += each.parts
-        data = encode_frame(self._marker, self.sequence, parts)
+        data = self._encode(staged, {})
         # The disk must have room for a whole file, so that the journal never takes its last bytes.
         if not len(data) <= self._file_bytes <= free_bytes:
             return None
@@ -118,12 +132,31 @@ class Journal:
             raise
         if into is None:
             return None
-        for key, log, each in staged:
-            if (spans := into.logs.get(key)) is None:
-                spans = into.logs[key] = UnsyncedSpans(log)
-                log.void_entries = partial(self.void, key)
-            spans.add(each)
-        return Frame(self, into, data)
+        frame = Frame(self, into, data, staged)
+        frame.track()
+        return frame
+
+    def plan(
+        self, staged: Sequence[StagedLog], runs: Mapping[LogKey, PlannedRun], free_bytes: int
+    ) -> Frame | None:
+        """Return the frame for what is staged and the `runs` that will follow it.
+
+        This changes nothing, and touches no file. None: the frame needs `reserve`.
+        """
+        into, data = self._current, self._encode(staged, runs)
+        if into is None or into.position + len(data) > into.size or self._file_bytes > free_bytes:
+            return None
+        return Frame(self, into, data, staged)
+
+    def _encode(self, staged: Sequence[StagedLog], runs: Mapping[LogKey, PlannedRun]) -> bytes:
+        parts: list[Buffer] = []
+        for key, _, each in staged:
+            segment, run = each.segment, runs.get(key)
+            assert each.position + each.size == segment.size, "an entry ends where its segment does"
+            more, end = (run.data, run.next_offset) if run else (b"", segment.next_offset)
+            head = ENTRY.pack(*key, segment.base_offset, each.position, end, each.size + len(more))
+            parts += (head, *each.parts, more)
+        return encode_frame(self._marker, self.sequence, parts)
 
     def _file_with_room(self, size: int) -> _JournalFile | None:
         if self._current is not None and self._current.position + size > self._file_bytes:

@@ -36,6 +36,8 @@ _UNLIMITED_BYTES = 1 << 60
 #: Every round asks for the free space. A reading of at least so much is reused for so long.
 _AMPLE_BYTES = 4 << 30
 _AMPLE_NS = 20_000_000
+#: The loop cannot take a reading. It reuses that of the last round that wrote the ledger.
+_AMPLE_ON_LOOP_NS = 100_000_000
 
 
 #: Told of every completed sync of a file, on whatever thread it ran: path, duration in ns.
@@ -55,31 +57,31 @@ def _named(path: str) -> Iterator[None]:
 class RealFile:
     """An open file descriptor; closed at the latest when the object goes."""
 
-    __slots__ = ("_fd", "_path", "_synced")
+    __slots__ = ("_path", "_synced", "fd")
 
     def __init__(self, fd: int, path: str, synced: Synced | None) -> None:
-        self._fd = fd
+        self.fd = fd
         self._path = path
         self._synced = synced
 
     def pread(self, size: int, position: int) -> bytes:
         if not THIS_THREAD.may_wait:
-            if (cached := read_cached(self._fd, size, position)) is None:
+            if (cached := read_cached(self.fd, size, position)) is None:
                 raise WouldWait
             return cached
-        data = os.pread(self._fd, size, position)
+        data = os.pread(self.fd, size, position)
         if len(data) == size or not data:
             return data
         parts = [data]
         read = len(data)
-        while read < size and (data := os.pread(self._fd, size - read, position + read)):
+        while read < size and (data := os.pread(self.fd, size - read, position + read)):
             parts.append(data)
             read += len(data)
         return b"".join(parts)
 
     def pwrite(self, buffers: Sequence[bytes | memoryview], position: int) -> int:
         try:
-            return os.pwritev(self._fd, buffers, position)
+            return os.pwritev(self.fd, buffers, position)
         except OSError as error:
             error.filename = self._path
             raise
@@ -87,24 +89,31 @@ class RealFile:
     def sync(self) -> None:
         begun_ns = time.monotonic_ns()
         try:
-            sync_data(self._fd)
+            sync_data(self.fd)
         except OSError as error:
             error.filename = self._path
             raise
+        self.note_synced(time.monotonic_ns() - begun_ns)
+
+    def note_synced(self, took_ns: int) -> None:
         if self._synced is not None:
-            self._synced(self._path, time.monotonic_ns() - begun_ns)
+            self._synced(self._path, took_ns)
+
+    def error(self, number: int) -> OSError:
+        """Return the error for an errno that compiled code has met on this file."""
+        return OSError(number, os.strerror(number), self._path)
 
     def truncate(self, size: int) -> None:
-        os.ftruncate(self._fd, size)
+        os.ftruncate(self.fd, size)
 
     def size(self) -> int:
-        return os.fstat(self._fd).st_size
+        return os.fstat(self.fd).st_size
 
     def allocate(self, size: int) -> None:
-        allocate(self._fd, size)
+        allocate(self.fd, size)
 
     def close(self) -> None:
-        fd, self._fd = self._fd, -1
+        fd, self.fd = self.fd, -1
         if fd >= 0:
             os.close(fd)
 
@@ -223,9 +232,9 @@ class RealFiles:
 
     def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
         real = cast("Sequence[tuple[RealFile, bytes, int]]", writes)
-        results = pwrite_each([(file._fd, data, position) for file, data, position in real])
+        results = pwrite_each([(file.fd, data, position) for file, data, position in real])
         return [
-            result if result >= 0 else OSError(-result, os.strerror(-result), real[at][0]._path)
+            result if result >= 0 else real[at][0].error(-result)
             for at, result in enumerate(results)
         ]
 
@@ -290,14 +299,13 @@ class RealFiles:
 
     def free_bytes(self) -> int:
         now_ns = time.monotonic_ns()
-        until_ns, free = self._ample
-        if now_ns < until_ns:
+        read_ns, free = self._ample
+        if free and now_ns - read_ns < (_AMPLE_NS if THIS_THREAD.may_wait else _AMPLE_ON_LOOP_NS):
             return free
         root = self._directories.get("")
         info = os.fstatvfs(root.fd)
         free = info.f_bavail * info.f_frsize if info.f_blocks or info.f_bavail else _UNLIMITED_BYTES
-        if free >= _AMPLE_BYTES:
-            self._ample = now_ns + _AMPLE_NS, free
+        self._ample = now_ns, (free if free >= _AMPLE_BYTES else 0)
         return free
 
     def lock(self, path: str) -> RealLock:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import INT64_MAX
 from logd_wire.errors import LogdError
-from logd_wire.runs import Run, SegmentEnd, copied_run, stamp_run
+from logd_wire.runs import Run, RunCounts, SegmentEnd, Sequenced, copied_run, stamp_run
 
 from logd.storage.config import LogConfig
 from logd.storage.files import Files, Write
@@ -31,11 +31,20 @@ from logd.storage.writing import Appended, BatchWriter, roll_is_due
 class PlannedRun:
     """A run, and the write that puts it into its segment."""
 
-    run: Run
+    data: bytes
+    #: Where each batch lies; empty for copied batches.
+    places: Sequence[Appended]
+    sequenced: list[Sequenced]
+    append_ms: int
+    counts: RunCounts
     files: Files
     write: Write
     #: The bytes that `write_runs` has written, or its error. `add_run` writes the rest.
     written: int | OSError = 0
+
+    @property
+    def next_offset(self) -> int:
+        return self.counts[2]
 
 
 def write_runs(plans: Sequence[PlannedRun]) -> None:
@@ -86,7 +95,7 @@ class RunLog(ABC):
                     else [self.append(batches[at], headers[at], leader_epoch=epoch, now_ms=now_ms)]
                 )
             except LogdError as error:
-                results += [error] * (len(plan.run[1]) if plan else 1)
+                results += [error] * (len(plan.places) if plan else 1)
             plan = None
         return results
 
@@ -125,7 +134,7 @@ class RunLog(ABC):
         ):
             return None
         last_offset, last_ms = segment.base_offset + RELATIVE_OFFSET_MAX, segment.last_append_ms
-        return (
+        return SegmentEnd(
             self.written_end,
             last_offset if last_offset < offset_max else offset_max,
             segment.size,
@@ -142,13 +151,15 @@ class RunLog(ABC):
         if run is None:
             return None
         segment = self._segments.active
-        return PlannedRun(run, self._files, (self._writer.open(segment).file, run[0], segment.size))
+        data, places, sequenced, append_ms, counts = run
+        write = Write(self._writer.open(segment).file, data, segment.size)
+        return PlannedRun(data, places, sequenced, append_ms, counts, self._files, write)
 
     def add_stamped(
         self, plan: PlannedRun, batches: list[Buffer], start: int
     ) -> Sequence[Appended]:
         """As `add_run`, with the arguments of `plan_run`; returns where the batches lie."""
-        segment, data, places = self._segments.active, plan.run[0], plan.run[1]
+        segment, data, places = self._segments.active, plan.data, plan.places
         recent = with_run(segment.recent, data, places, batches, start) if self._sync.staged else ()
         self.add_run(plan, recent)
         return places
@@ -158,13 +169,12 @@ class RunLog(ABC):
 
         Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
         """
-        data, _, sequenced, append_ms, counts = plan.run
-        segment = self._segments.active
-        assert plan.write[2] == segment.size, "nothing is appended between a plan and its run"
+        segment, data = self._segments.active, plan.data
+        assert plan.write.position == segment.size, "nothing is appended after a run is planned"
         self._writer.write(segment, (data,), len(data), plan.written)
-        segment.add_run(counts, len(data), append_ms)
+        segment.add_run(plan.counts, len(data), plan.append_ms)
         segment.recent = recent
-        if sequenced:
-            self._producers.remember(sequenced, append_ms)
+        if plan.sequenced:
+            self._producers.remember(plan.sequenced, plan.append_ms)
         self.written_end = segment.next_offset
         self._version += 1

@@ -22,7 +22,7 @@ BUGS = (
     Bug(
         "a-frame-of-the-journal-is-not-synced",
         "logd/storage/journal.py",
-        "into.file.sync()",
+        "self._into.file.sync()",
         "pass",
         simulation("run", "0:12", "reset"),
         "ack-before-sync",
@@ -360,7 +360,7 @@ BUGS = (
     Bug(
         "an-unsynced-frame-is-acknowledged",
         "logd/storage/journal.py",
-        "into.file.sync()",
+        "self._into.file.sync()",
         "pass",
         tests("sim/journal/test_journal_crashes.py", "a_truncation"),
         "AssertionError: acknowledged and lost",

@@ -20,18 +20,15 @@ after it, nothing is tried again, the node stops (`on_fatal`).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextvars import copy_context
 from typing import Protocol, TypeVar
 
-from logd_wire.batch import CONTROL_BIT
 from logd_wire.errors import OutcomeUnknownError, StorageFailedError
 
 from logd.runtime.ports import Disk, Spawn
 from logd.runtime.records.control_types import ControlType
 from logd.runtime.records.disk_operations import (
-    RUN_BATCHES_MAX,
-    RUN_BYTES_MAX,
     Entry,
     Operation,
     QueuedAppend,
@@ -41,10 +38,9 @@ from logd.runtime.records.disk_operations import (
     WrittenLog,
 )
 from logd.runtime.records.disk_queue import DiskQueue
-from logd.runtime.records.disk_rounds import Rounds
+from logd.runtime.records.disk_rounds import Round, RoundContext
 from logd.runtime.records.disk_writing import Writing
 from logd.runtime.records.journal_checkpoints import JournalCheckpoints
-from logd.runtime.records.round_window import WINDOW_WAIT_MS, RoundWindow
 from logd.runtime.records.work_apart import WorkApart
 from logd.storage import (
     AppendTimes,
@@ -105,20 +101,15 @@ class DiskDriver:
         self.ran_short = asyncio.Event()
         #: What may be written before the disk counts as full; for a thread of the disk.
         self.spare_bytes: Callable[[], int] = lambda: free_bytes() - free_bytes_min
-        self._rounds = Rounds(
-            disk,
-            writing,
-            self._queue,
-            now_ms=clock.monotonic_ms,
-            on_durable=self._owe_ledger,
-            on_end=self._next,
+        self._rounds = RoundContext(
+            disk, writing, self._queue, clock.monotonic_ms, self._owe_ledger, self._next
         )
+        #: The round under way, or the last one. None follows one that has failed.
+        self._round = Round(self._rounds, (), None)
         self._ledger_due: dict[LogKey, int] = {}
         #: The deadline for writing `_ledger_due`. The timer wakes an idle writer by then.
         self._ledger_ms = 0
         self._ledger_timer: asyncio.TimerHandle | None = None
-        self._window = RoundWindow()
-        self._window_timer: asyncio.TimerHandle | None = None
         self._closing = False
         #: No round is under way, and no call of `_next` is due.
         self._rests = False
@@ -126,7 +117,7 @@ class DiskDriver:
 
     @property
     def failed(self) -> bool:
-        return self._rounds.failure is not None
+        return self._round.failure is not None
 
     @property
     def waiting(self) -> int:
@@ -160,7 +151,7 @@ class DiskDriver:
             hint="send it again; a producer id makes that safe",
         )
         self._queue.open_runs.clear()
-        for each in (*self._rounds.operations, *self._apart.held(), *self._queue.operations):
+        for each in (*self._round.operations, *self._apart.held(), *self._queue.operations):
             if isinstance(each, QueuedAppend) and each.takes_more and not each.target.uses_reserve:
                 each.abandon(unknown)
 
@@ -177,7 +168,7 @@ class DiskDriver:
 
     def submit(self, operation: Operation) -> None:
         """Queue an operation. After a storage error it fails at once."""
-        if self._rounds.failure is not None:
+        if self._round.failure is not None:
             operation.fail(self._stopped_error())
             return
         self._queue.add(operation)
@@ -188,25 +179,11 @@ class DiskDriver:
         self, target: WrittenLog, leader_epoch: int, entry: Entry, control: ControlType | None
     ) -> None:
         """Queue a batch: in the run that waits for its log, or as a new `QueuedAppend`."""
-        queue = self._queue
-        run = queue.open_runs.get(target)
-        if (
-            run is not None
-            and run.leader_epoch == leader_epoch
-            and run.count < RUN_BATCHES_MAX
-            and (size := run.size + len(entry[0])) <= RUN_BYTES_MAX
-            and size <= self._rounds.room
-            and control is None
-            and not entry[1].attributes & CONTROL_BIT
-        ):
-            run.entries.append(entry)
-            run.size = size
-            run.count += 1
-            queue.batches += 1
-            if self._rests:
-                self._stir()
-        else:
+        room = self.shortage.room
+        if control is not None or not self._queue.join_run(target, leader_epoch, entry, room):
             self.submit(QueuedAppend(target, leader_epoch, entry, control))
+        elif self._rests:
+            self._stir()
 
     def call(
         self,
@@ -321,11 +298,11 @@ class DiskDriver:
 
     async def _run(self) -> None:
         await self._ended
-        if self._rounds.failure is not None:
-            self._fail(self._rounds.failure)
+        if self._round.failure is not None:
+            self._fail(self._round.failure)
 
     def _stop(self, _task: object) -> None:
-        self._rounds.is_stopped = True
+        self._round.is_stopped = True
         self._ended.cancel()
         if self._ledger_timer is not None:
             self._ledger_timer.cancel()
@@ -345,12 +322,9 @@ class DiskDriver:
         if self._ended.done():
             return
         try:
-            if self._rounds.failure is None:
+            if self._round.failure is None:
                 if follows_round and self._checkpoints is not None:
                     self._checkpoints.begin_if_due(self._spawn)
-                if self._window.size and self._awaits_window(follows_round):
-                    self._rests = True
-                    return
                 if self._queue.operations and (operations := self._gather()):
                     self._begin(operations)
                     return
@@ -358,29 +332,8 @@ class DiskDriver:
                     return
         except Exception as error:
             # Whatever broke the writer: nothing may be acknowledged after it.
-            self._rounds.failure = error
+            self._round.failure = error
         self._ended.set_result(None)
-
-    def _awaits_window(self, follows_round: bool) -> bool:
-        """Whether the queued batches wait for more; see `round_window`."""
-        queue, window = self._queue, self._window
-        if not queue.operations:
-            return False
-        if (follows_round and window.is_full) or not _plain_batches(queue.operations):
-            window.give_up()
-        if queue.batches < window.size:
-            self._window_timer = self._window_timer or self._loop.call_later(
-                WINDOW_WAIT_MS / 1000, self._window_is_late
-            )
-        elif self._window_timer is not None:
-            self._window_timer.cancel()
-            self._window_timer = None
-        return self._window_timer is not None
-
-    def _window_is_late(self) -> None:
-        self._window_timer = None
-        self._window.give_up()
-        self._stir()
 
     def _rest(self) -> bool:
         """Rest, unless the ledger is due. False: the driver is closed, and has nothing to do."""
@@ -400,7 +353,7 @@ class DiskDriver:
         self._stir()
 
     def _gather(self) -> list[Operation]:
-        return self._queue.take_round(self._rounds.took_ms, self.handles.round_max, self._spawn)
+        return self._queue.take_round(self._round.took_ms, self.handles.round_max, self._spawn)
 
     def _resume(self, operations: Sequence[Operation]) -> None:
         """Work apart is done: what was queued for its log goes on, before what came later."""
@@ -412,6 +365,7 @@ class DiskDriver:
         self._stir()
 
     def _begin(self, operations: list[Operation]) -> None:
+        assert self._round_from_ms is None, "a round begins after the last one has ended"
         self._round_from_ms = now_ms = self._clock.monotonic_ms()
         takes_ledger, may_decide = not operations or now_ms >= self._ledger_ms, False
         for each in operations:
@@ -421,20 +375,15 @@ class DiskDriver:
                 takes_ledger = True
             elif each.target is not None and each.target.decider is not None:
                 may_decide = True
-        if batches := _plain_batches(operations):
-            self._window.count(batches, now_ms)
-        elif operations:
-            self._window.give_up()
-        # The sync of the ledger may outlast the answers, and the next requests arrive meanwhile.
-        self._window.is_full = batches >= self._window.size and not takes_ledger
         due = None
         if takes_ledger:
             due, self._ledger_due = self._ledger_due, {}
-        self._rounds.begin(operations, due, may_decide=may_decide)
+        self._round = Round(self._rounds, operations, due)
+        self._round.begin(may_decide=may_decide)
 
     def _give_up(self, error: OSError) -> None:
         """A sync in the background has failed: so does the round under way, or the next."""
-        self._rounds.failure = self._rounds.failure or error
+        self._round.failure = self._round.failure or error
         self._stir()
 
     def _fail(self, error: BaseException) -> None:
@@ -442,7 +391,7 @@ class DiskDriver:
             f"the node stopped on a storage error before this was safe: {error}",
             hint="it may or may not have been kept; retry with the same producer",
         )
-        for operation in self._rounds.operations:
+        for operation in self._round.operations:
             operation.fail(unknown)
         while self._queue.operations:
             self._queue.pop().fail(self._stopped_error())
@@ -450,17 +399,6 @@ class DiskDriver:
 
     def _stopped_error(self) -> StorageFailedError:
         return StorageFailedError(
-            f"the node has stopped writing after a storage error: {self._rounds.failure}",
+            f"the node has stopped writing after a storage error: {self._round.failure}",
             hint="see the node's log; check the disk, then start the node again",
         )
-
-
-def _plain_batches(operations: Iterable[Operation]) -> int:
-    """Count the batches, if nothing but this node's sync delays the answer of any; else 0."""
-    batches = 0
-    for each in operations:
-        log = each.target
-        if not (log and each.count and log.sync_before_ack) or log.has_followers or log.decider:
-            return 0
-        batches += each.count
-    return batches

@@ -163,11 +163,11 @@ class QueuedAppend:
         return self._plan
 
     def perform(self, now_ms: int) -> None:
-        """On the writer. Raises the LogdError or OSError that concerns the whole run."""
+        """Append. Raises the LogdError or OSError that concerns the whole run."""
         target, plan = self.target, self._plan
-        if plan is not None and len(plan.run[1]) == len(self.entries):
+        if plan is not None and len(plan.places) == len(self.entries):
             self.results = target.log.add_stamped(plan, self._batches, 0)
-            self.stored = plan.run[0]
+            self.stored = plan.data
             return
         # A planned batch cannot be refused any more, even if the topic has changed meanwhile.
         checks = plan is None and target.checks_records

@@ -11,10 +11,19 @@ from collections.abc import Collection, Sequence
 from itertools import islice
 from typing import Final
 
+from logd_wire.batch import CONTROL_BIT
 from logd_wire.limits import MIB
 
 from logd.runtime.ports import Spawn
-from logd.runtime.records.disk_operations import Operation, QueuedAppend, QueuedCall, WrittenLog
+from logd.runtime.records.disk_operations import (
+    RUN_BATCHES_MAX,
+    RUN_BYTES_MAX,
+    Entry,
+    Operation,
+    QueuedAppend,
+    QueuedCall,
+    WrittenLog,
+)
 from logd.runtime.records.work_apart import WorkApart
 
 #: The work of a round on a quick disk, in batches: a few milliseconds of CPU time.
@@ -44,8 +53,7 @@ class DiskQueue:
         self.operations: deque[Operation] = deque()
         #: The last operation of each log, if that is a run which later batches may join.
         self.open_runs: dict[WrittenLog | None, QueuedAppend] = {}
-        #: The batches in the runs of `operations`. `DiskDriver.append` counts those that it adds to
-        #: an open run.
+        #: The batches in the runs of `operations`.
         self.batches = 0
         #: The estimated work of the last round, in batches.
         self._work = 0
@@ -59,6 +67,20 @@ class DiskQueue:
             self.open_runs.clear()
         else:
             self.open_runs.pop(operation.target, None)
+
+    def join_run(self, target: WrittenLog, leader_epoch: int, entry: Entry, room: int) -> bool:
+        """Add a batch to the open run of its log, if that then fits into `room` bytes of disk."""
+        run = self.open_runs.get(target)
+        if run is None or run.leader_epoch != leader_epoch or run.count >= RUN_BATCHES_MAX:
+            return False
+        size = run.size + len(entry[0])
+        if size > RUN_BYTES_MAX or size > room or entry[1].attributes & CONTROL_BIT:
+            return False
+        run.entries.append(entry)
+        run.size = size
+        run.count += 1
+        self.batches += 1
+        return True
 
     def put_first(self, operations: Sequence[Operation]) -> None:
         self.operations.extendleft(reversed(operations))

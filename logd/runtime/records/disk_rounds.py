@@ -1,18 +1,19 @@
-"""One round of the writer, from its hand-over to its last answer.
+"""One round of the writer, from its plan to its last answer.
 
-    writer   write -> (decisions are written) -> the first sync
-    loop        +-> `written`: followers are fed, the other syncs begin
-                                                 +-> `done`: answers
+    loop   plan ->                                   -> apply, answer
+    disk           write the runs, sync the frame
 
-The first sync is that of the journal, or of the first group of logs; in a round without operations,
-of the ledger. The others run beside it. If nobody needs the round before its sync, the loop is
-woken only for `done`. docs/internals/invariants.md lists what a round guarantees.
+If followers or a queue's decision need the batches before the sync, the runs and the frame are two
+such steps. What the loop cannot plan, such as a roll or a large batch, runs as Python on the
+writer's thread, up to the first sync: that of the journal, of the first group of logs, or of the
+ledger. Other syncs run beside it. docs/internals/invariants.md lists what a round guarantees.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -28,6 +29,7 @@ from logd.runtime.records.disk_operations import (
 )
 from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_writing import Points, Writing, Written, prepare_syncs, run_all
+from logd.runtime.write_list import WriteList
 from logd.storage import LogKey
 
 #: Syncs of a round that run in parallel. Further logs share a hand-over to a thread with others.
@@ -38,47 +40,50 @@ SYNC_GROUPS_MAX: Final = 16
 _COMPUTED_BATCHES_MIN: Final = 16
 _COMPUTED_BYTES_MAX: Final = 512 * KIB
 
-_NOTHING: Final = Written(None)
 _NO_SYNC: Final[AfterWrite] = (None, False)
 
 
-class Rounds:
-    """The state of the one round that is under way.
+@dataclass(slots=True)
+class RoundContext:
+    """What all rounds of a driver work with."""
+
+    disk: Disk
+    writing: Writing
+    queue: DiskQueue
+    now_ms: Callable[[], int]
+    #: Gets each new durable end.
+    on_durable: Callable[[WrittenLog, int], None]
+    #: Called when no work of a round is left on any thread.
+    on_end: Callable[[], None]
+
+
+class Round:
+    """Operations that are written, synced and answered together.
 
     It implements `WriteJob`: `write` runs on the writer's thread, and all else on the loop.
-    `on_durable` gets each new durable end. `on_end` is called when no work of the round is left on
-    any thread. After a `failure` nothing is answered, and `operations` keeps those of the failed
-    round, so that the driver can tell their clients that the outcome is unknown.
+    After a `failure` nothing is answered, and `operations` stays, so that the driver can tell their
+    clients that the outcome is unknown.
     """
 
     def __init__(
-        self,
-        disk: Disk,
-        writing: Writing,
-        queue: DiskQueue,
-        *,
-        now_ms: Callable[[], int],
-        on_durable: Callable[[WrittenLog, int], None],
-        on_end: Callable[[], None],
+        self, context: RoundContext, operations: Sequence[Operation], due: dict[LogKey, int] | None
     ) -> None:
-        self._disk = disk
-        self.writing = writing
-        self._queue = queue
-        self._now_ms = now_ms
-        #: How long the last round took from its hand-over to the news of its last sync.
-        self.took_ms = self._begun_ms = 0
-        #: The bytes that the last round left above the free-space floor.
-        self.room = 0
-        self._on_durable = on_durable
-        self._on_end = on_end
+        """`due` has the durable ends of earlier rounds, for the ledger."""
+        self._context = context
+        self._disk, self._writing = context.disk, context.writing
+        self._begun_ms = context.now_ms()
+        #: From its beginning to the news of its last sync.
+        self.took_ms = 0
         self.failure: BaseException | None = None
         #: The node has given the writer up: whatever a thread still reports is dropped.
         self.is_stopped = False
-        self.computes = False
-        self.operations: Sequence[Operation] = ()
-        #: The operations that the next `write` performs: all at first, then the decisions alone.
-        self._unwritten: Sequence[Operation] = ()
-        self._written = _NOTHING
+        self.operations = operations
+        #: What the next step writes, and what listeners hear of next: all operations at first,
+        #: then the decisions alone.
+        self._unwritten = self._untold = operations
+        #: A planned write of `_unwritten` has failed or was short, so it must not be planned again.
+        self._is_partly_written = False
+        self._written = Written(due)
         #: The queues that lease this round's new jobs before its sync, so that one sync serves
         #: both the job and its lease.
         self._deciding: Mapping[WrittenLog, Decide] = {}
@@ -88,46 +93,76 @@ class Rounds:
         self._copies: list[Operation] = []
         #: The tasks of this round that have not ended: the write with its first sync, and each one
         #: that `_run_beside` has started. The round ends when none is left.
-        self._tasks = 0
+        self._tasks = 1
         #: How many of these tasks make a log durable. The sync of the ledger does not, so
         #: `_copies` need not wait for it.
-        self._log_tasks = 0
+        self._log_tasks = 1
 
-    def begin(
-        self, operations: Sequence[Operation], due: dict[LogKey, int] | None, *, may_decide: bool
-    ) -> None:
-        """Hand a round to the writer's thread.
+    def begin(self, *, may_decide: bool) -> None:
+        """`may_decide`: one of the logs has a `decider`. Without it, none is searched for."""
+        if may_decide:
+            self._deciding = deciding_logs(self.operations)
+        self._hand_over()
 
-        `due` has the durable ends of earlier rounds, for the ledger. `may_decide` says that one of
-        the logs has a `decider`; without it the operations are not searched for one.
-        """
-        assert not self._tasks and not self._copies, "a round begins after the last one has ended"
-        self.operations = self._unwritten = operations
-        self._begun_ms = self._now_ms()
-        self._written = Written(due)
-        self._deciding = deciding_logs(operations) if may_decide else {}
-        self._is_announced = False
-        self._tasks = self._log_tasks = 1
-        batches = size = 0
-        for each in operations:
-            batches += each.count
-            size += each.size
-        self.computes = batches >= _COMPUTED_BATCHES_MIN and size <= _COMPUTED_BYTES_MAX
-        self._disk.write_then_sync(self)
+    def _hand_over(self) -> None:
+        """Give the disk the next step: as a planned list if possible, or else as `write`."""
+        written = self._written
+        runs = self._writing.plan(written, self._unwritten)
+        if runs and (self._deciding or written.is_awaited):
+            self._disk.write_then_sync(WriteList([*runs.values()], None, self._apply))
+        elif runs is not None and (frame := self._writing.plan_frame(written, runs)):
+            written.frame, written.journaled = frame, [*written.logs]
+            self._disk.write_then_sync(WriteList([*runs.values()], frame, self._apply))
+            if not runs:
+                self.written()
+        else:
+            self._disk.write_then_sync(self)
+
+    def _apply(self, executed: WriteList, error: BaseException | None) -> None:
+        if self.is_stopped:
+            return
+        written = self._written
+        try:
+            if error is None and self.failure is None:
+                if not executed.is_whole:
+                    self._is_partly_written = True
+                    written.frame, written.journaled = None, ()
+                    self._disk.write_then_sync(self)
+                    return
+                self._writing.apply(written, self._unwritten)
+                self._unwritten = ()
+                if executed.frame is not None:
+                    executed.frame.track()
+                elif written.logs and not self._deciding:
+                    self._hand_over()
+                    return
+        except Exception as broken:
+            error = broken
+        self.done(error)
+
+    @property
+    def computes(self) -> bool:
+        return (
+            sum(each.count for each in self._unwritten) >= _COMPUTED_BATCHES_MIN
+            and sum(each.size for each in self._unwritten) <= _COMPUTED_BYTES_MAX
+        )
 
     def write(self) -> AfterWrite:
         """Perform the operations, and choose the sync that this thread runs itself."""
         written = self._written
         try:
-            self.writing.write(written, self._unwritten)
+            if self._is_partly_written:
+                self._is_partly_written = False
+                self._writing.perform(written, self._unwritten)
+            else:
+                self._writing.write(written, self._unwritten)
             if self._deciding:
-                # The queues decide on the loop. `done` calls this again with their decisions.
+                # The queues decide on the loop. `done` goes on with their decisions.
                 return _NO_SYNC
-            self.writing.prepare(written)
+            self._writing.prepare(written)
         except Exception as error:
             self.failure = self.failure or error
             return _NO_SYNC
-        self.room = written.room
         points = written.points
         # Waking the loop during the sync costs a change of threads. It pays only if somebody waits
         # for the write itself, or if there are other syncs, which only the loop can start.
@@ -138,7 +173,7 @@ class Rounds:
         if written.ledger_dirty and not self.operations:
             # The round exists for the ledger alone, so that sync is its first and only one.
             written.ledger_dirty = False
-            return self.writing.ledger.sync, False
+            return self._writing.ledger.sync, False
         sync = _sync_of(points[::SYNC_GROUPS_MAX])
         return sync, wakes_loop or len(points) > 1
 
@@ -158,7 +193,7 @@ class Rounds:
                 self._tell_listeners()
                 self._write_decisions()
                 return
-            self.took_ms = self._now_ms() - self._begun_ms
+            self.took_ms = self._context.now_ms() - self._begun_ms
             if not self._is_announced:
                 self._announce()
             if self.failure is None:
@@ -172,15 +207,15 @@ class Rounds:
         deciding, self._deciding = self._deciding, {}
         for decide in deciding.values():
             decide()
-        self._unwritten = self._queue.take_decisions(deciding)
+        self._unwritten = self._untold = self._context.queue.take_decisions(deciding)
         self.operations = [*self.operations, *self._unwritten]
-        self._disk.write_then_sync(self)
+        self._hand_over()
 
     def _tell_listeners(self) -> None:
         for operation, refusal in self._written.refused:
             operation.fail(refusal)
         if self.failure is None:
-            announce_appends(self._unwritten)
+            announce_appends(self._untold)
 
     def _announce(self) -> None:
         """Pass on what is written, answer what needs no sync, and begin the other syncs."""
@@ -211,7 +246,7 @@ class Rounds:
             # These topics changed to flush=batch after the write, so no sync is prepared for them.
             self._run_beside(self._disk.write(partial(prepare_syncs, late)), self._sync_groups)
         if written.ledger_dirty:
-            self._run_beside(self._disk.sync(self.writing.ledger.sync), None)
+            self._run_beside(self._disk.sync(self._writing.ledger.sync), None)
 
     def _sync_groups(self, points: Points, first: int = 0) -> None:
         for number in range(first, min(len(points), SYNC_GROUPS_MAX)):
@@ -237,7 +272,7 @@ class Rounds:
             if self.is_stopped:
                 return
             self.failure = self.failure or error
-            self.took_ms = self._now_ms() - self._begun_ms
+            self.took_ms = self._context.now_ms() - self._begun_ms
             try:
                 if then is not None and self.failure is None:
                     then(future.result())
@@ -257,7 +292,7 @@ class Rounds:
         if not written.journaled:
             self._complete(written.points[::SYNC_GROUPS_MAX])
         for target in written.journaled:
-            self._on_durable(target, target.log.complete_staged())
+            self._context.on_durable(target, target.log.complete_staged())
             target.published()
             for operation in written.logs[target]:
                 operation.answer()
@@ -266,7 +301,7 @@ class Rounds:
         for target, point in points:
             if point is not None:
                 target.log.complete_sync(point)
-                self._on_durable(target, target.log.durable_end)
+                self._context.on_durable(target, target.log.durable_end)
             target.published()
             for operation in self._written.logs[target]:
                 operation.answer()
@@ -286,9 +321,9 @@ class Rounds:
         if not self._tasks:
             if self.failure is None:
                 # An idle writer keeps no batch in memory.
-                self.operations = self._unwritten = ()
-                self._written = _NOTHING
-            self._on_end()
+                self.operations = self._unwritten = self._untold = ()
+                self._written = Written(None)
+            self._context.on_end()
 
 
 def _sync_of(points: Points) -> Callable[[], None] | None:

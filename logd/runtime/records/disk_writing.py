@@ -1,4 +1,4 @@
-"""The part of a round that runs on the writer's thread."""
+"""How a round changes logs and journal: by a plan of the loop, or on the writer's thread."""
 
 from __future__ import annotations
 
@@ -15,10 +15,13 @@ from logd.storage import (
     Journal,
     Ledger,
     LogKey,
+    PlannedRun,
     SyncPoint,
     is_no_space,
     write_runs,
 )
+from logd.storage.no_wait import WouldWait, without_waiting
+from logd.storage.sync import STAGED_BYTES_MAX
 
 Points = Sequence[tuple[WrittenLog, SyncPoint | None]]
 
@@ -59,24 +62,74 @@ class Writing:
     free_bytes_min: int
     shortage: Shortage = field(default_factory=Shortage)
 
+    def plan(
+        self, written: Written, operations: Sequence[Operation]
+    ) -> dict[LogKey, PlannedRun] | None:
+        """On the loop: plan each operation as one write. None: they need the writer's thread."""
+        if written.due or self.journal is None or self.handles.is_tight():
+            return None
+        try:
+            return without_waiting(self._plan, written, operations)
+        except WouldWait:
+            return None
+
+    def _plan(
+        self, written: Written, operations: Sequence[Operation]
+    ) -> dict[LogKey, PlannedRun] | None:
+        written.room = room = self.free_bytes() - self.free_bytes_min
+        appends = {}
+        for each in operations:
+            room -= each.size
+            if isinstance(each, QueuedCall) or each.size > STAGED_BYTES_MAX or room < 0:
+                return None
+            appends[each.target.key] = each
+        if len(appends) < len(operations):
+            # A log's second run can be planned only after its first is appended.
+            return None
+        now_ms, runs = self.wall_ms(), {}
+        for key, each in appends.items():
+            if (run := each.plan(now_ms)) is None or len(run.data) != each.size:
+                return None
+            runs[key] = run
+        for each in operations:
+            self._enlist(written, each, is_tight=False)
+        return runs
+
+    def plan_frame(self, written: Written, runs: dict[LogKey, PlannedRun]) -> Frame | None:
+        """On the loop: return the frame that makes all logs of the round durable, if one can."""
+        assert self.journal is not None, "no runs are planned without it"
+        entries = []
+        for target in written.logs:
+            journaling, run = target.log.journaling, runs.get(target.key)
+            staged, more = journaling.sync.staged, len(run.data) if run else 0
+            if staged is None or not 0 < staged.size + more <= STAGED_BYTES_MAX:
+                return None
+            entries.append((target.key, journaling, staged))
+        return self.journal.plan(entries, runs, written.room) if entries else None
+
+    def apply(self, written: Written, operations: Sequence[Operation]) -> None:
+        """On the loop: add the runs of `plan` to their logs, once all are written whole."""
+        now_ms, room = self.wall_ms(), written.room
+        for operation in operations:
+            operation.perform(now_ms)
+            room -= operation.size
+        self._note_room(written, room)
+
     def write(self, written: Written, operations: Sequence[Operation]) -> None:
         """Write the ledger's lines and do the operations; more may follow. An OSError is fatal."""
         if written.due:
             due, written.due = written.due, None
             written.ledger_dirty = self._write_ledger(due)
-        room = self.free_bytes() - self.free_bytes_min
-        now_ms, tight, logs = self.wall_ms(), self.handles.is_tight(), written.logs
-        _write_first_runs(operations, now_ms, room)
+        written.room = self.free_bytes() - self.free_bytes_min
+        _write_first_runs(operations, self.wall_ms(), written.room)
+        self.perform(written, operations)
+
+    def perform(self, written: Written, operations: Sequence[Operation]) -> None:
+        """Do the operations, and finish or take back the writes that were begun for them."""
+        now_ms, is_tight, room = self.wall_ms(), self.handles.is_tight(), written.room
         for operation in operations:
-            target, waits, size = operation.target, operation.waits_for_sync, operation.size
-            if target is None or not waits or target.has_followers:
-                written.is_awaited = True
-            # Unsynced bytes keep their file open. When descriptors are short, a log is therefore
-            # synced even if its topic does not ask for that.
-            if target is not None and target not in logs and (waits or (tight and size)):
-                logs[target] = []
-                if waits and operation.is_append and self.journal is not None:
-                    target.log.stage()
+            size = operation.size
+            self._enlist(written, operation, is_tight=is_tight)
             try:
                 if size and size > room:
                     check_room(operation, room + self.free_bytes_min, self.free_bytes_min)
@@ -84,7 +137,22 @@ class Writing:
                 room -= size
             except (LogdError, OSError) as error:
                 written.refused.append((operation, self._refusal(error, size, room, now_ms)))
-        written.room = room
+        self._note_room(written, room)
+
+    def _enlist(self, written: Written, operation: Operation, *, is_tight: bool) -> None:
+        """Note who waits for the write of an operation, and whether its log is to be synced."""
+        target, waits, logs = operation.target, operation.waits_for_sync, written.logs
+        if target is None or not waits or target.has_followers:
+            written.is_awaited = True
+        # Unsynced bytes keep their file open. When descriptors are short, a log is therefore
+        # synced even if its topic does not ask for that.
+        if target is not None and target not in logs and (waits or (is_tight and operation.size)):
+            logs[target] = []
+            if waits and operation.is_append and self.journal is not None:
+                target.log.stage()
+
+    def _note_room(self, written: Written, room: int) -> None:
+        written.room = self.shortage.room = room
         lacking = self.shortage.free_bytes_needed - self.free_bytes_min
         self.shortage.is_below_floor = room < 0 or room < lacking
 

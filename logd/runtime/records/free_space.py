@@ -28,6 +28,8 @@ class Shortage:
     no_space_ms: int | None = None
     #: Whether the last round found too little free space for records.
     is_below_floor: bool = False
+    #: The bytes that the last round left above the floor.
+    room: int = 0
 
     def is_full(self, now_ms: int) -> bool:
         return self.is_below_floor or self.is_out_of_space(now_ms)

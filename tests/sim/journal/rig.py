@@ -137,7 +137,7 @@ class Rig:
     def open(self, key):
         target = self.targets.setdefault(key, Target(b"x"))
         handles = HandleCache(self.files, budget=self.driver.handles)
-        target.key = key
+        target.key, target.checks_records = key, False
         target.log = open_partition(
             self.directory, self.ledger, key, LOG_CONFIG, now_ms=NOW_MS, handles=handles
         )

@@ -43,6 +43,13 @@ async def appends(rig):
 
 
 @history
+async def appends_that_followers_await(rig):
+    rig.targets[A].has_followers = True
+    await rig.append(A, B, rounds=3)
+    await rig.driver.empty_journal()
+
+
+@history
 async def a_roll_inside_of_a_round(rig):
     await rig.append(A)
     first = rig.send(A)

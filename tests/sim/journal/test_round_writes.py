@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
+import pytest
 from logd_wire.errors import StorageFullError
 
 from logd.runtime.records.disk_operations import RUN_BATCHES_MAX
-from tests.sim.journal.rig import A, B, Rig, on_virtual_time
+from logd.runtime.write_list import WriteList
+from logd.testing.disk import DiskLatency
+from tests.sim.journal.rig import LARGE, A, B, Rig, on_virtual_time
 from tests.support.needs import compiled_only
 
 pytestmark = compiled_only
@@ -17,7 +20,6 @@ pytestmark = compiled_only
 async def watched():
     """A rig, and how many writes each `pwrite_each` has had."""
     rig, counts = await Rig(journal_bytes=1 << 20).start(), []
-    rig.targets[A].checks_records = rig.targets[B].checks_records = False
     await rig.append(A, B)
     write = rig.files.pwrite_each
     rig.files.pwrite_each = lambda writes: counts.append(len(writes)) or write(writes)
@@ -66,3 +68,54 @@ async def test_a_journaled_copy_does_not_wait_for_the_sync_of_another_log():
     await asyncio.gather(quiet, rig.copy(B))
     rig._disk.sync = sync
     await rig.survive_power_loss()
+
+
+def note_steps(rig):
+    """Return a list that gets each job of the disk: its runs and whether it syncs, if planned."""
+    steps, hand_over = [], rig._disk.write_then_sync
+
+    def note(job):
+        steps.append((len(job.runs), bool(job.frame)) if isinstance(job, WriteList) else "thread")
+        hand_over(job)
+
+    rig._disk.write_then_sync = note
+    return steps
+
+
+@pytest.mark.parametrize(
+    ("has_followers", "size", "expected"),
+    [(False, 0, [(2, True)]), (True, 0, [(2, False), (0, True)]), (False, LARGE, ["thread"])],
+)
+@on_virtual_time
+async def test_the_loop_plans_small_appends_and_touches_no_file(has_followers, size, expected):
+    rig, _ = await watched()
+    rig.targets[A].has_followers = has_followers
+    steps, touched = note_steps(rig), []
+    rig.files.before = lambda *call: touched.append(call)
+    rig._disk.latency = DiskLatency(stall_ms=10)
+    answers = asyncio.gather(rig.send(A, size), rig.send(B), rig.send(B))
+    await asyncio.sleep(0.005)
+    assert (touched, rig.log(B).written_end) == ([], 1)
+    assert rig.driver.busy_ms > 0
+    await answers
+    assert steps == expected
+    await rig.survive_power_loss()
+
+
+@on_virtual_time
+async def test_a_planned_run_that_finds_the_disk_full_is_refused_alone_and_stays_away():
+    rig, _ = await watched()
+    steps = note_steps(rig)
+
+    def fill(operation, path):
+        if operation == "pwrite" and path == rig.segment(A):
+            rig.files.capacity += 10 - rig.files.free_bytes()
+            rig.files.before = None
+
+    rig.files.before = fill
+    answers = await asyncio.gather(rig.send(B), rig.send(A), return_exceptions=True)
+    assert [type(each) for each in answers] == [type(None), StorageFullError]
+    assert steps == [(2, True), "thread"]
+    rig.files.capacity += 1 << 30
+    await rig.survive_power_loss()
+    assert (len(rig.read(A)), len(rig.read(B))) == (1, 2)
