@@ -33,33 +33,9 @@ uptime          the clock that a consumer reads for each record
 
 from __future__ import annotations
 
-from logd_wire._codec import (
-    CODEC,
-    BatchBuilder,
-    Budget,
-    Intake,
-    KeyMap,
-    Lease,
-    Outlet,
-    Place,
-    Receipt,
-    RecordFields,
-    call_back,
-    convert_row,
-    decode_batch,
-    decode_records,
-    decode_rows,
-    decode_span,
-    encode_batch,
-    filter_batch,
-    iter_keys,
-    iter_records,
-    locate,
-    murmur2,
-    partition_for_key,
-    shortcut,
-    verify_chain,
-)
+from typing import TYPE_CHECKING
+
+from logd_wire._codec import CODEC
 from logd_wire._pure_receipts import Calls, Runs, note_call
 from logd_wire.batch import (
     BatchHeader,
@@ -73,6 +49,52 @@ from logd_wire.batch import (
 )
 from logd_wire.compression import Compression
 from logd_wire.records import Buffer, Headers, RecordView, WireRecord
+
+# To a type checker, the pure codec is what there is: the other one is held to it.
+if TYPE_CHECKING or CODEC == "pure":
+    from logd_wire._pure_chain import verify_chain
+    from logd_wire._pure_decode import (
+        decode_batch,
+        decode_records,
+        decode_rows,
+        decode_span,
+        iter_keys,
+        iter_records,
+    )
+    from logd_wire._pure_encode import BatchBuilder, encode_batch
+    from logd_wire._pure_filter import filter_batch
+    from logd_wire._pure_intake import Budget, Intake, RecordFields
+    from logd_wire._pure_keymap import KeyMap
+    from logd_wire._pure_outlet import Lease, Outlet, Place, convert_row, shortcut
+    from logd_wire._pure_receipts import Receipt, call_back, locate
+    from logd_wire.partitioner import murmur2, partition_for_key
+else:
+    from logd_wire._speed import (
+        BatchBuilder,
+        Budget,
+        Intake,
+        KeyMap,
+        Lease,
+        Outlet,
+        Place,
+        Receipt,
+        RecordFields,
+        call_back,
+        convert_row,
+        decode_batch,
+        decode_records,
+        decode_rows,
+        decode_span,
+        encode_batch,
+        filter_batch,
+        iter_keys,
+        iter_records,
+        locate,
+        murmur2,
+        partition_for_key,
+        shortcut,
+        verify_chain,
+    )
 
 __all__ = [
     "CODEC",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import importlib
 import os
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from logd_wire.errors import ConfigError
 
@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "receive_into"
+_NEWEST_NAME: Final = "write_slot"
 
 
 def _chosen(wanted: str) -> str:
@@ -43,77 +43,3 @@ def _chosen(wanted: str) -> str:
 
 #: `pure` or `compiled`.
 CODEC: Final = _chosen(os.environ.get(CODEC_VARIABLE, ""))
-
-# To a type checker, the pure codec is what there is: the other one is held to it.
-if TYPE_CHECKING or CODEC == "pure":
-    from logd_wire._pure_chain import verify_chain
-    from logd_wire._pure_decode import (
-        decode_batch,
-        decode_records,
-        decode_rows,
-        decode_span,
-        iter_keys,
-        iter_records,
-    )
-    from logd_wire._pure_encode import BatchBuilder, encode_batch
-    from logd_wire._pure_filter import filter_batch
-    from logd_wire._pure_intake import Budget, Intake, RecordFields
-    from logd_wire._pure_keymap import KeyMap
-    from logd_wire._pure_outlet import Lease, Outlet, Place, convert_row, shortcut
-    from logd_wire._pure_receipts import Receipt, call_back, locate
-    from logd_wire.partitioner import murmur2, partition_for_key
-else:
-    from logd_wire._speed import (
-        BatchBuilder,
-        Budget,
-        Intake,
-        KeyMap,
-        Lease,
-        Outlet,
-        Place,
-        Receipt,
-        RecordFields,
-        call_back,
-        convert_row,
-        decode_batch,
-        decode_records,
-        decode_rows,
-        decode_span,
-        encode_batch,
-        filter_batch,
-        iter_keys,
-        iter_records,
-        locate,
-        murmur2,
-        partition_for_key,
-        shortcut,
-        verify_chain,
-    )
-
-__all__ = [
-    "CODEC",
-    "BatchBuilder",
-    "Budget",
-    "Intake",
-    "KeyMap",
-    "Lease",
-    "Outlet",
-    "Place",
-    "Receipt",
-    "RecordFields",
-    "call_back",
-    "convert_row",
-    "decode_batch",
-    "decode_records",
-    "decode_rows",
-    "decode_span",
-    "encode_batch",
-    "filter_batch",
-    "iter_keys",
-    "iter_records",
-    "locate",
-    "murmur2",
-    "partition_for_key",
-    "shortcut",
-    "verify_chain",
-]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd_wire._codec import iter_records
+from logd_wire import iter_records
 from logd_wire.batch import (
     APPEND_TIME_BIT,
     CRC,
