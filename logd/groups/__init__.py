@@ -36,34 +36,20 @@ offsets or forgets them. Of the commits of a partition that take effect, the las
 
 from __future__ import annotations
 
-from logd.groups.assignors import ASSIGNORS, RANGE, UNIFORM
 from logd.groups.machine import Groups
 from logd.groups.offsets import Ends, Outcomes
 from logd.groups.records import (
-    CurrentKey,
     CurrentMember,
     Forgotten,
-    GroupEpoch,
-    GroupKey,
     GroupRecord,
-    MemberKept,
-    MemberKey,
-    MemberState,
     OffsetCommitted,
     OffsetKey,
-    OffsetPending,
     Partitions,
     PendingKey,
-    RecordKey,
-    TargetEpoch,
-    TargetEpochKey,
-    TargetKey,
     TargetMember,
-    key_of,
 )
 from logd.groups.requests import (
     JOINING,
-    LEAVING,
     LEAVING_STATIC,
     Commit,
     Decision,
@@ -78,26 +64,18 @@ from logd.groups.requests import (
     StableOffsets,
 )
 from logd.groups.settings import GroupSettings
-from logd.groups.subscriptions import NewPattern, Pattern, Topics, TopicView
-from logd.model.machines import InconsistentLogError
+from logd.groups.subscriptions import Topics, TopicView
 
 __all__ = [
-    "ASSIGNORS",
     "JOINING",
-    "LEAVING",
     "LEAVING_STATIC",
-    "RANGE",
-    "UNIFORM",
     "Commit",
-    "CurrentKey",
     "CurrentMember",
     "Decision",
     "Ends",
     "FetchOffsets",
     "Forgotten",
     "GroupDescription",
-    "GroupEpoch",
-    "GroupKey",
     "GroupListing",
     "GroupRecord",
     "GroupSettings",
@@ -105,27 +83,15 @@ __all__ = [
     "Heartbeat",
     "HeartbeatReply",
     "InTransaction",
-    "InconsistentLogError",
     "MemberDescription",
-    "MemberKept",
-    "MemberKey",
-    "MemberState",
-    "NewPattern",
     "OffsetCommitted",
     "OffsetKey",
-    "OffsetPending",
     "OffsetToCommit",
     "Outcomes",
     "Partitions",
-    "Pattern",
     "PendingKey",
-    "RecordKey",
     "StableOffsets",
-    "TargetEpoch",
-    "TargetEpochKey",
-    "TargetKey",
     "TargetMember",
     "TopicView",
     "Topics",
-    "key_of",
 ]

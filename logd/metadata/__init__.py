@@ -15,10 +15,8 @@ retries     `requests`
 from __future__ import annotations
 
 from logd.metadata.access import ChangeAcls, RemoveUser, SetMode, SetUser
-from logd.metadata.changes import TopicChanges, topic_changes
+from logd.metadata.changes import topic_changes
 from logd.metadata.commands import (
-    ANY_DIRECTORY,
-    PRODUCER_IDS_PER_BLOCK,
     AccessChanges,
     AddVoter,
     AllocateProducerIds,
@@ -34,7 +32,6 @@ from logd.metadata.commands import (
     FormCluster,
     Member,
     NodeRemoval,
-    Outcome,
     PartitionChanges,
     PartitionEnd,
     ProducerIdBlock,
@@ -67,22 +64,14 @@ from logd.metadata.records import (
     VotersChanged,
 )
 from logd.metadata.replay import InconsistentLogError, replay
-from logd.metadata.sessions import (
-    Heartbeat,
-    NodeSession,
-    NodeSessions,
-    SessionTiming,
-)
+from logd.metadata.sessions import NodeSession, NodeSessions, SessionTiming
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.snapshot import image_records
 from logd.metadata.topology import DeleteQueue
-from logd.metadata.voters import stale_voters
 
 __all__ = [
-    "ANY_DIRECTORY",
     "KAFKA_ADDRESS_VERSION",
     "METADATA_VERSION",
-    "PRODUCER_IDS_PER_BLOCK",
     "AccessChanges",
     "AccessImage",
     "AddVoter",
@@ -101,7 +90,6 @@ __all__ = [
     "ElectLeaders",
     "FenceNode",
     "FormCluster",
-    "Heartbeat",
     "InconsistentLogError",
     "LevelRaised",
     "LogEnd",
@@ -113,7 +101,6 @@ __all__ = [
     "NodeRemoval",
     "NodeSession",
     "NodeSessions",
-    "Outcome",
     "PartitionChanges",
     "PartitionEnd",
     "PartitionImage",
@@ -132,7 +119,6 @@ __all__ = [
     "SessionTiming",
     "SetMode",
     "SetUser",
-    "TopicChanges",
     "TopicImage",
     "TopologyChange",
     "TransferLeader",
@@ -143,6 +129,5 @@ __all__ = [
     "VotersChanged",
     "image_records",
     "replay",
-    "stale_voters",
     "topic_changes",
 ]

@@ -2,26 +2,15 @@
 
 from __future__ import annotations
 
-from logd.replication.divergence import (
-    NO_EPOCH,
-    Diverges,
-    EndOffsetFor,
-    Fits,
-    TooLow,
-    check_position,
-    truncation_offset,
-)
+from logd.replication.divergence import Diverges, Fits, check_position
 from logd.replication.effects import (
     Alarm,
     AppendChunk,
-    FollowerEffect,
     HighWatermarkMoved,
-    LeaderEffect,
     ProposeIsr,
     RestartAt,
     RetryAt,
     SendPosition,
-    TrimHolds,
     TrimTo,
     TruncateTo,
 )
@@ -50,7 +39,6 @@ from logd.replication.follower import PartitionFollower
 from logd.replication.leader import PartitionLeader
 
 __all__ = [
-    "NO_EPOCH",
     "Alarm",
     "AppendChunk",
     "AppendFailed",
@@ -62,14 +50,11 @@ __all__ = [
     "Connected",
     "Disconnected",
     "Diverges",
-    "EndOffsetFor",
     "Fits",
     "FollowerAt",
-    "FollowerEffect",
     "FollowerEvent",
     "FollowerGone",
     "HighWatermarkMoved",
-    "LeaderEffect",
     "LeaderEvent",
     "OwnEnd",
     "OwnStart",
@@ -82,12 +67,9 @@ __all__ = [
     "RetryAt",
     "SendPosition",
     "Tick",
-    "TooLow",
-    "TrimHolds",
     "TrimTo",
     "Trimmed",
     "TruncateTo",
     "Truncated",
     "check_position",
-    "truncation_offset",
 ]

@@ -18,7 +18,6 @@ offline tools   `dump`, `inspect`, `restored_files`
 
 from __future__ import annotations
 
-from logd.storage.aborted import AbortedTransaction
 from logd.storage.cleaner import (
     CleaningError,
     CleaningPlan,
@@ -31,12 +30,9 @@ from logd.storage.clock_guard import ClockGuard, load_clock, store_clock
 from logd.storage.config import LogConfig
 from logd.storage.copying import append_copied, begin_copied, begins_epoch
 from logd.storage.damage import Damage
-from logd.storage.data_dir import DataDirectory, DirectoryMeta
+from logd.storage.data_dir import DataDirectory
 from logd.storage.files import (
-    Entry,
-    File,
     Files,
-    Lock,
     is_no_space,
     join,
     pwrite_all,
@@ -50,7 +46,7 @@ from logd.storage.high_watermarks import load_high_watermarks, store_high_waterm
 from logd.storage.journal import Frame, Journal
 from logd.storage.journal_format import MARKER_BYTES
 from logd.storage.journaling import UnsyncedSpans
-from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
+from logd.storage.ledger import Ledger, LogKey
 from logd.storage.log_lifecycle import (
     create_log,
     forget_partition,
@@ -58,10 +54,8 @@ from logd.storage.log_lifecycle import (
     set_aside_unknown,
 )
 from logd.storage.memory_files import MemoryFiles
-from logd.storage.open_transactions import OpenTransaction
 from logd.storage.partition_log import PartitionLog
 from logd.storage.pinned_offsets import PinnedOffsets
-from logd.storage.producers import KnownProducer
 from logd.storage.reader import AppendTimes, LogView
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
@@ -73,9 +67,7 @@ from logd.storage.sync import SyncPoint
 from logd.storage.writing import Appended, AppendedWithTime
 
 __all__ = [
-    "FORGOTTEN",
     "MARKER_BYTES",
-    "AbortedTransaction",
     "AppendTimes",
     "Appended",
     "AppendedWithTime",
@@ -87,23 +79,17 @@ __all__ = [
     "Damage",
     "DataDirectory",
     "DeletedSegment",
-    "DirectoryMeta",
-    "Entry",
-    "File",
     "Files",
     "Frame",
     "HandleBudget",
     "HandleCache",
     "Journal",
-    "KnownProducer",
     "Ledger",
-    "Lock",
     "LogConfig",
     "LogKey",
     "LogView",
     "MemoryFiles",
     "Moment",
-    "OpenTransaction",
     "PartitionLog",
     "PinnedOffsets",
     "PlannedRun",

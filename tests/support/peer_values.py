@@ -20,7 +20,6 @@ from logd_wire.limits import BATCH_BYTES_MAX
 from logd.consensus.log_types import Entry, LogPoint, SnapshotMeta, Voter
 from logd.consensus.messages import AppendRequest
 from logd.metadata import (
-    ANY_DIRECTORY,
     AllocateProducerIds,
     AnyCommand,
     Command,
@@ -30,6 +29,7 @@ from logd.metadata import (
     Reply,
     TopicImage,
 )
+from logd.metadata.commands import ANY_DIRECTORY
 from logd.metadata.records import ExchangeDeleted, MetadataRecord
 from logd.metadata.restore import RestoreStep
 from logd.model.access import (

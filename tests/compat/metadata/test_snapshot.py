@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.consensus import LogPoint, SnapshotMeta, Voter
+from logd.consensus.log_types import LogPoint, SnapshotMeta, Voter
 from logd.model.ids import DirectoryId, LogIndex, NodeId, Term
 from logd.runtime.quorum.snapshots import Snapshot, decode_snapshot, encode_snapshot
 

@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 from logd_wire import WireRecord, encode_batch, read_header, verify_batch
 
-from logd.storage import File, LogConfig, PartitionLog, RealFiles, create_log
+from logd.storage import LogConfig, PartitionLog, RealFiles, create_log
+from logd.storage.files import File
 
 MIB = 1024 * 1024
 START_MS = 1_700_000_000_000

@@ -31,24 +31,20 @@ from collections.abc import Callable, Iterable
 
 from logd_wire.errors import LogdError
 
-from logd.consensus import (
+from logd.consensus import Entry, Ready, Role
+from logd.consensus.log_types import LogPoint, Voter, Voters
+from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
     AppendResponse,
     Body,
-    Entry,
     HeartbeatRequest,
     HeartbeatResponse,
     InstallSnapshot,
-    LogPoint,
     Message,
-    Ready,
-    Role,
     TimeoutNow,
-    Voter,
     VoteRequest,
     VoteResponse,
-    Voters,
 )
 from logd.model.ids import NodeId
 from tests.scenarios.replay import replayed

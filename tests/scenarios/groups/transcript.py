@@ -19,19 +19,17 @@ from collections.abc import Iterable, Iterator
 from logd_wire.errors import LogdError
 
 from logd.groups import (
-    LEAVING,
     LEAVING_STATIC,
     CurrentMember,
     Forgotten,
-    GroupEpoch,
     GroupRecord,
     HeartbeatReply,
-    MemberKept,
     OffsetCommitted,
     Partitions,
-    TargetEpoch,
     TargetMember,
 )
+from logd.groups.records import GroupEpoch, MemberKept, TargetEpoch
+from logd.groups.requests import LEAVING
 from logd.model.ids import TopicPartitionId
 from tests.scenarios.replay import replayed
 from tests.unit.groups.rig import GROUP, Coordinator, parts, topics

@@ -32,11 +32,9 @@ from logd.replication import (
     Disconnected,
     Diverges,
     FollowerAt,
-    FollowerEffect,
     FollowerEvent,
     FollowerGone,
     HighWatermarkMoved,
-    LeaderEffect,
     LeaderEvent,
     OwnEnd,
     OwnStart,
@@ -49,12 +47,12 @@ from logd.replication import (
     RetryAt,
     SendPosition,
     Tick,
-    TrimHolds,
     Trimmed,
     TrimTo,
     Truncated,
     TruncateTo,
 )
+from logd.replication.effects import FollowerEffect, LeaderEffect, TrimHolds
 from tests.scenarios.replay import replayed
 
 _EPOCH = LeaderEpoch(4)

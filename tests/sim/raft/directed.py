@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 
 from logd_wire.errors import InvalidRequestError
 
-from logd.consensus import Entry, HardState, Identity, RaftCore, RaftTiming, Role
-from logd.consensus.log_types import NO_OP, LogPoint, SnapshotMeta, Voter, Voters
+from logd.consensus import Entry, Identity, RaftCore, RaftTiming, Role
+from logd.consensus.log_types import NO_OP, HardState, LogPoint, SnapshotMeta, Voter, Voters
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,

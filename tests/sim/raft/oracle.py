@@ -12,8 +12,8 @@ import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from logd.consensus import Entry, HardState, Ready
-from logd.consensus.log_types import SnapshotMeta, Voter, Voters
+from logd.consensus import Entry, Ready
+from logd.consensus.log_types import HardState, SnapshotMeta, Voter, Voters
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,

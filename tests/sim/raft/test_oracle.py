@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from logd.consensus import Entry, HardState, Identity, Ready
-from logd.consensus.log_types import LogPoint, SnapshotMeta, Voter, Voters
+from logd.consensus import Entry, Identity, Ready
+from logd.consensus.log_types import HardState, LogPoint, SnapshotMeta, Voter, Voters
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,

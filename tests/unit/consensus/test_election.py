@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import (
+from logd.consensus import Role
+from logd.consensus.log_types import HardState, LogPoint
+from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
     Body,
-    HardState,
     HeartbeatRequest,
     HeartbeatResponse,
-    LogPoint,
-    Role,
     TimeoutNow,
     VoteRequest,
     VoteResponse,

@@ -20,7 +20,8 @@ from hypothesis.stateful import (
 )
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import Entry, InstallSnapshot, Message, Ready, Role
+from logd.consensus import Entry, Ready, Role
+from logd.consensus.messages import InstallSnapshot, Message
 from logd.model.ids import LogIndex, NodeId
 from tests.support.samples import examples
 from tests.unit.consensus.rig import TIMING, Cluster, Disk, Node, identity, voter

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import (
+from logd.consensus import Role
+from logd.consensus.messages import (
     AppendResponse,
     HeartbeatRequest,
     HeartbeatResponse,
-    Role,
     TimeoutNow,
     VoteRequest,
 )

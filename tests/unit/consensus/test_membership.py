@@ -8,16 +8,16 @@ from dataclasses import replace
 import pytest
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import (
+from logd.consensus import Role
+from logd.consensus.log_types import Voters
+from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
     HeartbeatRequest,
     Message,
-    Role,
     TimeoutNow,
     VoteRequest,
     VoteResponse,
-    Voters,
 )
 from logd.model.ids import LogIndex, NodeId, Term
 from tests.unit.consensus.rig import (

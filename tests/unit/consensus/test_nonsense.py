@@ -5,19 +5,17 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from logd.consensus import (
+from logd.consensus import Entry, Role
+from logd.consensus.log_types import LogPoint, SnapshotMeta
+from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
     AppendResponse,
     Body,
-    Entry,
     HeartbeatRequest,
     HeartbeatResponse,
     InstallSnapshot,
-    LogPoint,
     Message,
-    Role,
-    SnapshotMeta,
     TimeoutNow,
     VoteRequest,
     VoteResponse,

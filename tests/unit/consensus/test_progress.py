@@ -6,13 +6,13 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from logd.consensus import PeerState
 from logd.consensus.progress import (
     IN_FLIGHT_BYTES_MAX,
     IN_FLIGHT_MESSAGES_MAX,
     MESSAGE_BYTES_MAX,
     PIPELINED_BYTES_MIN,
     Peer,
+    PeerState,
 )
 from logd.model.ids import LogIndex
 from tests.unit.consensus.rig import directory, point

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from logd.consensus import (
+from logd.consensus import Role
+from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
     HeartbeatRequest,
     HeartbeatResponse,
     Message,
-    ReadState,
-    Role,
 )
+from logd.consensus.ready import ReadState
 from logd.model.ids import LogIndex, NodeId, Term
 from tests.unit.consensus.rig import TIMING, Cluster, Disk, Node, identity, voters
 

@@ -7,24 +7,22 @@ from dataclasses import replace
 import pytest
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
-from logd.consensus import (
-    NO_OP,
+from logd.consensus import Entry, Role
+from logd.consensus.log_types import NO_OP, LogPoint
+from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
     AppendResponse,
     Body,
-    Entry,
     HeartbeatRequest,
     HeartbeatResponse,
-    LogPoint,
-    PeerState,
-    Role,
     VoteResponse,
 )
 from logd.consensus.progress import (
     IN_FLIGHT_MESSAGES_MAX,
     MESSAGE_BYTES_MAX,
     PIPELINED_BYTES_MIN,
+    PeerState,
 )
 from logd.model.ids import LogIndex, Term
 from tests.unit.consensus.rig import (

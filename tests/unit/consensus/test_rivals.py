@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import Role, VoteRequest, VoteResponse
+from logd.consensus import Role
+from logd.consensus.messages import VoteRequest, VoteResponse
 from logd.model.ids import Term
 from tests.unit.consensus.rig import Cluster, Disk, Node, entry, point, seated, voters
 

@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import (
-    LOG_START,
+from logd.consensus import Entry, Role
+from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
+from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
     AppendResponse,
-    Entry,
     HeartbeatResponse,
     InstallSnapshot,
-    LogPoint,
     Message,
-    PeerState,
-    Role,
-    SnapshotMeta,
 )
+from logd.consensus.progress import PeerState
 from logd.model.ids import LogIndex, NodeId, Term
 from tests.unit.consensus.rig import (
     TIMING,

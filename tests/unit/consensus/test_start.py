@@ -7,19 +7,10 @@ from dataclasses import replace
 import pytest
 from logd_wire.errors import ConfigError, StorageFailedError
 
-from logd.consensus import (
-    NO_OP,
-    AppendRequest,
-    Body,
-    Entry,
-    HardState,
-    HeartbeatRequest,
-    Identity,
-    RaftCore,
-    ReadState,
-    Role,
-    SnapshotMeta,
-)
+from logd.consensus import Entry, Identity, RaftCore, Role
+from logd.consensus.log_types import NO_OP, HardState, SnapshotMeta
+from logd.consensus.messages import AppendRequest, Body, HeartbeatRequest
+from logd.consensus.ready import ReadState
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from tests.unit.consensus.rig import (
     TIMING,

@@ -7,19 +7,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire.errors import ConfigError
 
-from logd.consensus import (
+from logd.consensus import RaftTiming
+from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
     Body,
     HeartbeatRequest,
     HeartbeatResponse,
-    RaftTiming,
-    ReadState,
     VoteRequest,
     VoteResponse,
 )
 from logd.consensus.outgoing import OutgoingMessages
 from logd.consensus.reads import ReadQueue
+from logd.consensus.ready import ReadState
 from logd.consensus.rounds import HeartbeatRounds
 from logd.model.ids import LogIndex, Term
 from tests.unit.consensus.rig import message, point

@@ -6,10 +6,10 @@ import itertools
 
 from logd_wire.errors import LogdError
 
-from logd.groups import Commit, OffsetToCommit, key_of
+from logd.groups import Commit, OffsetToCommit
 from logd.groups.classic.consumers import encode_subscription
 from logd.groups.classic.requests import Join, Sender, Sync
-from logd.groups.records import ClassicMember
+from logd.groups.records import ClassicMember, key_of
 from tests.unit.groups.rig import GROUP, REBALANCE_MS, SESSION_MS, Coordinator, topic_id
 
 WAITS = "waits"

@@ -4,15 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from logd.groups import (
-    CurrentKey,
-    CurrentMember,
-    Forgotten,
-    GroupEpoch,
-    GroupRecord,
-    OffsetCommitted,
-    OffsetKey,
-)
+from logd.groups import CurrentMember, Forgotten, GroupRecord, OffsetCommitted, OffsetKey
+from logd.groups.records import CurrentKey, GroupEpoch
 from logd.model.ids import TopicPartitionId
 
 #: (partition, member, offset) -> whether that member has said that it goes on there, further back.

@@ -20,10 +20,10 @@ from logd.groups import (
     MemberDescription,
     OffsetToCommit,
     Partitions,
-    Pattern,
     Topics,
     TopicView,
 )
+from logd.groups.subscriptions import Pattern
 from logd.model.ids import TopicId, TopicPartitionId
 
 R = TypeVar("R")

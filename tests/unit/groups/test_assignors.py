@@ -9,8 +9,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from logd.groups import ASSIGNORS, RANGE, UNIFORM, Topics, TopicView
-from logd.groups.assignors import Subscriber, Targets, preferred_assignor, range_, uniform
+from logd.groups import Topics, TopicView
+from logd.groups.assignors import (
+    ASSIGNORS,
+    RANGE,
+    UNIFORM,
+    Subscriber,
+    Targets,
+    preferred_assignor,
+    range_,
+    uniform,
+)
 from logd.model.ids import TopicPartitionId
 from tests.support.samples import examples
 from tests.unit.groups.rig import parts, topic_id, topics

@@ -11,7 +11,8 @@ from logd_wire.errors import (
     RebalanceError,
 )
 
-from logd.groups import LEAVING, FetchOffsets, OffsetCommitted
+from logd.groups import FetchOffsets, OffsetCommitted
+from logd.groups.requests import LEAVING
 from logd.model.ids import TopicPartitionId
 from tests.unit.groups.rig import GROUP, Coordinator, parts, topic_id, topics
 

@@ -3,7 +3,8 @@ from __future__ import annotations
 import pytest
 from logd_wire.errors import GroupNotFoundError
 
-from logd.groups import LEAVING, LEAVING_STATIC, GroupListing
+from logd.groups import LEAVING_STATIC, GroupListing
+from logd.groups.requests import LEAVING
 from tests.unit.groups.rig import GROUP, Coordinator, parts
 
 

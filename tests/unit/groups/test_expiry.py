@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from logd.groups import LEAVING, GroupSettings
+from logd.groups import GroupSettings
+from logd.groups.requests import LEAVING
 from tests.unit.groups.rig import GROUP, Coordinator, parts, topic_id, topics
 
 (ZERO,) = parts("orders", 0)

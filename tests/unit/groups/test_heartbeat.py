@@ -9,14 +9,8 @@ from logd_wire.errors import (
     RebalanceError,
 )
 
-from logd.groups import (
-    LEAVING,
-    LEAVING_STATIC,
-    CurrentMember,
-    Groups,
-    GroupSettings,
-    Heartbeat,
-)
+from logd.groups import LEAVING_STATIC, CurrentMember, Groups, GroupSettings, Heartbeat
+from logd.groups.requests import LEAVING
 from tests.unit.groups.rig import (
     GROUP,
     REBALANCE_MS,

@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire.errors import ErrorCode, GroupNotEmptyError, LogdError
 
-from logd.groups import Commit, FetchOffsets, InTransaction, OffsetToCommit, key_of
+from logd.groups import Commit, FetchOffsets, InTransaction, OffsetToCommit
+from logd.groups.records import key_of
 from logd.model.transactions import Marker, Transactional
 from tests.unit.groups.classic_rig import Classic
 from tests.unit.groups.rig import GROUP, SESSION_MS, SETTINGS, Coordinator, parts, topics

@@ -4,17 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from logd.groups import (
-    LEAVING,
-    CurrentMember,
-    Forgotten,
-    GroupEpoch,
-    GroupRecord,
-    InconsistentLogError,
-    MemberKept,
-    MemberState,
-    key_of,
-)
+from logd.groups import CurrentMember, Forgotten, GroupRecord
+from logd.groups.records import GroupEpoch, MemberKept, MemberState, key_of
+from logd.groups.requests import LEAVING
+from logd.model.machines import InconsistentLogError
 from tests.unit.groups.rig import GROUP, Coordinator, image, parts, topics
 
 

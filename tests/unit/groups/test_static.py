@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from logd_wire.errors import ErrorCode, InstanceIdError, InvalidRequestError, RebalanceError
 
-from logd.groups import LEAVING, LEAVING_STATIC
+from logd.groups import LEAVING_STATIC
+from logd.groups.requests import LEAVING
 from tests.unit.groups.rig import SESSION_MS, Coordinator, parts, topics
 
 

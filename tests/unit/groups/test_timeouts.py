@@ -5,7 +5,9 @@ import contextlib
 import pytest
 from logd_wire.errors import ErrorCode, RebalanceError
 
-from logd.groups import LEAVING, GroupEpoch, Heartbeat, TargetEpoch
+from logd.groups import Heartbeat
+from logd.groups.records import GroupEpoch, TargetEpoch
+from logd.groups.requests import LEAVING
 from tests.unit.groups.rig import GROUP, REBALANCE_MS, SESSION_MS, Coordinator, parts
 
 

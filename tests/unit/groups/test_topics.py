@@ -12,7 +12,7 @@ from logd_wire.errors import (
     InvalidTopicNameError,
 )
 
-from logd.groups import MemberKept
+from logd.groups.records import MemberKept
 from tests.unit.groups.rig import GROUP, Coordinator, parts, topics
 
 

@@ -14,7 +14,6 @@ from random import Random
 from logd_wire.errors import ErrorCode, LogdError
 
 from logd.groups import (
-    LEAVING,
     LEAVING_STATIC,
     Commit,
     Decision,
@@ -28,8 +27,9 @@ from logd.groups import (
     OffsetCommitted,
     Topics,
     TopicView,
-    key_of,
 )
+from logd.groups.records import key_of
+from logd.groups.requests import LEAVING
 from logd.model.ids import TopicPartitionId
 from tests.unit.groups.consumer import Consumer
 from tests.unit.groups.oracle import Oracle

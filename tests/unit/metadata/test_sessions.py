@@ -13,7 +13,6 @@ from logd_wire.errors import InvalidRequestError, StaleEpochError
 from logd.metadata import (
     ClusterImage,
     FenceNode,
-    Heartbeat,
     MetadataMachine,
     NodeSession,
     NodeSessions,
@@ -23,6 +22,7 @@ from logd.metadata import (
 )
 from logd.metadata.access_changes import AccessChanges
 from logd.metadata.image import AccessImage
+from logd.metadata.sessions import Heartbeat
 from logd.model.access import Mode
 from logd.model.ids import LogIndex, NodeId
 from tests.unit.metadata.samples import (

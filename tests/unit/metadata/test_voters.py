@@ -12,8 +12,8 @@ from logd.metadata import (
     VoterSet,
     image_records,
     replay,
-    stale_voters,
 )
+from logd.metadata.voters import stale_voters
 from logd.model.ids import DirectoryId, NodeId
 from tests.unit.metadata.samples import (
     NOW_MS,

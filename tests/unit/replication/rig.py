@@ -11,12 +11,12 @@ from logd.replication import (
     Assignment,
     Chunk,
     Diverges,
-    EndOffsetFor,
     FollowerAt,
-    LeaderEffect,
     PartitionLeader,
     ProposeIsr,
 )
+from logd.replication.divergence import EndOffsetFor
+from logd.replication.effects import LeaderEffect
 
 LEADER: Final = NodeId(1)
 LAG_MS: Final = 3_000

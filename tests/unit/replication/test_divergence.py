@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from logd.replication import Diverges, Fits, TooLow, check_position, truncation_offset
+from logd.replication import Diverges, Fits, check_position
+from logd.replication.divergence import TooLow, truncation_offset
 from tests.unit.replication.rig import epochs
 
 #: The leader's log: 10 to 20 of epoch 2, up to 30 of epoch 4, up to 40 of epoch 5.

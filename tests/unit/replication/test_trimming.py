@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from logd.replication import HighWatermarkMoved, OwnStart, Tick, TrimHolds
+from logd.replication import HighWatermarkMoved, OwnStart, Tick
+from logd.replication.effects import TrimHolds
 from tests.unit.replication.rig import assigned, at, leading, proposal, proposals
 
 

@@ -29,7 +29,6 @@ from logd.replication import (
     Diverges,
     Fits,
     FollowerAt,
-    FollowerEffect,
     FollowerEvent,
     HighWatermarkMoved,
     LeaderEvent,
@@ -44,14 +43,14 @@ from logd.replication import (
     RetryAt,
     SendPosition,
     Tick,
-    TooLow,
-    TrimHolds,
     Trimmed,
     TrimTo,
     Truncated,
     TruncateTo,
     check_position,
 )
+from logd.replication.divergence import TooLow
+from logd.replication.effects import FollowerEffect, TrimHolds
 from tests.unit.replication.keys import CHUNK_RECORDS, Record, check_deleted, check_kept, compacted
 from tests.unit.replication.node import Answer, Copy, Node, Position
 from tests.unit.replication.rig import LAG_MS, nodes

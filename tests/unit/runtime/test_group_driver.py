@@ -24,7 +24,6 @@ from logd_wire.limits import MIB
 
 from logd.groups import (
     Commit,
-    CurrentKey,
     CurrentMember,
     FetchOffsets,
     Forgotten,
@@ -32,7 +31,6 @@ from logd.groups import (
     GroupSettings,
     Heartbeat,
     HeartbeatReply,
-    MemberState,
     OffsetCommitted,
     OffsetKey,
     OffsetToCommit,
@@ -40,6 +38,7 @@ from logd.groups import (
     Topics,
     TopicView,
 )
+from logd.groups.records import CurrentKey, MemberState
 from logd.model.ids import NodeId, TopicId, TopicPartitionId
 from logd.runtime.groups.codec import decode_group_record
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver

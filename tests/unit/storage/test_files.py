@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from logd.storage import Entry, Files, MemoryFiles, RealFiles
-from logd.storage.files import remove_tree, write_atomic, write_plain
+from logd.storage import Files, MemoryFiles, RealFiles
+from logd.storage.files import Entry, remove_tree, write_atomic, write_plain
 from tests.unit.storage.kit import content_of
 
 
