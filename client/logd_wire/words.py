@@ -1,4 +1,4 @@
-"""Numbers in what is said to people, by client and node alike."""
+"""Numbers and texts in what is said to people, by client and node alike."""
 
 from __future__ import annotations
 
@@ -13,3 +13,8 @@ def printable(text: str) -> str:
     if text.isprintable():
         return text
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def shortened(text: str, length: int, mark: str = "…") -> str:
+    """`text` in at most `length` characters; it ends in `mark` if it was cut."""
+    return text if len(text) <= length else text[: max(length - len(mark), 0)] + mark[:length]

@@ -8,6 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Protocol, TypeVar
 
+from logd_proto.v1 import common_pb2
+from logd_wire.errors import NotCoordinatorError
+
+from logd.metadata import PartitionImage
 from logd.metadata.image import NodeImage
 from logd.model.ids import NodeId
 from logd.node.services import Services
@@ -56,3 +60,22 @@ class Edge:
     def address_of(self, node: NodeImage) -> str:
         """Where clients of this listener find the node."""
         return self.addresses.get(node.node_id, node.address)
+
+    def leader_hint(self, state: PartitionImage) -> common_pb2.LeaderHint:
+        return common_pb2.LeaderHint(
+            leader_id=state.leader_id,
+            leader_epoch=state.leader_epoch,
+            address=self._address_by_id(state.leader_id),
+        )
+
+    async def redirecting(self, work: Awaitable[T]) -> T:
+        """The answer; a refusal says where clients of this listener find the coordinator."""
+        try:
+            return await work
+        except NotCoordinatorError as error:
+            error.leader_address = self._address_by_id(NodeId(error.leader_id))
+            raise
+
+    def _address_by_id(self, node_id: NodeId) -> str:
+        node = self.services.cluster.node_of(node_id)
+        return "" if node is None else self.address_of(node)

@@ -11,8 +11,9 @@ from typing import Final
 
 import grpc
 from logd_proto.v1 import common_pb2
-from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, error_for
+from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 from logd_wire.http2.status import ERROR_TRAILER
+from logd_wire.words import shortened
 
 #: Characters that one error may carry: trailers share the 8 KiB of a call's metadata, and one
 #: response may carry thousands of errors.
@@ -106,8 +107,8 @@ def to_proto(error: LogdError) -> common_pb2.Error:
     """Return the message form; texts are cut to what one answer may carry."""
     message = common_pb2.Error(
         code=error.code,
-        message=_cut(error.message, MESSAGE_CHARACTERS_MAX),
-        hint=_cut(error.hint, HINT_CHARACTERS_MAX),
+        message=shortened(error.message, MESSAGE_CHARACTERS_MAX),
+        hint=shortened(error.hint, HINT_CHARACTERS_MAX),
         retriable=error.retriable,
         next_offset=error.next_offset,
     )
@@ -116,23 +117,6 @@ def to_proto(error: LogdError) -> common_pb2.Error:
         message.leader.leader_epoch = error.leader_epoch
         message.leader.address = error.leader_address
     return message
-
-
-def from_proto(message: common_pb2.Error, *, broker: str | None = None) -> LogdError:
-    """Return the exception form; `broker` is the address that it came from."""
-    error = error_for(
-        message.code,
-        message.message,
-        hint=message.hint,
-        broker=broker,
-        retriable=message.retriable,
-        next_offset=message.next_offset,
-    )
-    if isinstance(error, NotLeaderError) and message.HasField("leader"):
-        error.leader_id = message.leader.leader_id
-        error.leader_epoch = message.leader.leader_epoch
-        error.leader_address = message.leader.address
-    return error
 
 
 def trailers(error: LogdError) -> tuple[tuple[str, bytes], ...]:
@@ -148,12 +132,4 @@ def details_of(error: LogdError) -> str:
     """
     hint = f" ({error.hint})" if error.hint else ""
     text = (error.message + hint).encode("ascii", "backslashreplace").decode()
-    return (
-        text if len(text) <= DETAILS_CHARACTERS_MAX else text[: DETAILS_CHARACTERS_MAX - 3] + "..."
-    )
-
-
-def _cut(text: str, characters_max: int) -> str:
-    if len(text) <= characters_max:
-        return text
-    return text[: characters_max - 1] + "…"
+    return shortened(text, DETAILS_CHARACTERS_MAX, "...")

@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
-from typing import TypeVar
+from logd_proto.v1 import group_pb2
+from logd_wire.errors import LogdError
 
-from logd_proto.v1 import common_pb2, group_pb2
-from logd_wire.errors import LogdError, NotCoordinatorError
-
-from logd.metadata import PartitionImage
-from logd.model.ids import NodeId
 from logd.node.caller import Caller
 from logd.rpc import group_values as values
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.runtime.groups.lag import Lag
 from logd.runtime.pacing import Pacer
-
-T = TypeVar("T")
 
 
 class GroupHandlers:
@@ -28,25 +21,6 @@ class GroupHandlers:
         self._groups = edge.services.groups
         self._name = edge.services.topics.name_of
 
-    async def _answered(self, work: Awaitable[T]) -> T:
-        """The answer; a refusal says where clients of this listener find the coordinator."""
-        try:
-            return await work
-        except NotCoordinatorError as error:
-            error.leader_address = self._address_of(NodeId(error.leader_id))
-            raise
-
-    def _address_of(self, node_id: NodeId) -> str:
-        node = self._edge.services.cluster.node_of(node_id)
-        return "" if node is None else self._edge.address_of(node)
-
-    def _hint(self, state: PartitionImage) -> common_pb2.LeaderHint:
-        return common_pb2.LeaderHint(
-            leader_id=state.leader_id,
-            leader_epoch=state.leader_epoch,
-            address=self._address_of(state.leader_id),
-        )
-
     # --- members and consumers ---------------------------------------------------------------
 
     async def find_coordinator(
@@ -54,14 +28,14 @@ class GroupHandlers:
     ) -> group_pb2.FindCoordinatorResponse:
         """Say who coordinates; makes the groups' topic where there is none."""
         state = await self._groups.find(caller, request.group_id)
-        return group_pb2.FindCoordinatorResponse(coordinator=self._hint(state))
+        return group_pb2.FindCoordinatorResponse(coordinator=self._edge.leader_hint(state))
 
     async def heartbeat(
         self, request: group_pb2.GroupHeartbeatRequest, caller: Caller
     ) -> group_pb2.GroupHeartbeatResponse:
         """What a member says, and what it is told."""
         owned = values.by_topic(request.owned.topics) if request.HasField("owned") else None
-        reply = await self._answered(
+        reply = await self._edge.redirecting(
             self._groups.heartbeat(caller, values.heartbeat(request), owned, request.max_wait_ms)
         )
         return values.heartbeat_message(reply, self._name)
@@ -70,7 +44,7 @@ class GroupHandlers:
         self, request: group_pb2.CommitOffsetsRequest, caller: Caller
     ) -> group_pb2.CommitOffsetsResponse:
         """Store offsets, each answered on its own."""
-        outcomes = await self._answered(self._groups.commit(caller, values.commit(request)))
+        outcomes = await self._edge.redirecting(self._groups.commit(caller, values.commit(request)))
         return group_pb2.CommitOffsetsResponse(outcomes=map(_outcome, outcomes))
 
     async def fetch_offsets(
@@ -78,7 +52,7 @@ class GroupHandlers:
     ) -> group_pb2.FetchOffsetsResponse:
         """Read committed offsets."""
         wanted = values.by_topic(request.topics) if request.topics else None
-        offsets = await self._answered(
+        offsets = await self._edge.redirecting(
             self._groups.fetch_offsets(
                 caller,
                 request.group_id,
@@ -118,7 +92,7 @@ class GroupHandlers:
         self, request: group_pb2.DescribeGroupRequest, caller: Caller
     ) -> group_pb2.DescribeGroupResponse:
         """Members, assignments and state."""
-        group, state = await self._answered(self._groups.describe(caller, request.group_id))
+        group, state = await self._edge.redirecting(self._groups.describe(caller, request.group_id))
         return group_pb2.DescribeGroupResponse(
             group_id=group.group_id,
             state=group.state,
@@ -129,14 +103,14 @@ class GroupHandlers:
                 values.member_message(member, self._name)
                 async for member in Pacer(self._edge.clock).each(group.members)
             ],
-            coordinator=self._hint(state),
+            coordinator=self._edge.leader_hint(state),
         )
 
     async def group_lag(
         self, request: group_pb2.GroupLagRequest, caller: Caller
     ) -> group_pb2.GroupLagResponse:
         """How far a group is behind."""
-        found = await self._answered(self._groups.lag(caller, request.group_id))
+        found = await self._edge.redirecting(self._groups.lag(caller, request.group_id))
         return await self._lag_response(found, Pacer(self._edge.clock))
 
     async def _lag_response(self, found: list[Lag], pacer: Pacer) -> group_pb2.GroupLagResponse:
@@ -152,14 +126,14 @@ class GroupHandlers:
     ) -> group_pb2.DeleteOffsetsResponse:
         """Forget offsets of partitions that nobody reads."""
         topics = values.by_topic(request.topics)
-        await self._answered(self._groups.delete_offsets(caller, request.group_id, topics))
+        await self._edge.redirecting(self._groups.delete_offsets(caller, request.group_id, topics))
         return group_pb2.DeleteOffsetsResponse()
 
     async def delete_group(
         self, request: group_pb2.DeleteGroupRequest, caller: Caller
     ) -> group_pb2.DeleteGroupResponse:
         """Forget an empty group."""
-        await self._answered(self._groups.delete(caller, request.group_id))
+        await self._edge.redirecting(self._groups.delete(caller, request.group_id))
         return group_pb2.DeleteGroupResponse()
 
     async def describe_config(

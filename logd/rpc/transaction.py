@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
-from typing import TypeVar
-
 from logd_proto.v1 import common_pb2
 from logd_proto.v1 import transaction_pb2 as pb
-from logd_wire.errors import NotCoordinatorError
 
-from logd.model.ids import NodeId
 from logd.model.transactions import ProducerEpoch
 from logd.node.caller import Caller
 from logd.rpc.edge import Edge
 from logd.runtime.pacing import Pacer
 from logd.transactions import Description
-
-T = TypeVar("T")
 
 
 class TransactionHandlers:
@@ -26,28 +19,12 @@ class TransactionHandlers:
         self._edge = edge
         self._transactions = edge.services.transactions
 
-    async def _answered(self, work: Awaitable[T]) -> T:
-        """The answer; a refusal says where clients of this listener find the coordinator."""
-        try:
-            return await work
-        except NotCoordinatorError as error:
-            error.leader_address = self._address_of(NodeId(error.leader_id))
-            raise
-
-    def _address_of(self, node_id: NodeId) -> str:
-        node = self._edge.services.cluster.node_of(node_id)
-        return "" if node is None else self._edge.address_of(node)
-
     async def find_coordinator(
         self, request: pb.FindTransactionCoordinatorRequest, caller: Caller
     ) -> pb.FindTransactionCoordinatorResponse:
         """Say who coordinates."""
         state = await self._transactions.find(caller, request.transactional_id)
-        hint = common_pb2.LeaderHint(
-            leader_id=state.leader_id,
-            leader_epoch=state.leader_epoch,
-            address=self._address_of(state.leader_id),
-        )
+        hint = self._edge.leader_hint(state)
         return pb.FindTransactionCoordinatorResponse(coordinator=hint)
 
     async def initialize(
@@ -55,7 +32,7 @@ class TransactionHandlers:
     ) -> pb.InitTransactionsResponse:
         """Take an id over."""
         said = _producer(request.producer) if request.HasField("producer") else None
-        producer, last = await self._answered(
+        producer, last = await self._edge.redirecting(
             self._transactions.initialize(
                 caller, request.transactional_id, request.timeout_ms, said
             )
@@ -69,7 +46,7 @@ class TransactionHandlers:
         self, request: pb.EndTransactionRequest, caller: Caller
     ) -> pb.EndTransactionResponse:
         """Commit or abort."""
-        producer = await self._answered(
+        producer = await self._edge.redirecting(
             self._transactions.end(
                 caller, request.transactional_id, _producer(request.producer), commit=request.commit
             )
@@ -90,14 +67,18 @@ class TransactionHandlers:
         self, request: pb.DescribeTransactionRequest, caller: Caller
     ) -> pb.DescribeTransactionResponse:
         """The state of one id."""
-        found = await self._answered(self._transactions.describe(caller, request.transactional_id))
+        found = await self._edge.redirecting(
+            self._transactions.describe(caller, request.transactional_id)
+        )
         return pb.DescribeTransactionResponse(transaction=self._description(found))
 
     async def abort(
         self, request: pb.AbortTransactionRequest, caller: Caller
     ) -> pb.AbortTransactionResponse:
         """Abort the ongoing transaction of an id."""
-        aborted = await self._answered(self._transactions.abort(caller, request.transactional_id))
+        aborted = await self._edge.redirecting(
+            self._transactions.abort(caller, request.transactional_id)
+        )
         return pb.AbortTransactionResponse(aborted=aborted)
 
     def _description(self, found: Description) -> pb.TransactionDescription:

@@ -9,6 +9,7 @@ from contextvars import Context
 from typing import Any, Protocol
 
 from google.protobuf.message import Message
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import common_pb2
 from logd_wire.errors import (
     ErrorCode,
@@ -22,7 +23,7 @@ from logd_wire.joined import Outgoing
 from logd.node.admission import shutting_down
 from logd.node.caller import Caller
 from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, UnaryMethod
-from logd.rpc.errors import from_proto, to_proto
+from logd.rpc.errors import to_proto
 from logd.rpc.parsing import parse_request
 
 #: Behind the method's name where an error travels instead of a response.

@@ -12,6 +12,7 @@ from typing import Any, TypeVar, cast
 import grpc
 import grpc.aio
 from google.protobuf.message import Message
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire.errors import LogdError
 from logd_wire.http2.status import ERROR_TRAILER
@@ -21,7 +22,6 @@ from logd.node.admission import CallLimits
 from logd.node.services import Services
 from logd.rpc.api import Methods
 from logd.rpc.edge import Edge, ThreadOffload
-from logd.rpc.errors import from_proto
 from logd.rpc.methods import SERVICES, build_methods
 from logd.rpc.server import RpcServer
 from logd.runtime.adapters import SystemClock

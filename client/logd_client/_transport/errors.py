@@ -40,7 +40,7 @@ _PROXY_HINTS: Final = {
 }
 
 
-def from_proto(message: common_pb2.Error, *, broker: str | None) -> LogdError:
+def from_proto(message: common_pb2.Error, *, broker: str | None = None) -> LogdError:
     """Return the exception; `broker` is the address that sent it."""
     error = error_for(
         message.code,
@@ -57,16 +57,11 @@ def from_proto(message: common_pb2.Error, *, broker: str | None) -> LogdError:
     return error
 
 
-def from_trailer(data: bytes, *, broker: str | None) -> LogdError:
-    """Return the exception inside of the trailer of a failed call."""
-    return from_proto(common_pb2.Error.FromString(data), broker=broker)
-
-
 def translate(status: Status, address: str, method: str) -> LogdError:
     """The node's own error where there is one; else what happened to the connection."""
     if status.error is not None:
         with contextlib.suppress(DecodeError):
-            return from_trailer(status.error, broker=address)
+            return from_proto(common_pb2.Error.FromString(status.error), broker=address)
     details = printable(status.details) or status.code.name
     if status.code is Code.DEADLINE_EXCEEDED:
         return TimeoutError(f"no answer to {method} in time", broker=address)

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Final
 
-from logd_wire.words import printable
+from logd_wire.words import printable, shortened
 
 from logd.cli.options import Invocation
 from logd.reports.times import format_time
@@ -31,12 +31,6 @@ _TRACE_HEAD: Final = 49
 _TRACE_TAIL: Final = 50
 
 
-def _cut(text: str) -> str:
-    if len(text) <= VALUE_CHARACTERS_MAX:
-        return text
-    return text[: VALUE_CHARACTERS_MAX - 1] + "…"
-
-
 def _message(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
@@ -49,18 +43,18 @@ def _fields(record: logging.LogRecord) -> Iterator[tuple[str, Any]]:
     """What was passed as `extra=`: plain values as they are, everything else as text."""
     own = ((name, value) for name, value in vars(record).items() if name not in _STANDARD)
     for name, value in itertools.islice(own, _FIELDS_MAX):
-        yield _cut(name), _plain(value)
+        yield shortened(name, VALUE_CHARACTERS_MAX), _plain(value)
 
 
 def _plain(value: Any) -> Any:
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, int):
-        return int(value) if abs(value) < 2**63 else _cut(hex(value))
+        return int(value) if abs(value) < 2**63 else shortened(hex(value), VALUE_CHARACTERS_MAX)
     if isinstance(value, float) and math.isfinite(value):
         return float(value)
     try:
-        return _cut(str(value))
+        return shortened(str(value), VALUE_CHARACTERS_MAX)
     except Exception:
         return f"<{type(value).__name__}>"
 
@@ -72,7 +66,7 @@ def _trace(formatter: logging.Formatter, record: logging.LogRecord) -> list[str]
     lines = formatter.formatException(record.exc_info).split("\n")
     if len(lines) > _TRACE_HEAD + 1 + _TRACE_TAIL:
         lines[_TRACE_HEAD:-_TRACE_TAIL] = ["…"]
-    return [_cut(line) for line in lines]
+    return [shortened(line, VALUE_CHARACTERS_MAX) for line in lines]
 
 
 class JsonFormatter(logging.Formatter):
@@ -89,8 +83,8 @@ class JsonFormatter(logging.Formatter):
         document: dict[str, Any] = {
             "ts": format_time(round(record.created * 1000)),
             "level": record.levelname.lower(),
-            "logger": _cut(record.name),
-            "event": _cut(_message(record)),
+            "logger": shortened(record.name, VALUE_CHARACTERS_MAX),
+            "event": shortened(_message(record), VALUE_CHARACTERS_MAX),
             **self._common,
         }
         for name, value in _fields(record):
@@ -107,7 +101,10 @@ class ConsoleFormatter(logging.Formatter):
         moment = self.formatTime(record, "%H:%M:%S")
         fields = "".join(f" {name}={value}" for name, value in _fields(record))
         head = f"{moment}.{record.msecs:03.0f} {record.levelname:<7} "
-        lines = [f"{head}{_cut(_message(record))}{fields}", *_trace(self, record)]
+        lines = [
+            f"{head}{shortened(_message(record), VALUE_CHARACTERS_MAX)}{fields}",
+            *_trace(self, record),
+        ]
         return "\n".join(map(printable, lines))
 
 

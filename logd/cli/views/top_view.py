@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from typing import Any, Final
 
-from logd_wire.words import counted, printable
+from logd_wire.words import counted, printable, shortened
 
 from logd.model.units import rough_duration
 from logd.reports.activity import Activity, GroupFigures, QueueFigures, activity_document
@@ -72,7 +72,10 @@ def frame(
             header[0] += f" ({share} of {totals[title]:,})"
         head, *body = _columns(header, rows[:share], size.columns)
         lines += [("", ""), (head, _BOLD), *((row, _DIM * bool(seen.unreachable)) for row in body)]
-    cut = [(_clipped(printable(text), size.columns), color) for text, color in lines[: size.lines]]
+    cut = [
+        (shortened(printable(text), size.columns, "..."), color)
+        for text, color in lines[: size.lines]
+    ]
     return [f"\x1b[{color}m{text}\x1b[0m" if color and colored else text for text, color in cut]
 
 
@@ -121,15 +124,13 @@ def _columns(header: list[str], rows: list[list[Any]], width: int) -> list[str]:
     widths[0] = min(widths[0], max(width - sum(each + 2 for each in widths[1:]), _NAME_WIDTH_MIN))
     return [
         "  ".join(
-            _clipped(cell, size).ljust(size) if not index or name in _WORDS else cell.rjust(size)
+            shortened(cell, size, "...").ljust(size)
+            if not index or name in _WORDS
+            else cell.rjust(size)
             for index, (name, cell, size) in enumerate(zip(header, row, widths, strict=True))
         ).rstrip()
         for row in cells
     ]
-
-
-def _clipped(text: str, width: int) -> str:
-    return text if len(text) <= width else text[: max(width - 3, 0)] + "..."[:width]
 
 
 class _Cells:

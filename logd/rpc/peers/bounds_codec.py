@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.node.checks import INT32_MAX
 from logd.node.incidents import presentable
-from logd.rpc.errors import from_proto, to_proto
+from logd.rpc.errors import to_proto
 from logd.rpc.peers import values
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
 

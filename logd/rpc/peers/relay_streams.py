@@ -7,6 +7,7 @@ from functools import cache
 from typing import Final, TypeVar, cast, get_args
 
 from logd_client._transport.api import Channel
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire import read_header
 from logd_wire.errors import LogdError
@@ -14,7 +15,7 @@ from logd_wire.limits import MIB
 
 from logd.model.work import TIMEOUT_MS_MAX, TIMEOUT_MS_MIN, WorkResponse
 from logd.rpc.api import ServerStream
-from logd.rpc.errors import from_proto, to_proto
+from logd.rpc.errors import to_proto
 from logd.rpc.peers.codec import RELAY
 from logd.rpc.peers.parts import after_parts, is_large, parts_of
 from logd.rpc.peers.values import decode_sender, encode_sender, malformed

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.flat import RawMessage, flat_layout, pack_flat, unpack_flat
 from logd_wire.joined import JoinedMessage, Outgoing
@@ -16,7 +17,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX
 
 from logd.model.ids import LeaderEpoch, TopicId, TopicPartitionId
 from logd.node.checks import INT32_MAX
-from logd.rpc.errors import from_proto, to_proto
+from logd.rpc.errors import to_proto
 from logd.rpc.peers import values
 from logd.rpc.peers.codec import Route
 from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, assert_never
 
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
 
@@ -19,7 +20,7 @@ from logd.model.transactions import (
 )
 from logd.node.checks import INT32_MAX
 from logd.node.incidents import presentable
-from logd.rpc.errors import from_proto, to_proto
+from logd.rpc.errors import to_proto
 from logd.rpc.peers import values
 from logd.runtime.peers import (
     ADDITIONS_MAX,

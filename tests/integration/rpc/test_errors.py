@@ -10,6 +10,7 @@ import grpc.aio
 import pytest
 from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
+from logd_client._transport.errors import from_proto
 from logd_proto.v1 import admin_pb2, common_pb2, log_pb2
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import (
@@ -21,7 +22,7 @@ from logd_wire.errors import (
 )
 
 from logd.node.incidents import presentable
-from logd.rpc.errors import details_of, from_proto, status_of, to_proto, trailers
+from logd.rpc.errors import details_of, status_of, to_proto, trailers
 from tests.support.rpc_broker import frame
 from tests.support.rpc_server import (
     ADMIN,
