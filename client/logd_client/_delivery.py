@@ -15,7 +15,7 @@ from logd_wire.errors import (
     LogdError,
     TimeoutError,
 )
-from logd_wire.shield import shield
+from logd_wire.shield import shield, wake
 
 from logd_client import _fork, _threads
 from logd_client._io_thread import check_uninterrupted, wait_event
@@ -268,7 +268,7 @@ async def await_batch(batch: ProducerBatch, timeout_s: float | None = None) -> N
         waiting = future
         batch.add_done_callback(lambda _: _resolve_on(loop, waiting), lock)
         if timeout_s is not None:
-            timer = loop.call_later(timeout_s, _resolve, future)
+            timer = loop.call_later(timeout_s, wake, future)
             future.add_done_callback(lambda _: timer.cancel())
     # Shielded: one waiter that is cancelled must not cancel the others.
     await shield(future)
@@ -276,12 +276,7 @@ async def await_batch(batch: ProducerBatch, timeout_s: float | None = None) -> N
 
 def _resolve_on(loop: asyncio.AbstractEventLoop, future: asyncio.Future[None]) -> None:
     try:
-        loop.call_soon_threadsafe(_resolve, future)
+        loop.call_soon_threadsafe(wake, future)
     except RuntimeError:
         # The loop that waited was closed: nobody is left to be told.
         return
-
-
-def _resolve(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)

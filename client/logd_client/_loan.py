@@ -26,6 +26,7 @@ from typing import Final
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
 from logd_wire.platform.sockets import CAN_POLL, poller
+from logd_wire.shield import wake
 
 from logd_client import _fork, _threads
 from logd_client._core.metadata import Leader
@@ -211,7 +212,7 @@ class SocketLoan:
                 news = self._news = loop.create_future()
                 if self._is_over:
                     return
-                loop.add_reader(stream.descriptor, _resolve, news)
+                loop.add_reader(stream.descriptor, wake, news)
                 try:
                     await news
                 finally:
@@ -294,7 +295,7 @@ class SocketLoan:
         if (news := self._news) is not None and not news.done():
             # Its loop may be closed.
             with contextlib.suppress(RuntimeError):
-                news.get_loop().call_soon_threadsafe(_resolve, news)
+                news.get_loop().call_soon_threadsafe(wake, news)
         return LoanResult(self._positions.copy(), batch)
 
     def __del__(self) -> None:
@@ -307,8 +308,3 @@ def new_loan(engine: ProducerEngine, ask_back: Callable[[], object]) -> Loan | N
     with contextlib.suppress(OSError):
         return SocketLoan(engine, ask_back) if CAN_POLL and not _threads.are_green() else None
     return None
-
-
-def _resolve(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)

@@ -27,7 +27,7 @@ pem             certificates and keys as people save them
 scram           what a cluster stores in place of a password
 security_names  the names of a client's security options
 deferred        work of an import that waits for the first use
-shield          waits for work that goes on when its caller is cancelled
+shield          waiting and waking, where the one who waits may be cancelled
 uptime          the clock that a consumer reads for each record
 """
 

@@ -26,6 +26,7 @@ from logd_wire.batch import (
 from logd_wire.checksum import crc32c
 from logd_wire.compression import Compression, check_supported, compress
 from logd_wire.errors import ErrorCode, InvalidRecordError, RecordTooLargeError
+from logd_wire.joined import varint as unsigned_varint
 from logd_wire.limits import (
     BATCH_BYTES_MAX,
     BATCH_HEADER_BYTES,
@@ -51,13 +52,7 @@ _DELTA_TABLE_SIZE: Final = 1024
 
 def varint(value: int) -> bytes:
     """Encode a signed number: zigzag, seven bits a byte, lowest first."""
-    rest = value << 1 if value >= 0 else ~(value << 1)
-    encoded = bytearray()
-    while rest > 0x7F:
-        encoded.append(rest & 0x7F | 0x80)
-        rest >>= 7
-    encoded.append(rest)
-    return bytes(encoded)
+    return unsigned_varint(value << 1 if value >= 0 else ~(value << 1))
 
 
 def _varint_of_three(value: int) -> bytes:

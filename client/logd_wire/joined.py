@@ -80,6 +80,9 @@ def field_of(number: int, *parts: bytes) -> tuple[bytes, ...]:
 
 
 def varint(value: int) -> bytes:
+    """Encode an unsigned number: seven bits a byte, lowest first."""
+    if value <= 0x7F:
+        return value.to_bytes()
     encoded = bytearray()
     while value > 0x7F:
         encoded.append(value & 0x7F | 0x80)

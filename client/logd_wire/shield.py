@@ -1,4 +1,4 @@
-"""Waiting for work that goes on when the one who waits is cancelled."""
+"""Waiting and waking, where the one who waits may be cancelled."""
 
 from __future__ import annotations
 
@@ -28,3 +28,9 @@ def shield(work: Awaitable[T]) -> asyncio.Future[T]:
     shared.add_done_callback(pass_on)
     own.add_done_callback(lambda _: shared.remove_done_callback(pass_on))
     return own
+
+
+def wake(waiter: asyncio.Future[None] | None) -> None:
+    """Let the task that awaits `waiter` go on, if one still does."""
+    if waiter is not None and not waiter.done():
+        waiter.set_result(None)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-import time
 from typing import Final
+
+from logd_wire.platform.clock import wall_ms
 
 from logd.console.typed import plain
 from logd.console.web import Problem
@@ -22,10 +23,6 @@ _MOMENT: Final = re.compile(
     r"(?(zone)|(?: ?(?:Z|UTC|GMT))?)",
     re.ASCII,
 )
-
-
-def now_ms() -> int:
-    return time.time_ns() // 10**6
 
 
 def spelled(text: str) -> str:
@@ -63,7 +60,7 @@ def _bound(text: str) -> str | None:
 def selection_of(text: str) -> Selection:
     """The meaning of a place that is `spelled`. Raises Problem."""
     try:
-        selection = parse_selection(text, now_ms())
+        selection = parse_selection(text, wall_ms())
     except (ValueError, OverflowError):
         selection = None
     if selection is None or any(abs(bound.value) >= 2**62 for bound in selection.bounds()):

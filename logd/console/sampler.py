@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -17,6 +16,7 @@ from logd_wire.errors import (
     NetworkError,
     UnknownTopicError,
 )
+from logd_wire.platform.clock import wall_ms
 
 from logd.reports.activity import Activity, Failure, QueueSample, is_queue
 from logd.reports.history import SPAN_MS, STEP_MS
@@ -41,10 +41,6 @@ _NODE_ANSWER_S: Final = 2.8
 _QUEUES_AT_ONCE: Final = 8
 _QUEUES_S_MAX: Final = 20.0
 _ERROR_CHARACTERS_MAX: Final = 200
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 class _Part:
@@ -75,7 +71,7 @@ class Sampler:
     of that.
     """
 
-    def __init__(self, admin: Admin, wall_ms: Callable[[], int] = _now_ms) -> None:
+    def __init__(self, admin: Admin, wall_ms: Callable[[], int] = wall_ms) -> None:
         self._wall_ms = wall_ms
         self._admin = admin
         self._seen = Activity()

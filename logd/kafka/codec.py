@@ -19,6 +19,7 @@ from itertools import count, groupby
 from struct import Struct
 from typing import Any, Final, Literal, NamedTuple
 
+from logd_wire.joined import varint
 from logd_wire.records import Buffer
 
 from logd.kafka import primitives
@@ -29,7 +30,6 @@ from logd.kafka.primitives import (
     INT32,
     STRING_BYTES_MAX,
     encoded_length,
-    encoded_varint,
 )
 from logd.kafka.schema import Field, Schema
 from logd.runtime.pacing import Pausing
@@ -321,7 +321,7 @@ class _WriteSource(_Source):
         self._add(f"size = {size}")
         if self._flexible:
             self._add("if size < 127: out.append(size + 1)")
-            self._add("else: out += encoded_varint(size + 1)")
+            self._add("else: out += varint(size + 1)")
         else:
             self._pack(_length_of(field), "size")
 
@@ -376,5 +376,5 @@ def _encoded_tags(tagged: list[tuple[int, Codec]], fields: Fields) -> bytes:
         default = codec.field.default
         if (value := fields.get(codec.field.name, default)) != default and value != []:
             encoded = codec.encode(value)
-            written.append(encoded_varint(tag) + encoded_varint(len(encoded)) + encoded)
-    return encoded_varint(len(written)) + b"".join(written)
+            written.append(varint(tag) + varint(len(encoded)) + encoded)
+    return varint(len(written)) + b"".join(written)

@@ -6,6 +6,7 @@ from struct import Struct
 from typing import Final
 
 from logd_wire.errors import InvalidRequestError
+from logd_wire.joined import varint
 from logd_wire.limits import KIB
 from logd_wire.records import Buffer
 
@@ -17,7 +18,6 @@ STRING_BYTES_MAX: Final = 2**15 - 1
 ELEMENTS_MAX: Final = 100_000
 #: A smaller value is cheaper to copy than to pass on as a buffer of its own.
 COPIED_BYTES_MAX: Final = 16 * KIB
-_ONE_BYTE: Final = tuple(bytes([value]) for value in range(0x80))
 
 
 class MalformedError(InvalidRequestError):
@@ -68,14 +68,6 @@ def read_tags(data: Buffer, at: int, left: int) -> tuple[dict[int, Buffer], int,
     return found, at, left - count
 
 
-def encoded_varint(value: int) -> bytes:
-    encoded = b""
-    while value > 0x7F:
-        encoded += (value & 0x7F | 0x80).to_bytes()
-        value >>= 7
-    return encoded + _ONE_BYTE[value]
-
-
 def encoded_length(layout: Struct, value: int, flexible: bool) -> bytes:
     """The length of a string, of bytes or of an array; -1 for null."""
-    return encoded_varint(value + 1) if flexible else layout.pack(value)
+    return varint(value + 1) if flexible else layout.pack(value)

@@ -78,3 +78,7 @@ def _parse_peer(text: str) -> PeerAddress:
     if not address:
         raise InvalidConfigError(f"node {number} has no address", hint=_FORM)
     return PeerAddress(NodeId(int(number)), address)
+
+
+def with_port(address: str, port: int) -> str:
+    return f"{address.rpartition(':')[0]}:{port}"

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from logd_wire.errors import ConfigError
 
-from logd.model.addresses import host_of
+from logd.model.addresses import host_of, with_port
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig
 from logd.platform.ports import check_not_served
@@ -75,7 +75,7 @@ class Reserved:
                 return address
             raise _unavailable(setting, address, error) from error
         self._sockets[setting] = [bound]
-        return _with_port(address, bound.getsockname()[1])
+        return with_port(address, bound.getsockname()[1])
 
     def _for_clients(self, setting: str, at: ListenersSection) -> str:
         address: str = getattr(at, setting)
@@ -89,7 +89,7 @@ class Reserved:
         try:
             held = self._hold(setting, at.wanted(setting), listen=True)
         except ConfigError:
-            held = self._hold(setting, _with_port(address, 0), listen=alone)
+            held = self._hold(setting, with_port(address, 0), listen=alone)
         if held != address:
             self.taken[setting] = address
         return held
@@ -104,7 +104,7 @@ class Reserved:
             # Some clients resolve `localhost` to ::1 and try nothing else.
             with suppress(OSError):
                 sockets.append(self._bind(f"[::1]:{port}", listen=listen))
-        return _with_port(address, port)
+        return with_port(address, port)
 
     def _bind(self, address: str, *, listen: bool) -> socket.socket:
         port = int(address.rpartition(":")[2])
@@ -150,7 +150,3 @@ def _unavailable(setting: str, address: str, error: OSError) -> ConfigError:
 def choosing(setting: str) -> str:
     """What chooses the address of a listener."""
     return f"{'--port or ' if setting == 'grpc' else ''}listeners.{setting} chooses another"
-
-
-def _with_port(address: str, port: int) -> str:
-    return f"{address.rpartition(':')[0]}:{port}"

@@ -17,6 +17,7 @@ from urllib.parse import unquote
 import grpc
 import grpc.aio
 from logd_wire.errors import AuthError, LogdError
+from logd_wire.shield import wake
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import CertificateNames
@@ -127,17 +128,13 @@ class GrpcStreamCall(GrpcCall):
 
     def stop(self) -> None:
         self._stopped = True
-        self._wake()
-
-    def _wake(self) -> None:
-        if self._news is not None and not self._news.done():
-            self._news.set_result(None)
+        wake(self._news)
 
     def _has_read(self, reading: asyncio.Task[bytes | None]) -> None:
         # One that is under way when the call ends fails after nobody waits for it.
         if not reading.cancelled():
             reading.exception()
-        self._wake()
+        wake(self._news)
 
     async def receive(self, take: Take | None = None) -> bytes | None:
         if self._reading is None:

@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Coroutine
 from functools import cached_property
 from typing import Any, Protocol, TypeVar
 
+from logd_wire.shield import wake
+
 T = TypeVar("T")
 
 
@@ -64,8 +66,7 @@ class Wake:
         return self._waiter
 
     def set(self) -> None:
-        if self._waiter is not None and not self._waiter.done():
-            self._waiter.set_result(None)
+        wake(self._waiter)
 
     def set_by(self, deadline_ms: int) -> None:
         """Call `set` when the monotonic clock has reached `deadline_ms`, or earlier."""
@@ -101,16 +102,13 @@ class Level:
         """The number is now `number`: wake those who waited for it or less."""
         waiting = self._waiting
         while waiting and waiting[0][0] <= number:
-            future = heapq.heappop(waiting)[2]
-            if not future.done():
-                future.set_result(None)
+            wake(heapq.heappop(waiting)[2])
 
     def release(self) -> None:
         """Wake everybody, because the number will not grow any further."""
         waiting, self._waiting = self._waiting, []
         for _, _, future in sorted(waiting, key=lambda each: each[1]):
-            if not future.done():
-                future.set_result(None)
+            wake(future)
 
 
 async def within(future: asyncio.Future[T], timeout_ms: float) -> T:

@@ -19,3 +19,8 @@ else:
     def uptime_ms() -> float:
         """`time.monotonic` would leave a suspend out, on Linux and on macOS."""
         return time.clock_gettime(_CLOCK) * 1000
+
+
+def wall_ms() -> int:
+    """Milliseconds since the Unix epoch; they may jump."""
+    return time.time_ns() // 1_000_000

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import AuthError, BootstrapError, LogdError, NetworkError
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.actions.quorum_check import which_answer
 from logd.cli.connection.connect import open_admin, security_options, start_time_limit
@@ -61,7 +62,7 @@ def ask_cluster(invocation: Invocation) -> Health:
             open_admin(invocation, request_timeout_ms=_ASK_MS) as admin,
         ):
             listed = admin.list_transactions(only_open=True)
-            health = with_transactions(health, listed, time.time_ns() // 1_000_000)
+            health = with_transactions(health, listed, wall_ms())
     return health
 
 

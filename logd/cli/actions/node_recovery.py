@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Final
 
 from logd_client import Admin
 from logd_wire.errors import ConfigError, InvalidRequestError, LogdError
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.cli.connection.connect import security_options
@@ -55,7 +55,7 @@ def recover(invocation: Invocation, data_dir: Path, *, dry_run: bool, accepted: 
         if not accepted:
             raise UsageProblem("nothing was changed: to go on, add --accept-data-loss")
         confirm(invocation, f"Let node {number} go on alone? This cannot be undone.")
-        recovery.carry_out(os.urandom(RECOVERY_ID_BYTES), time.time_ns() // 1_000_000)
+        recovery.carry_out(os.urandom(RECOVERY_ID_BYTES), wall_ms())
     invocation.say(f"node {number} is recovered; next: start it with the settings that it had")
     if recovery.others:
         invocation.say(

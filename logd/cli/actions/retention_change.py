@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from logd_client import Admin, TopicPartition
 from logd_wire.errors import LogdError
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.actions.topic_trim import check_same_topic
 from logd.cli.connection.connect import open_admin, open_consumer
@@ -62,7 +62,7 @@ def _patience_ms(invocation: Invocation) -> float:
 
 def _offsets(invocation: Invocation, cut: RetentionCut) -> dict[int, int]:
     """A failure must not stop a change that frees a disk; all records then count as expired."""
-    if times := cut.times(int(time.time() * 1000)):
+    if times := cut.times(wall_ms()):
         wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
         with (
             suppress(LogdError),

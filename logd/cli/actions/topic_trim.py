@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.cli.actions.range_reader import offset_of_last
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def parse_before(text: str) -> Bound:
     """The place behind `--before`. Raises UsageProblem."""
     try:
-        selection = parse_selection(text, _now_ms())
+        selection = parse_selection(text, wall_ms())
     except ValueError as error:
         raise UsageProblem(f"--before: {error}") from None
     if selection.until is not None:
@@ -36,13 +36,9 @@ def parse_before(text: str) -> Bound:
 def parse_at(text: str) -> int:
     """Milliseconds of `--at @TIME`. Raises UsageProblem."""
     try:
-        return parse_time_ms(text.removeprefix("@"), _now_ms())
+        return parse_time_ms(text.removeprefix("@"), wall_ms())
     except ValueError as error:
         raise UsageProblem(f"--at: {error}") from None
-
-
-def _now_ms() -> int:
-    return int(time.time() * 1000)
 
 
 def offsets_at(

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import itertools
-import time
 
 from logd_wire import BatchBuilder, Compression
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.benchmark.workload import Workload
 
@@ -16,7 +16,7 @@ def full_batch(workload: Workload) -> tuple[bytes, int]:
         compression=Compression.parse(workload.compression), bytes_max=workload.batch_bytes
     )
     value = workload.value()
-    now_ms = int(time.time() * 1000)
+    now_ms = wall_ms()
     for key in itertools.cycle(workload.keys()):
         if builder.append(now_ms, key, value) < 0:
             break

@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import re
 import sys
-import time
 from collections.abc import Callable, Iterator
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 from logd_wire.errors import UnknownTopicError
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
@@ -189,7 +189,7 @@ def _consume(
         _consume_as_member(invocation, reading, group, offset)
         return
     try:
-        selection = parse_selection("start" if offset is None else offset, int(time.time() * 1000))
+        selection = parse_selection("start" if offset is None else offset, wall_ms())
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
     if reading.number != 0:

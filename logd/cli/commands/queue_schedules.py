@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import time
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from logd_wire.errors import InvalidRequestError, LogdError, UnknownTopicError
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.cli.commands.queue_jobs import Name, admin_for, arguments_of, require_queue, seconds_of
@@ -171,7 +171,7 @@ def _moment(option: str, text: str | None) -> datetime | None:
     if text is None:
         return None
     try:
-        return datetime.fromtimestamp(parse_time_ms(text, time.time_ns() // 10**6) / 1000, UTC)
+        return datetime.fromtimestamp(parse_time_ms(text, wall_ms()) / 1000, UTC)
     except (ValueError, OverflowError, OSError) as error:
         raise UsageProblem(f"{option}: {error}") from None
 

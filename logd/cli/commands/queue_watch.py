@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
 import typer
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import UsageProblem
@@ -90,7 +90,7 @@ def _start(since: str) -> str | datetime:
     if since in ("start", "now") or "_" in since:
         return since
     try:
-        since_ms = parse_time_ms(since, time.time_ns() // 1_000_000)
+        since_ms = parse_time_ms(since, wall_ms())
         return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=since_ms)
     except (ValueError, OverflowError) as error:
         raise UsageProblem(f"--since: {error} (or start, or a cursor)") from None

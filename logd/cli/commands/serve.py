@@ -22,6 +22,7 @@ from logd.cli.options import (
     command,
     invocation_of,
 )
+from logd.model.addresses import with_port
 
 if TYPE_CHECKING:
     from logd.model.listeners import ListenersSection
@@ -86,7 +87,7 @@ def serve(
     load = partial(_load, config, _read(config), invocation.environ, dev=dev)
     node_config, entries = load(flags)
     if port is not None:
-        flags["listeners.grpc"] = _with_port(node_config.listeners.grpc, port)
+        flags["listeners.grpc"] = with_port(node_config.listeners.grpc, port)
     with contextlib.ExitStack() as stack:
         if dev and not print_config and not _data_dir_chosen(entries):
             flags["node.data_dir"] = stack.enter_context(_temporary_folder())
@@ -116,10 +117,6 @@ def _read(path: str | None) -> str | None:
         raise UsageProblem(f"--config: {path}: {error}") from None
     except OSError as error:
         raise UsageProblem(f"--config: cannot read {path}: {error.strerror}") from None
-
-
-def _with_port(address: str, port: int) -> str:
-    return f"{address.rpartition(':')[0]}:{port}"
 
 
 def _load(

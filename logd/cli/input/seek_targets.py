@@ -10,9 +10,10 @@ or the committed offsets of another group, or a file of lines `TOPIC PARTITION O
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
+
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.text_files import NotText, read_text
@@ -28,7 +29,7 @@ _ROW = re.compile(r"\S+ \d{1,19} \d{1,19}")
 def parse_place(text: str) -> dict[str, Any]:
     """The `place` of `group_seek.move`. Raises UsageProblem."""
     try:
-        return parse_group_place(text, int(time.time() * 1000))
+        return parse_group_place(text, wall_ms())
     except ValueError as error:
         raise UsageProblem(f"--to: {error}") from None
 

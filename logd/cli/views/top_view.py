@@ -8,6 +8,7 @@ import time
 from collections.abc import Sequence
 from typing import Any, Final
 
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted, printable, shortened
 
 from logd.model.units import rough_duration
@@ -32,7 +33,7 @@ def document(seen: Activity, number: int | None) -> dict[str, Any]:
     """Everything, with at most `number` topics, groups and queues."""
     whole = activity_document(seen)
     return {
-        "attention": [finding_document(each) for each in findings(seen, _now_ms())],
+        "attention": [finding_document(each) for each in findings(seen, wall_ms())],
         **whole,
         **{key: whole[key][:number] for key in ("topics", "groups", "queues")},
     }
@@ -41,7 +42,7 @@ def document(seen: Activity, number: int | None) -> dict[str, Any]:
 def tables(seen: Activity, number: int | None) -> list[Table]:
     """For printing. A pipe gets bare numbers: bytes, and milliseconds."""
     rows: list[list[Any]] = [
-        [each.severity, each.title, each.cause, each.command] for each in findings(seen, _now_ms())
+        [each.severity, each.title, each.cause, each.command] for each in findings(seen, wall_ms())
     ]
     nodes, *others = _figures(seen, number or _ROWS, plain=not sys.stdout.isatty())
     return [("attention", ["SEVERITY", "WHAT", "CAUSE", "COMMAND"], rows), nodes, *others]
@@ -55,7 +56,7 @@ def frame(
     seen: Activity, *, size: os.terminal_size, number: int | None, colored: bool
 ) -> list[str]:
     """The lines of a screen of `size`."""
-    found = findings(seen, _now_ms())
+    found = findings(seen, wall_ms())
     lines = [(_heading(seen), _BOLD), *_attention(found, max(size.lines // 3, 2))]
     if not seen.unreachable:
         lines += [(missing(part, each.message), _DIM) for part, each in seen.failures.items()][:1]
@@ -77,10 +78,6 @@ def frame(
         for text, color in lines[: size.lines]
     ]
     return [f"\x1b[{color}m{text}\x1b[0m" if color and colored else text for text, color in cut]
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 def _heading(seen: Activity) -> str:

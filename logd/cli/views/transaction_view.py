@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
+
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
@@ -19,7 +20,7 @@ _HEADER = ("ID", "STATE", "OPEN", "TIMEOUT", "PARTITIONS", "COORDINATOR")
 
 def emit_list(invocation: Invocation, found: Sequence[TransactionInfo]) -> None:
     """`logd transaction list`."""
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_ms()
     emit(
         invocation,
         document=[transaction_document(each, now_ms) for each in found],
@@ -30,7 +31,7 @@ def emit_list(invocation: Invocation, found: Sequence[TransactionInfo]) -> None:
 
 def emit_description(invocation: Invocation, found: TransactionInfo) -> None:
     """`logd transaction describe`."""
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_ms()
     summary: list[Sequence[Any]] = [
         *zip(map(str.lower, _HEADER), _row(found, now_ms), strict=True),
         ("producer id", found.producer_id),

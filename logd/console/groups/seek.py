@@ -10,9 +10,10 @@ from datetime import datetime
 from typing import Any
 
 from logd_client import GroupLag, OffsetChange, TopicPartition
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
-from logd.console.places import now_ms, partition_numbers, spelled
+from logd.console.places import partition_numbers, spelled
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
 from logd.reports.places import parse_group_place
 from logd.reports.times import format_time
@@ -162,7 +163,7 @@ async def _chosen(
 
 def _place(text: str) -> dict[str, Any]:
     try:
-        return parse_group_place(text, now_ms())
+        return parse_group_place(text, wall_ms())
     except (ValueError, OverflowError):
         raise Problem(
             400,

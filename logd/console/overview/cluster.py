@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Sequence
 from typing import Any, Final, NamedTuple, TypeVar
 
 from logd_wire.errors import AuthError, LogdError
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.console.sampling import activity
@@ -60,7 +60,7 @@ async def cluster(request: PageRequest) -> Response:
         "users": users,
         "rules": rules,
     }
-    now_ms = time.time_ns() // 1_000_000
+    now_ms = wall_ms()
     return request.page(
         "overview/cluster.html",
         seen=seen,

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import Final
 
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.console.charts import chart, sparkline
@@ -26,7 +26,7 @@ async def home(request: PageRequest) -> Response:
     seen = await activity(request)
     if request.outage is not None and not (seen.unreachable and seen.at_ms):
         raise request.outage
-    found = findings(seen, time.time_ns() // 1_000_000)
+    found = findings(seen, wall_ms())
     is_whole = request.text("attention") == "all"
     paged = request.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
     nodes, topics = seen.nodes(), seen.busiest_topics()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -14,6 +13,7 @@ from logd_client import PartitionInfo, Record, TopicInfo, TopicPartition
 from logd_wire import partition_for_key
 from logd_wire.errors import LogdError
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
+from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.console.formats import clip
@@ -25,6 +25,7 @@ from logd.console.topics.view import offsets_at, reader_of
 from logd.console.topics.whole import consume_command, record_at
 from logd.console.typed import plain
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
+from logd.model.amqp_values import to_bytes
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import is_queue
 from logd.reports.places import Bound
@@ -72,8 +73,8 @@ async def produce(request: PageRequest) -> Response:
     topic = await request.admin.describe_topic(request.path["name"])
     partition = request.integer("partition", None, low=0, high=len(topic.partitions) - 1)
     pairs = _pairs(request.text("headers"), "source=shop")
-    headers = tuple((name, _encoded(value)) for name, value in pairs)
-    key = _encoded(request.text("key")) or None
+    headers = tuple((name, to_bytes(value)) for name, value in pairs)
+    key = to_bytes(request.text("key")) or None
     record = Record(topic.name, -1, -1, key, _value(request), headers, -1)
     if key is not None and record.value is None and partition is None:
         return await _delete_everywhere(request, topic, record)
@@ -131,10 +132,6 @@ def _confirm(
     return request.confirm(question, text, topic_id=topic.id, **rest)
 
 
-def _encoded(text: str) -> bytes:
-    return text.encode("utf-8", "surrogateescape")
-
-
 def _value(request: PageRequest) -> bytes | None:
     text, form = request.text("value"), request.text("format")
     if form not in ("", "text", "hex", "null"):
@@ -146,7 +143,7 @@ def _value(request: PageRequest) -> bytes | None:
         return None
     if form != "hex":
         # Browsers send every line break of a form as CR LF.
-        return _encoded(text.replace("\r\n", "\n"))
+        return to_bytes(text.replace("\r\n", "\n"))
     try:
         return bytes.fromhex(text)
     except ValueError:
@@ -291,7 +288,7 @@ async def change_setting(request: PageRequest) -> Response:
 
 async def _deletions(request: PageRequest, cut: RetentionCut) -> list[str]:
     """What a shorter retention deletes. Without an answer in time, all records count as expired."""
-    times = cut.times(int(time.time() * 1000))
+    times = cut.times(wall_ms())
     wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
     offsets, lags = {}, None
     with suppress(LogdError, TimeoutError):

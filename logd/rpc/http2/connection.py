@@ -16,6 +16,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.http2.frames import ProtocolError
 from logd_wire.http2.status import Code, Status
 from logd_wire.limits import KIB, MIB
+from logd_wire.shield import wake
 
 from logd.node.admission import shutting_down
 from logd.node.logins.origin import certificate_names
@@ -348,14 +349,14 @@ class Http2Call:
 
     def stop(self) -> None:
         self._is_stopped = True
-        _wake(self._reader)
+        wake(self._reader)
 
     def on_interrupted(self, _task: object) -> None:
         self._connection.forget(self._state)
 
     def on_sent(self) -> None:
         self._is_sending = bool(self._state.unsent)
-        _wake(self._writer)
+        wake(self._writer)
 
     def _pass_messages(self, take: Take) -> bool:
         """Whether `take` has left nothing for the task that waits in `receive`."""
@@ -366,7 +367,7 @@ class Http2Call:
         while state.buffer and (message := connection.http2.read(state)) is not None:
             if not take(message):
                 self._declined = message
-                _wake(self._reader)
+                wake(self._reader)
                 break
             connection.share.requests += 1
         if state.unacknowledged != unacknowledged or state.is_ended:
@@ -381,13 +382,8 @@ class Http2Call:
             # A task that is running learns of the end by ClientGone.
             if self.task is not asyncio.current_task():
                 self.task.cancel()
-            _wake(self._writer)
-        _wake(self._reader)
-
-
-def _wake(waiter: asyncio.Future[None] | None) -> None:
-    if waiter is not None and not waiter.done():
-        waiter.set_result(None)
+            wake(self._writer)
+        wake(self._reader)
 
 
 def _status(error: LogdError) -> Status:

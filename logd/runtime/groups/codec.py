@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeVar, assert_never
 from google.protobuf.message import DecodeError, Message
 from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
+from logd_wire.joined import varint
 
 from logd.groups.records import (
     ClassicKept,
@@ -118,7 +119,7 @@ def _encode_key(key: RecordKey) -> bytes:
             return _key_bytes(_OFFSET, key.group_id, "", key.topic_id, key.partition)
         case PendingKey():
             numbers = ((b"\x30", key.producer_id), (b"\x38", key.producer_epoch))
-            producer = b"".join(tag + _varint(each % 2**64) for tag, each in numbers if each)
+            producer = b"".join(tag + varint(each % 2**64) for tag, each in numbers if each)
             return _key_bytes(_PENDING, key.group_id, "", key.topic_id, key.partition) + producer
         case _:
             assert_never(key)
@@ -131,23 +132,17 @@ def _key_bytes(
 
     Compaction compares these bytes, and protobuf does not promise the same ones in every version.
     """
-    parts = [b"\x08", _varint(kind)]
+    parts = [b"\x08", varint(kind)]
     for tag, field in (
         (b"\x12", group_id.encode()),
         (b"\x1a", member_id.encode()),
         (b"\x22", topic_id),
     ):
         if field:
-            parts += (tag, _varint(len(field)), field)
+            parts += (tag, varint(len(field)), field)
     if partition:
-        parts += (b"\x28", _varint(partition % 2**64))
+        parts += (b"\x28", varint(partition % 2**64))
     return b"".join(parts)
-
-
-def _varint(number: int) -> bytes:
-    if number < 0x80:
-        return number.to_bytes()
-    return (number & 0x7F | 0x80).to_bytes() + _varint(number >> 7)
 
 
 def _key_from(message: pb.GroupLogKey) -> RecordKey:

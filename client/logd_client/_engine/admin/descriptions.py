@@ -78,7 +78,7 @@ def partition_info(part: admin_pb2.PartitionDescription) -> PartitionInfo:
     """One partition in plain values; what was not measured is 0 and empty."""
     return PartitionInfo(
         partition=part.partition,
-        leader=_known(part.leader_id),
+        leader=if_known(part.leader_id),
         leader_epoch=part.leader_epoch,
         replicas=tuple(part.replicas),
         isr=tuple(part.isr),
@@ -152,14 +152,14 @@ def config_entry(entry: admin_pb2.ConfigEntry) -> ConfigEntry:
     return ConfigEntry(entry.name, entry.value, entry.source, entry.dynamic, entry.doc)
 
 
-def _known(node_id: int) -> int | None:
-    return None if node_id < 0 else node_id
+def if_known(value: int) -> int | None:
+    return None if value < 0 else value
 
 
 def cluster_info(answer: admin_pb2.DescribeClusterResponse) -> ClusterInfo:
     return ClusterInfo(
         cluster_id=answer.cluster_id,
-        controller_id=_known(answer.controller_id),
+        controller_id=if_known(answer.controller_id),
         node_id=answer.node_id,
         version=answer.version,
         nodes=tuple(
@@ -183,7 +183,7 @@ def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
         incarnation_id=node.incarnation_id.hex(),
         voter=node.voter,
         controller=node.controller,
-        lag=_known(node.lag),
+        lag=if_known(node.lag),
         heard=node.heard if node.HasField("heard") else None,
         metadata_version=node.metadata_version or None,
         kafka_address=node.kafka_address,
@@ -197,8 +197,8 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse, now_ms: int) -> Quorum
         node_id=answer.node_id,
         role=_ROLES.get(answer.role, "unknown"),
         term=answer.term,
-        vote=_known(answer.vote),
-        leader_id=_known(answer.leader_id),
+        vote=if_known(answer.vote),
+        leader_id=if_known(answer.leader_id),
         commit_index=answer.commit_index,
         applied_index=answer.applied_index,
         end_index=answer.end_index,

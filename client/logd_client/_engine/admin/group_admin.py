@@ -21,6 +21,7 @@ from logd_wire.errors import (
 from logd_wire.words import counted
 
 from logd_client._engine.admin.coordinator_calls import ask_all, patiently
+from logd_client._engine.admin.descriptions import if_known
 from logd_client._engine.admin.topic_requests import texts
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.coordinator import Coordinator
@@ -317,10 +318,6 @@ def _held(topics: Iterable[pb.TopicPartitions]) -> tuple[TopicPartition, ...]:
     )
 
 
-def _known(value: int) -> int | None:
-    return None if value < 0 else value
-
-
 def _member(each: pb.GroupMember) -> GroupMemberInfo:
     return GroupMemberInfo(
         member_id=each.member_id,
@@ -337,7 +334,7 @@ def _member(each: pb.GroupMember) -> GroupMemberInfo:
         target=_held(each.target),
         session_timeout_ms=each.session_timeout_ms,
         rebalance_timeout_ms=each.rebalance_timeout_ms,
-        silent_ms=_known(each.silent_ms),
+        silent_ms=if_known(each.silent_ms),
         protocol=each.protocol or None,
     )
 
@@ -346,11 +343,11 @@ def _lag(each: pb.PartitionLag) -> GroupLag:
     return GroupLag(
         partition=TopicPartition(each.topic, each.partition),
         member_id=each.member_id,
-        committed=_known(each.offset),
-        start_offset=_known(each.log_start_offset),
-        end_offset=_known(each.high_watermark),
-        records=_known(each.records),
-        lag_ms=_known(each.lag_ms),
+        committed=if_known(each.offset),
+        start_offset=if_known(each.log_start_offset),
+        end_offset=if_known(each.high_watermark),
+        records=if_known(each.records),
+        lag_ms=if_known(each.lag_ms),
         error=each.error.message,
         lost=each.lost,
     )

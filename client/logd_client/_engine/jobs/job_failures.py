@@ -16,6 +16,7 @@ from logd_client._core.jobs.work_session import Run, WorkSession
 from logd_client._engine.cluster import ASK_TIMEOUT_MS
 from logd_client._engine.jobs.job_children import is_parent
 from logd_client._engine.jobs.worker import Worker
+from logd_client._engine.tasks import wait_until_set
 from logd_client._transport.methods import QUEUE_JOBS
 
 logger = logging.getLogger("logd.client.worker")
@@ -58,9 +59,7 @@ class JobFailures:
         return []
 
     async def _begin_round(self) -> None:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(self._pause_s):
-                await self._worker.ended.wait()
+        await wait_until_set(self._worker.ended, self._pause_s * 1000)
         topic = self._worker.cluster.metadata.topic(self._queue)
         self._round.extend(topic.partitions if topic else ())
         self._pause_s = _ROUND_S + _PARTITION_S * len(self._round)

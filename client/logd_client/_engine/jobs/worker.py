@@ -31,6 +31,7 @@ from logd_client._engine.jobs.job_children import ChildLoader
 from logd_client._engine.jobs.work_link import WorkLink
 from logd_client._engine.jobs.work_streams import WorkStreams
 from logd_client._engine.ports import Rng
+from logd_client._engine.tasks import wait_until_set
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -420,9 +421,7 @@ class Worker:
             self._touched.update(dict.fromkeys(self._links))
             self._attend()
             age_s = _METADATA_AGE_S if all(self._linked.values()) else _MISSING_AGE_S
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(age_s):
-                    await self._look_up.wait()
+            await wait_until_set(self._look_up, age_s * 1000)
             await self.cluster.pace_refresh()
 
     async def _link(self, name: str) -> None:

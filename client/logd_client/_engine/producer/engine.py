@@ -23,6 +23,7 @@ from logd_wire.errors import (
     TimeoutError,
     UnknownTopicError,
 )
+from logd_wire.shield import wake
 
 from logd_client._core.backoff import Backoff
 from logd_client._core.ports import FreeLock, OwnedLock
@@ -414,7 +415,7 @@ class ProducerEngine:
         while True:
             self._check_open()
             room: asyncio.Future[None] = self._loop.create_future()
-            if not self.register_for_room(lambda room=room: _resolve(room)):  # type: ignore[misc]
+            if not self.register_for_room(lambda room=room: wake(room)):  # type: ignore[misc]
                 return
             left_ms = deadline_ms - self.clock.monotonic_ms()
             try:
@@ -448,7 +449,7 @@ class ProducerEngine:
         done: asyncio.Future[None] = self._loop.create_future()
         with self.accumulator.lock:
             self.accumulator.hurry(batch)
-        batch.add_done_callback(lambda _: _resolve(done), self.accumulator.lock)
+        batch.add_done_callback(lambda _: wake(done), self.accumulator.lock)
         await done
         batch.metadata(index)
 
@@ -459,7 +460,7 @@ class ProducerEngine:
             pending = self.accumulator.hurry_all()
         for batch in pending:
             done: asyncio.Future[None] = self._loop.create_future()
-            batch.add_done_callback(lambda _, done=done: _resolve(done), self.accumulator.lock)  # type: ignore[misc]
+            batch.add_done_callback(lambda _, done=done: wake(done), self.accumulator.lock)  # type: ignore[misc]
             await done
 
     async def partitions_for(self, topic: str) -> set[int]:
@@ -491,8 +492,3 @@ class ProducerEngine:
     def _check_open(self) -> None:
         if self.closed:
             raise ClosedError("the producer is closed")
-
-
-def _resolve(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)
