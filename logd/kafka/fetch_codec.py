@@ -37,7 +37,6 @@ class FetchLayout:
 
     def __init__(self, version: int, reads_committed: bool) -> None:
         self.version = version
-        self.reads_committed = reads_committed
         self.flexible = flexible = version in FETCH.flexible
         #: The field by which a request names a topic.
         self.naming = "topic_id" if version >= FIRST_VERSION_BY_ID else "topic"

@@ -125,11 +125,6 @@ class DiskDriver:
         return sum(each.count or 1 for each in self._queue.operations) + self._apart.waiting
 
     @property
-    def queued_batches(self) -> int:
-        """Batches that wait for a round, without copies. It takes constant time."""
-        return self._queue.batches
-
-    @property
     def busy_ms(self) -> int:
         """How long the round under way has been going on; 0 when there is none."""
         begun_ms = self._round_from_ms

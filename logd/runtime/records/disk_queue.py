@@ -53,14 +53,11 @@ class DiskQueue:
         self.operations: deque[Operation] = deque()
         #: The last operation of each log, if that is a run which later batches may join.
         self.open_runs: dict[WrittenLog | None, QueuedAppend] = {}
-        #: The batches in the runs of `operations`.
-        self.batches = 0
         #: The estimated work of the last round, in batches.
         self._work = 0
 
     def add(self, operation: Operation) -> None:
         self.operations.append(operation)
-        self.batches += operation.count
         if isinstance(operation, QueuedAppend) and operation.takes_more:
             self.open_runs[operation.target] = operation
         elif operation.target is None:
@@ -79,12 +76,10 @@ class DiskQueue:
         run.entries.append(entry)
         run.size = size
         run.count += 1
-        self.batches += 1
         return True
 
     def put_first(self, operations: Sequence[Operation]) -> None:
         self.operations.extendleft(reversed(operations))
-        self.batches += sum(each.count for each in operations)
 
     def pop(self) -> Operation:
         operation = self.operations.popleft()
@@ -92,19 +87,18 @@ class DiskQueue:
         return operation
 
     def _left(self, operation: Operation) -> None:
-        self.batches -= operation.count
         if self.open_runs.get(operation.target) is operation:
             del self.open_runs[operation.target]
 
     def take_round(self, took_ms: int, logs_max: int, spawn: Spawn) -> list[Operation]:
         """Take what the next round does. `took_ms`: how long the last one worked and waited."""
-        queued, room = self.batches, ROUND_BATCHES
+        room = ROUND_BATCHES
         if (waited := BATCHES_PER_WAITED_MS * took_ms - self._work) > 0:
             room += waited
         postponed: list[Operation] = []
         taken = self._take_oldest(room, logs_max, spawn, postponed)
         self.put_first(postponed)
-        self._work = queued - self.batches + _OPERATION_BATCHES * len(taken)
+        self._work = sum(each.count + _OPERATION_BATCHES for each in taken)
         return taken
 
     def _take_oldest(

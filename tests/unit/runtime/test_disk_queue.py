@@ -36,11 +36,11 @@ async def next_round(bench, after_ms=0):
 async def test_the_batches_of_a_log_are_written_in_runs(bench):
     logs, count = [Target(b"a"), Target(b"b")], RUN_BATCHES_MAX + 2
     answers = [bench.append(each) for _ in range(count) for each in logs]
-    assert bench.driver.queued_batches == bench.driver.waiting == 2 * count
+    assert bench.driver.waiting == 2 * count
     await bench.finish(*answers)
     assert [each.log.runs for each in logs] == [[RUN_BATCHES_MAX, 2]] * 2
     assert [each.result() for each in answers[::2]] == list(range(count))
-    assert bench.driver.queued_batches == 0
+    assert bench.driver.waiting == 0
 
 
 async def test_a_refused_batch_leaves_its_run(bench):
@@ -73,7 +73,7 @@ async def test_a_short_run_passes_the_backlog_of_other_logs(bench):
     await settle()
     written = [each.log.written for each in (busy, other, quiet)]
     assert written == [ROUND_BATCHES, 0, SHORT_RUN_BATCHES]
-    assert bench.driver.queued_batches == len(answers) - sum(written)
+    assert bench.driver.waiting == len(answers) - sum(written)
     await bench.finish(*answers)
     in_order = [at for each in (busy, other, quiet) for at in range(each.log.written)]
     assert await asyncio.gather(*answers) == in_order
