@@ -13,7 +13,7 @@ from typing import Final
 
 from logd_wire.errors import LogdError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.metadata import ClusterImage, MetadataSettings
 from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId

@@ -39,7 +39,7 @@ from logd_client._jobs.app import BaseApp
 from logd_client.values import TopicInfo
 from logd_wire.errors import ConfigError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.model.access import ANONYMOUS, NODE_PREFIX, USER_PREFIX
 from logd.model.node_config import load_node_config
 from logd.node.caller import Caller

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from logd.consensus import PeerProgress
 from logd.consensus.log_types import LOG_START, NO_OP, Entry, Role, Voter
 from logd.consensus.progress import PeerState
+from logd.consensus.ready import PeerProgress
 from logd.metadata import ClusterImage, MetadataRecord
 from logd.model.ids import NO_NODE, DirectoryId, LogIndex, NodeId, Term
 from logd.runtime.quorum.consensus_driver import ConsensusStatus

@@ -1,4 +1,4 @@
-"""How a call ended, and `logd.v1.Error`, turned into the exceptions that they stand for."""
+"""How a call ended, turned into the exception that it stands for."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from logd_wire.errors import (
     ErrorCode,
     LogdError,
     NetworkError,
-    NotLeaderError,
     TimeoutError,
-    error_for,
 )
 from logd_wire.http2.status import Code, Status
 from logd_wire.words import printable
+
+from logd_client._core.refusals import from_proto
 
 #: Services and single calls that an earlier release lacks, and what they are about.
 _LATER_SERVICES: Final = {
@@ -38,23 +38,6 @@ _PROXY_HINTS: Final = {
     Code.UNIMPLEMENTED: "a proxy has no route to the node, or that is not a logd port",
     Code.UNAVAILABLE: "a proxy cannot reach the node, or limits its calls",
 }
-
-
-def from_proto(message: common_pb2.Error, *, broker: str | None = None) -> LogdError:
-    """Return the exception; `broker` is the address that sent it."""
-    error = error_for(
-        message.code,
-        message.message,
-        hint=message.hint,
-        broker=broker,
-        retriable=message.retriable,
-        next_offset=message.next_offset,
-    )
-    if isinstance(error, NotLeaderError) and message.HasField("leader"):
-        error.leader_id = message.leader.leader_id
-        error.leader_epoch = message.leader.leader_epoch
-        error.leader_address = message.leader.address
-    return error
 
 
 def translate(status: Status, address: str, method: str) -> LogdError:

@@ -16,7 +16,7 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX, BATCH_RECORDS_MAX, MIB
 
-from logd.consensus import ENTRY_BYTES_MAX
+from logd.consensus.checks import ENTRY_BYTES_MAX
 from logd.consensus.log_types import Entry, LogPoint, Voters
 from logd.consensus.messages import (
     AppendRejected,

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.limits import MESSAGE_BYTES_MAX, MIB
 
-from logd.consensus import ENTRY_BYTES_MAX
+from logd.consensus.checks import ENTRY_BYTES_MAX
 from logd.consensus.log_types import LogPoint
 from logd.consensus.messages import AppendRequest, Body
 from logd.rpc.peers.codec import ENTRIES_MAX, FRAME_MESSAGES_MAX

@@ -16,8 +16,8 @@ from typing import Final
 
 from logd_wire.errors import ConfigError, LogdError, NotLeaderError, StorageFailedError
 
-from logd.consensus import Entry, Identity, RaftTiming, Role
-from logd.consensus.log_types import Voters
+from logd.consensus.log_types import Entry, Identity, Role, Voters
+from logd.consensus.timing import RaftTiming
 from logd.metadata import (
     METADATA_VERSION,
     ClusterImage,

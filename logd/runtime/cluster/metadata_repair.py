@@ -11,8 +11,7 @@ from typing import Final
 
 from logd_wire.errors import StorageFailedError
 
-from logd.consensus import Identity
-from logd.consensus.log_types import LOG_START, HardState, LogPoint
+from logd.consensus.log_types import LOG_START, HardState, Identity, LogPoint
 from logd.model.addresses import PeerAddresses
 from logd.model.ids import NO_NODE, LogIndex
 from logd.model.node_config import ScrubSection

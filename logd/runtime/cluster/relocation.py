@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from logd.consensus import Entry
+from logd.consensus.log_types import Entry
 from logd.metadata import ClusterImage
 from logd.metadata.records import NodeRegistered
 from logd.model.addresses import PeerAddress, PeerAddresses

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from logd.consensus import Entry, Identity
+from logd.consensus.log_types import Entry, Identity
 from logd.metadata import ClusterImage
 from logd.metadata.records import MetadataRecord, NodeRegistered, NodeUnfenced
 from logd.model.ids import LogIndex

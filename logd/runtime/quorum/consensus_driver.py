@@ -27,16 +27,11 @@ from logd_wire.errors import (
     StorageFullError,
 )
 
-from logd.consensus import (
-    Committed,
-    Entry,
-    PeerProgress,
-    RaftCore,
-    Ready,
-    Role,
-)
-from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta, Voters
+from logd.consensus.api import Committed
+from logd.consensus.log_types import LOG_START, Entry, LogPoint, Role, SnapshotMeta, Voters
 from logd.consensus.messages import InstallSnapshot, Message
+from logd.consensus.raft import RaftCore
+from logd.consensus.ready import PeerProgress, Ready
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
 from logd.runtime.peers import ChunkTaken, PeerTransport, SnapshotChunk
 from logd.runtime.ports import Clock, Disk, Rng, Spawn, Task

@@ -8,7 +8,7 @@ from typing import Final
 
 from logd_wire.errors import LogdError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.metadata.commands import EvictNode
 from logd.metadata.records import NodeEvicted
 from logd.metadata.triage import Triage, Verdict

@@ -6,7 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from logd.consensus import Identity, RaftTiming, StateMachine
+from logd.consensus.api import StateMachine
+from logd.consensus.log_types import Identity
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import LogIndex
 
 

@@ -34,8 +34,8 @@ from logd_wire.errors import (
 )
 from logd_wire.errors import TimeoutError as CallTimeoutError
 
-from logd.consensus import Committed, Consensus, Role
-from logd.consensus.log_types import Voters
+from logd.consensus.api import Committed, Consensus
+from logd.consensus.log_types import Role, Voters
 from logd.metadata import (
     ClusterImage,
     Command,

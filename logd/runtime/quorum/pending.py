@@ -7,7 +7,8 @@ from typing import Any, TypeVar
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, OutcomeUnknownError
 
-from logd.consensus import Committed, Entry
+from logd.consensus.api import Committed
+from logd.consensus.log_types import Entry
 from logd.model.ids import NO_NODE, LogIndex, NodeId, Term
 from logd.runtime.signal import Level, within
 

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.consensus import Identity
-from logd.consensus.log_types import HardState
+from logd.consensus.log_types import HardState, Identity
 from logd.model.ids import ClusterId, DirectoryId, NodeId, Term
 from logd.runtime.quorum.hard_state import decode_hard_state, encode_hard_state
 

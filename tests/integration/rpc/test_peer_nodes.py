@@ -17,7 +17,7 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import ConfigError
 
 from logd.app import running_node
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.model.node_config import NodeConfig, load_node_config
 from logd.node.node import Node
 from logd.rpc.peers import codec

@@ -11,7 +11,7 @@ import pytest
 from logd_client.values import TopicInfo
 from logd_wire.errors import InvalidRequestError, LogdError, NotLeaderError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.metadata import (
     AddVoter,
     NodeImage,

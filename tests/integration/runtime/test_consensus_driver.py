@@ -15,9 +15,18 @@ from logd_wire.errors import (
     OverloadedError,
 )
 
-from logd.consensus import Entry, Identity, RaftTiming, Role
-from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta, Voter, Voters
+from logd.consensus.log_types import (
+    LOG_START,
+    Entry,
+    Identity,
+    LogPoint,
+    Role,
+    SnapshotMeta,
+    Voter,
+    Voters,
+)
 from logd.consensus.messages import AppendRequest, Body, InstallSnapshot, Message
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.runtime.peers import PeerAnswer, PeerCall, SnapshotChunk
 from logd.runtime.quorum import snapshot_taker

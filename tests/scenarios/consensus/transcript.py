@@ -31,8 +31,7 @@ from collections.abc import Callable, Iterable
 
 from logd_wire.errors import LogdError
 
-from logd.consensus import Entry, Ready, Role
-from logd.consensus.log_types import LogPoint, Voter, Voters
+from logd.consensus.log_types import Entry, LogPoint, Role, Voter, Voters
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
@@ -46,6 +45,7 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.consensus.ready import Ready
 from logd.model.ids import NodeId
 from tests.scenarios.replay import replayed
 from tests.unit.consensus.rig import Disk, Node, identity, seated, voter, voters

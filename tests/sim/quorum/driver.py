@@ -12,9 +12,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from logd.consensus import Entry, RaftCore, Ready, Role
-from logd.consensus.log_types import SnapshotMeta, Voter
+from logd.consensus.log_types import Entry, Role, SnapshotMeta, Voter
 from logd.consensus.messages import InstallSnapshot, Message
+from logd.consensus.raft import RaftCore
+from logd.consensus.ready import Ready
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, LogIndex, NodeId
 from logd.runtime.quorum.consensus_driver import ConsensusDriver

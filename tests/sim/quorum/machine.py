@@ -6,7 +6,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from logd.consensus import RaftCore, Ready, Role
+from logd.consensus.log_types import Role
+from logd.consensus.raft import RaftCore
+from logd.consensus.ready import Ready
 from logd.model.ids import DirectoryId, NodeId
 from logd.model.node_config import load_node_config
 from logd.storage.memory_files import UNBOUNDED, MemoryFiles

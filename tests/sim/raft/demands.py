@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import RaftCore, Role
-from logd.consensus.log_types import Voter, Voters
+from logd.consensus.log_types import Role, Voter, Voters
 from logd.consensus.progress import PIPELINED_BYTES_MIN
+from logd.consensus.raft import RaftCore
 from logd.model.ids import DirectoryId, NodeId
 from tests.sim.raft.node import SimNode
 from tests.sim.raft.oracle import Violation, is_among

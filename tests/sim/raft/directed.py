@@ -6,8 +6,17 @@ from collections.abc import Callable, Iterable
 
 from logd_wire.errors import InvalidRequestError
 
-from logd.consensus import Entry, Identity, RaftCore, RaftTiming, Role
-from logd.consensus.log_types import NO_OP, HardState, LogPoint, SnapshotMeta, Voter, Voters
+from logd.consensus.log_types import (
+    NO_OP,
+    Entry,
+    HardState,
+    Identity,
+    LogPoint,
+    Role,
+    SnapshotMeta,
+    Voter,
+    Voters,
+)
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,
@@ -21,6 +30,8 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.consensus.raft import RaftCore
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 
 CLUSTER = ClusterId(b"c" * 16)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from logd.consensus import Entry, Ready
-from logd.consensus.log_types import HardState, LogPoint, SnapshotMeta, Voters
+from logd.consensus.log_types import Entry, HardState, LogPoint, SnapshotMeta, Voters
+from logd.consensus.ready import Ready
 from logd.model.ids import DirectoryId, LogIndex, Term
 
 

@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeVar
 
-from logd.consensus import Entry, RaftCore, Ready, Role
-from logd.consensus.log_types import Voter
+from logd.consensus.log_types import Entry, Role, Voter
 from logd.consensus.messages import InstallSnapshot, Message
+from logd.consensus.raft import RaftCore
+from logd.consensus.ready import Ready
 from logd.model.ids import NodeId
 from tests.sim.raft.clock import Alarm, DriftingClock
 from tests.sim.raft.disk import Contents, Disk, Step

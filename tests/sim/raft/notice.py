@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from logd.consensus import RaftCore, Role
+from logd.consensus.log_types import Role
 from logd.consensus.messages import (
     AppendRejected,
     AppendResponse,
@@ -13,6 +13,7 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.consensus.raft import RaftCore
 from tests.sim.coverage import Sometimes
 
 #: To be called after the message was stepped in.

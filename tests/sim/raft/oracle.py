@@ -12,8 +12,7 @@ import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from logd.consensus import Entry, Ready
-from logd.consensus.log_types import HardState, SnapshotMeta, Voter, Voters
+from logd.consensus.log_types import Entry, HardState, SnapshotMeta, Voter, Voters
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
@@ -22,6 +21,7 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.consensus.ready import Ready
 from logd.model.ids import NO_NODE, DirectoryId, LogIndex, NodeId, Term
 from tests.sim.coverage import Sometimes
 from tests.sim.raft.disk import Disk

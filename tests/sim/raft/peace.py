@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from logd.consensus import RaftCore, Role
-from logd.consensus.log_types import Voters
+from logd.consensus.log_types import Role, Voters
+from logd.consensus.raft import RaftCore
 from logd.model.ids import NodeId
 from tests.sim.raft.demands import with_voter, without
 from tests.sim.raft.node import SimNode

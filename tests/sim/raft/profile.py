@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from random import Random
 
-from logd.consensus import RaftTiming
+from logd.consensus.timing import RaftTiming
 
 #: What happens to nodes and network, by name, with the mean time between two of them in ms.
 FAULTS = {

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import TextIO
 
-from logd.consensus import Entry, Identity, RaftCore
-from logd.consensus.log_types import NO_OP, HardState, Voter, Voters
+from logd.consensus.log_types import NO_OP, Entry, HardState, Identity, Voter, Voters
 from logd.consensus.messages import InstallSnapshot, Message
+from logd.consensus.raft import RaftCore
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from tests.sim.coverage import Sometimes
 from tests.sim.raft.coverage import STATES

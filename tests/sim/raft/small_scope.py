@@ -19,9 +19,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from logd.consensus import Entry, Identity, RaftCore, RaftTiming, Role
-from logd.consensus.log_types import NO_OP, HardState, Voter, Voters
+from logd.consensus.log_types import NO_OP, Entry, HardState, Identity, Role, Voter, Voters
 from logd.consensus.messages import Message
+from logd.consensus.raft import RaftCore
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from tests.sim.raft.oracle import Violation
 

@@ -7,8 +7,15 @@ from collections.abc import Callable
 
 import pytest
 
-from logd.consensus import Entry, Identity, Ready
-from logd.consensus.log_types import HardState, LogPoint, SnapshotMeta, Voter, Voters
+from logd.consensus.log_types import (
+    Entry,
+    HardState,
+    Identity,
+    LogPoint,
+    SnapshotMeta,
+    Voter,
+    Voters,
+)
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
@@ -17,6 +24,7 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
+from logd.consensus.ready import Ready
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from tests.sim.coverage import Sometimes
 from tests.sim.raft.coverage import STATES

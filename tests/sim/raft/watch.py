@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
-from logd.consensus import RaftCore, Role
-from logd.consensus.log_types import Voter, Voters
+from logd.consensus.log_types import Role, Voter, Voters
+from logd.consensus.raft import RaftCore
 from logd.model.ids import LogIndex, NodeId, Term
 from tests.sim.coverage import Sometimes
 from tests.sim.raft.clock import DriftingClock

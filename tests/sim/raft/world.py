@@ -8,7 +8,7 @@ from enum import IntEnum
 from random import Random
 from typing import TYPE_CHECKING, Protocol
 
-from logd.consensus import RaftCore
+from logd.consensus.raft import RaftCore
 from logd.model.ids import NodeId
 from tests.sim.coverage import Sometimes
 from tests.sim.raft.network import Network

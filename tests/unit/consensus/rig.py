@@ -9,18 +9,22 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from logd.consensus import Entry, Identity, RaftCore, RaftTiming, Ready, Role
 from logd.consensus.log_types import (
     LOG_START,
     NO_OP,
+    Entry,
     HardState,
+    Identity,
     LogPoint,
+    Role,
     SnapshotMeta,
     Voter,
     Voters,
 )
 from logd.consensus.messages import Body, Message
-from logd.consensus.ready import ReadState
+from logd.consensus.raft import RaftCore
+from logd.consensus.ready import ReadState, Ready
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 
 TIMING = RaftTiming(heartbeat_ms=100, election_timeout_ms_min=600, election_timeout_ms_max=1200)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.consensus.messages import HeartbeatRequest, VoteRequest, VoteResponse
 from logd.model.ids import LogIndex, NodeId, Term
 from tests.unit.consensus.rig import TIMING, Disk, Node, point, seated, voters

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.model.ids import NodeId
 from tests.unit.consensus.rig import Cluster, Node, voters
 

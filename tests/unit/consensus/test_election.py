@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import Role
-from logd.consensus.log_types import HardState, LogPoint
+from logd.consensus.log_types import HardState, LogPoint, Role
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,

@@ -20,8 +20,9 @@ from hypothesis.stateful import (
 )
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import Entry, Ready, Role
+from logd.consensus.log_types import Entry, Role
 from logd.consensus.messages import InstallSnapshot, Message
+from logd.consensus.ready import Ready
 from logd.model.ids import LogIndex, NodeId
 from tests.support.samples import examples
 from tests.unit.consensus.rig import TIMING, Cluster, Disk, Node, identity, voter

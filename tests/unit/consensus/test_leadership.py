@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.consensus.messages import (
     AppendResponse,
     HeartbeatRequest,

@@ -14,9 +14,8 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from logd.consensus import Entry
 from logd.consensus.log import RaftLog, entry_bytes
-from logd.consensus.log_types import LogPoint, SnapshotMeta, Voters
+from logd.consensus.log_types import Entry, LogPoint, SnapshotMeta, Voters
 from logd.model.ids import LogIndex, Term
 from tests.unit.consensus.rig import entry, point, voters
 

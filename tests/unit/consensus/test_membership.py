@@ -8,8 +8,7 @@ from dataclasses import replace
 import pytest
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
-from logd.consensus import Role
-from logd.consensus.log_types import Voters
+from logd.consensus.log_types import Role, Voters
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,

@@ -5,8 +5,7 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from logd.consensus import Entry, Role
-from logd.consensus.log_types import LogPoint, SnapshotMeta
+from logd.consensus.log_types import Entry, LogPoint, Role, SnapshotMeta
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,

@@ -6,7 +6,7 @@ import pytest
 from logd_wire.errors import ErrorCode, InvalidRequestError, NotLeaderError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
-from logd.consensus import ENTRY_BYTES_MAX
+from logd.consensus.checks import ENTRY_BYTES_MAX
 from logd.consensus.messages import HeartbeatRequest
 from logd.model.ids import LogIndex, Term
 from tests.unit.consensus.test_replication import follower, leader, led

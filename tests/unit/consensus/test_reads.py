@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,

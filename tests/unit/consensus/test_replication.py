@@ -7,8 +7,7 @@ from dataclasses import replace
 import pytest
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
-from logd.consensus import Entry, Role
-from logd.consensus.log_types import NO_OP, LogPoint
+from logd.consensus.log_types import NO_OP, Entry, LogPoint, Role
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import Role
+from logd.consensus.log_types import Role
 from logd.consensus.messages import VoteRequest, VoteResponse
 from logd.model.ids import Term
 from tests.unit.consensus.rig import Cluster, Disk, Node, entry, point, seated, voters

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from logd.consensus import Entry, Role
-from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
+from logd.consensus.log_types import LOG_START, Entry, LogPoint, Role, SnapshotMeta
 from logd.consensus.messages import (
     AppendRejected,
     AppendRequest,

@@ -13,7 +13,8 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from logd.consensus import Entry, Ready, Role
+from logd.consensus.log_types import Entry, Role
+from logd.consensus.ready import Ready
 from logd.model.ids import LogIndex
 from tests.unit.consensus.rig import Disk, Node, identity
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 from logd_wire.errors import ConfigError, StorageFailedError
 
-from logd.consensus import Entry, Identity, RaftCore, Role
-from logd.consensus.log_types import NO_OP, HardState, SnapshotMeta
+from logd.consensus.log_types import NO_OP, Entry, HardState, Identity, Role, SnapshotMeta
 from logd.consensus.messages import AppendRequest, Body, HeartbeatRequest
+from logd.consensus.raft import RaftCore
 from logd.consensus.ready import ReadState
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from tests.unit.consensus.rig import (

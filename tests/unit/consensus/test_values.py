@@ -7,7 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire.errors import ConfigError
 
-from logd.consensus import RaftTiming
 from logd.consensus.messages import (
     AppendRequest,
     AppendResponse,
@@ -21,6 +20,7 @@ from logd.consensus.outgoing import OutgoingMessages
 from logd.consensus.reads import ReadQueue
 from logd.consensus.ready import ReadState
 from logd.consensus.rounds import HeartbeatRounds
+from logd.consensus.timing import RaftTiming
 from logd.model.ids import LogIndex, Term
 from tests.unit.consensus.rig import message, point
 

@@ -20,8 +20,8 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 
-from logd.consensus import Committed, Role
-from logd.consensus.log_types import Voters
+from logd.consensus.api import Committed
+from logd.consensus.log_types import Role, Voters
 from logd.metadata import (
     AllocateProducerIds,
     AlterTopic,
