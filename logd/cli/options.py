@@ -19,6 +19,7 @@ from logd_wire.deferred import dataclass
 from typer._types import TyperChoice
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
+from logd.cli.exits import UsageProblem
 from logd.cli.process import startup
 from logd.platform.node_support import require_node_support
 from logd.reports.times import parse_timeout_seconds
@@ -289,3 +290,10 @@ def command(
         return made
 
     return make
+
+
+def seconds_of(flag: str, text: str) -> float:
+    try:
+        return parse_timeout_seconds(text)
+    except ValueError as error:
+        raise UsageProblem(f"{flag}: {error}") from None

@@ -9,13 +9,12 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Final
 
+from logd_wire import Buffer
 from logd_wire.limits import KIB
 from logd_wire.platform.sockets import NO_SIGNAL
 from logd_wire.sockets import receive, receive_into, send
 
 from logd.node.scheduler import Share
-
-_Bytes = bytes | bytearray | memoryview
 
 _HIGH_WATER_BYTES: Final = 64 * KIB
 _LOW_WATER_BYTES: Final = 16 * KIB
@@ -31,7 +30,7 @@ def _read_size(allowed: int) -> int:
     return allowed if allowed < _RECEIVE_BYTES else _RECEIVE_BYTES
 
 
-def _drop(size: int, pieces: deque[_Bytes]) -> deque[_Bytes]:
+def _drop(size: int, pieces: deque[Buffer]) -> deque[Buffer]:
     """Remove the first `size` bytes from `pieces`, and return it."""
     while pieces and len(pieces[0]) <= size:
         size -= len(pieces.popleft())
@@ -63,7 +62,7 @@ class SocketTransport(asyncio.Transport):
         self._high_water, self._low_water = _HIGH_WATER_BYTES, _LOW_WATER_BYTES
         self._loop = asyncio.get_running_loop()
         #: None while the socket has taken everything.
-        self._unsent: deque[_Bytes] | None = None
+        self._unsent: deque[Buffer] | None = None
         self._unsent_bytes = 0
         self._is_congested = self._is_closing = self._is_lost = self._output_ended = False
         try:
@@ -116,7 +115,7 @@ class SocketTransport(asyncio.Transport):
 
     # --- output ------------------------------------------------------------------------------
 
-    def write(self, data: _Bytes) -> None:
+    def write(self, data: Buffer) -> None:
         sent = 0
         if self._unsent is None and not self._output_ended:
             try:
@@ -131,7 +130,7 @@ class SocketTransport(asyncio.Transport):
         if sent < len(data):
             self._queue([memoryview(data)[sent:]])
 
-    def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
+    def writelines(self, list_of_data: Iterable[Buffer]) -> None:
         pieces = list(list_of_data)
         if (size := sum(map(len, pieces))) <= _JOINED_BYTES_MAX:
             self.write(b"".join(pieces))
@@ -147,7 +146,7 @@ class SocketTransport(asyncio.Transport):
     def get_write_buffer_size(self) -> int:
         return self._unsent_bytes
 
-    def _queue(self, pieces: list[_Bytes] | deque[_Bytes]) -> None:
+    def _queue(self, pieces: list[Buffer] | deque[Buffer]) -> None:
         if self._output_ended:
             return
         if self._unsent is None:
@@ -157,7 +156,7 @@ class SocketTransport(asyncio.Transport):
         self._unsent_bytes += sum(map(len, pieces))
         self._check_congestion()
 
-    def _send(self, pieces: Iterable[_Bytes]) -> int:
+    def _send(self, pieces: Iterable[Buffer]) -> int:
         """Returns how many bytes the socket has taken."""
         try:
             sent = self._socket.sendmsg(pieces, (), NO_SIGNAL)

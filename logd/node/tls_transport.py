@@ -14,12 +14,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final, cast
 
+from logd_wire import Buffer
 from logd_wire.limits import KIB
 
 from logd.node.scheduler import Share
 from logd.node.socket_transport import SocketTransport
-
-_Bytes = bytes | bytearray | memoryview
 
 #: Output is encrypted in steps of this size, because a `MemoryBIO` never shrinks.
 _STEP_BYTES: Final = 128 * KIB
@@ -96,17 +95,17 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
             self._paused = False
             self._loop.call_soon(self._resume)
 
-    def write(self, data: _Bytes) -> None:
+    def write(self, data: Buffer) -> None:
         self._encrypt(data)
         self._flush()
 
-    def writelines(self, list_of_data: Iterable[_Bytes]) -> None:
+    def writelines(self, list_of_data: Iterable[Buffer]) -> None:
         parts = list(list_of_data)
         for part in parts if sum(map(len, parts)) > _STEP_BYTES else [b"".join(parts)]:
             self._encrypt(part)
         self._flush()
 
-    def _encrypt(self, data: _Bytes) -> None:
+    def _encrypt(self, data: Buffer) -> None:
         if self._output_ended or self._socket.is_closing():
             return
         rest = memoryview(data)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import time
 import uuid
 from typing import Any, Final, NamedTuple, cast
 
@@ -18,6 +17,7 @@ from logd_wire.limits import (
     RECORD_BYTES_MAX,
 )
 from logd_wire.names import check_topic_name
+from logd_wire.platform.clock import wall_ms
 
 from logd_client._config import integer
 from logd_client._core.jobs.job_types import ANY, NEVER, Codecs
@@ -66,7 +66,7 @@ class Row(NamedTuple):
 
     def outgoing(self) -> NewJob:
         """The job, with what is left of its delay."""
-        waited_ms = max(0, _now_ms() - self.created_ms)
+        waited_ms = max(0, wall_ms() - self.created_ms)
         headers = tuple(
             (
                 name,
@@ -146,7 +146,7 @@ def _row(topic: str, key: bytes | None, value: bytes | None, headers: Headers) -
             raise RecordTooLargeError(
                 f"the record has {size} {what}, more than {most}", hint="it was not added"
             )
-    return Row(-1, topic, None, key, value, json.dumps(_plain_headers(headers)), None, _now_ms())
+    return Row(-1, topic, None, key, value, json.dumps(_plain_headers(headers)), None, wall_ms())
 
 
 def _bytes_of(what: str, value: object) -> bytes | None:
@@ -181,10 +181,6 @@ def _plain(value: object) -> object:
         if (codec := Codecs().of(kind)) not in (NEVER, ANY):
             return codec.write(value)
     raise TypeError(f"a {type(value).__name__} has no form in JSON; convert it first")
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 # ---- JSON, in which each byte is one character ---------------------------------------------------

@@ -149,7 +149,7 @@ def _progress(left: Parts) -> str:
 
 def _tell(invocation: Invocation, moved: Parts) -> None:
     for (name, partition), part in list(moved.items())[:_NAMED_MAX]:
-        said = moving_in_words(part) or f"on nodes {_names(part.replicas)}"
+        said = moving_in_words(part) or f"on nodes {node_list(part.replicas)}"
         invocation.say(f"{name}:{partition}: {said}")
     if len(moved) > _NAMED_MAX:
         invocation.say(f"and {len(moved) - _NAMED_MAX} more")
@@ -159,7 +159,7 @@ def _tell(invocation: Invocation, moved: Parts) -> None:
 
 def tell_plan(invocation: Invocation, plan: Plan) -> None:
     for (name, partition), target in plan.items():
-        invocation.say(f"{name}:{partition} would move to nodes {_names(target)}")
+        invocation.say(f"{name}:{partition} would move to nodes {node_list(target)}")
     if not plan:
         invocation.say("nothing would move")
 
@@ -195,5 +195,5 @@ def emit_plan(invocation: Invocation, number: int, plan: Plan, *, dry_run: bool)
     )
 
 
-def _names(nodes: Sequence[int]) -> str:
-    return ",".join(map(str, nodes))
+def node_list(nodes: Sequence[int]) -> str:
+    return ",".join(map(str, nodes)) or "none"

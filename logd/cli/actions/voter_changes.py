@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError, NotLeaderError
 
 from logd.cli.actions.quorum_check import why_no_quorum
-from logd.cli.actions.replica_moves import check_holds_nothing, drain
+from logd.cli.actions.replica_moves import check_holds_nothing, drain, node_list
 from logd.cli.options import Invocation, confirm
 from logd.cli.terminal.output import emit
 from logd.cli.terminal.status_line import StatusLine
@@ -31,13 +31,13 @@ def add(
     member = member_of(cluster, number)
     before = _voters(cluster)
     if member.voter:
-        invocation.say(f"node {number} votes already; the voters are {_names(before)}")
+        invocation.say(f"node {number} votes already; the voters are {node_list(before)}")
         _emit(invocation, "add", number, before, before, dry_run=dry_run)
         return
     after = sorted([*before, number])
     invocation.say(
         f"node {number} ({member.address}) {'would become' if dry_run else 'becomes'} a voter: "
-        f"{_names(before)} -> {_names(after)}; {survives(len(after))}"
+        f"{node_list(before)} -> {node_list(after)}; {survives(len(after))}"
     )
     if not dry_run:
         after = make_voter(invocation, admin, number, wait_seconds)
@@ -48,7 +48,7 @@ def add(
 def make_voter(invocation: Invocation, admin: Admin, number: int, wait_seconds: float) -> list[int]:
     """Let a node vote once it has caught up; returns the voters."""
     voters = _patiently(invocation, admin, number, wait_seconds, lambda: admin.add_node(number))
-    invocation.say(f"node {number} votes; the voters are {_names(voters)}")
+    invocation.say(f"node {number} votes; the voters are {node_list(voters)}")
     return voters
 
 
@@ -79,7 +79,9 @@ def remove(
     leaves = "would leave" if dry_run else "leaves"
     invocation.say(f"node {number} ({_where(member)}) {leaves} the cluster for good")
     if member.voter:
-        invocation.say(f"the voters: {_names(before)} -> {_names(after)}; {survives(len(after))}")
+        invocation.say(
+            f"the voters: {node_list(before)} -> {node_list(after)}; {survives(len(after))}"
+        )
     if not dry_run:
         confirm(invocation, f"Remove node {number}? Its data directory can never come back.")
         if drains:
@@ -91,7 +93,7 @@ def remove(
             wait_seconds,
             lambda: admin.remove_node(number, directory_id=member.directory_id),
         )
-        invocation.say(f"node {number} is removed; the voters are {_names(after)}")
+        invocation.say(f"node {number} is removed; the voters are {node_list(after)}")
         invocation.say(
             f"next: stop node {number} if it runs, take it out of cluster.peers of the others, "
             "and delete its data directory"
@@ -121,7 +123,7 @@ def replace(
     )
     if member.voter:
         invocation.say(
-            f"the voters until the node is back: {_names(before)} -> {_names(after)}; "
+            f"the voters until the node is back: {node_list(before)} -> {node_list(after)}; "
             f"{survives(len(after))}"
         )
     if not dry_run:
@@ -174,7 +176,7 @@ def member_of(cluster: ClusterInfo, number: int) -> MemberInfo:
     for member in cluster.members:
         if member.id == number:
             return member
-    known = _names([member.id for member in cluster.members])
+    known = node_list([member.id for member in cluster.members])
     raise InvalidRequestError(
         f"the cluster has no node {number}",
         hint=f"its nodes are {known}; a node registers itself when it starts",
@@ -262,7 +264,3 @@ def _voters(cluster: ClusterInfo) -> list[int]:
 
 def _where(member: MemberInfo) -> str:
     return f"{member.address or 'not registered'}, {state_of(member)}"
-
-
-def _names(numbers: Sequence[int]) -> str:
-    return ",".join(map(str, numbers)) or "none"

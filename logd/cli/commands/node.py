@@ -7,10 +7,8 @@ from typing import Annotated
 
 import typer
 
-from logd.cli.exits import UsageProblem
-from logd.cli.options import Command, group, invocation_of
+from logd.cli.options import Command, group, invocation_of, seconds_of
 from logd.cli.terminal.completion import node_ids
-from logd.reports.times import parse_timeout_seconds
 
 app = group("Add, remove, replace and recover the nodes of a cluster.", name="node")
 
@@ -22,13 +20,6 @@ Wait = Annotated[
     str,
     typer.Option("--wait", metavar="TIME", help="How long to try while the cluster is not ready."),
 ]
-
-
-def _seconds(text: str) -> float:
-    try:
-        return parse_timeout_seconds(text)
-    except ValueError as error:
-        raise UsageProblem(f"--wait: {error}") from None
 
 
 ADD_HELP = """Make a node a voter of the metadata quorum.
@@ -51,7 +42,7 @@ def add(ctx: typer.Context, number: Number, dry_run: DryRun = False, wait: Wait 
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    seconds = _seconds(wait)
+    seconds = seconds_of("--wait", wait)
     with open_admin(invocation) as admin:
         voter_changes.add(invocation, admin, number, dry_run=dry_run, wait_seconds=seconds)
 
@@ -85,7 +76,7 @@ def remove(
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    seconds = _seconds(wait)
+    seconds = seconds_of("--wait", wait)
     with open_admin(invocation) as admin:
         voter_changes.remove(
             invocation, admin, number, drains=drain, dry_run=dry_run, wait_seconds=seconds
@@ -124,7 +115,7 @@ def replace(
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    seconds = _seconds(wait)
+    seconds = seconds_of("--wait", wait)
     with open_admin(invocation) as admin:
         voter_changes.replace(
             invocation,

@@ -8,8 +8,7 @@ from typing import Annotated
 import typer
 
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Command, Format, invocation_of
-from logd.reports.times import parse_timeout_seconds
+from logd.cli.options import Command, Format, invocation_of, seconds_of
 
 app = typer.Typer()
 
@@ -68,10 +67,7 @@ def top(
 
 
 def _seconds(text: str) -> float:
-    try:
-        seconds = parse_timeout_seconds(text)
-    except ValueError as error:
-        raise UsageProblem(f"--interval: {error}") from None
+    seconds = seconds_of("--interval", text)
     if seconds < _INTERVAL_S_MIN:
         raise UsageProblem(f"--interval: {text!r} is less than 200ms")
     return seconds

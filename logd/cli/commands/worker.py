@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from logd.cli.exits import ExitCode, UsageProblem, complain
-from logd.cli.options import Command, Invocation, group, invocation_of
-from logd.reports.times import parse_timeout_seconds
+from logd.cli.options import Command, Invocation, group, invocation_of, seconds_of
 
 if TYPE_CHECKING:
     from logd_client._jobs.app import BaseApp
@@ -91,10 +90,7 @@ def run(
     invocation = invocation_of(ctx)
     if invocation.timeout_seconds is not None:
         raise UsageProblem("a worker runs until a signal stops it; did you mean --stop-timeout?")
-    try:
-        seconds = None if stop_timeout is None else parse_timeout_seconds(stop_timeout)
-    except ValueError as error:
-        raise UsageProblem(f"--stop-timeout: {error}") from None
+    seconds = None if stop_timeout is None else seconds_of("--stop-timeout", stop_timeout)
     options = ProcessOptions(processes, max_jobs, max_memory)
     size_of(concurrency, options)
     if reload and not reloading.is_supervised():
