@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 
-from logd_proto.v1 import common_pb2
 from logd_wire.acl_commands import allowing_hint
-from logd_wire.errors import AuthError, ConfigError, LogdError, NotLeaderError, error_for
+from logd_wire.errors import AuthError, ConfigError, LogdError
 
 
 def is_refusal(error: LogdError) -> bool:
@@ -38,20 +37,3 @@ def forbidden(user: str, operation: str, topic: str) -> AuthError:
         f"User:{user} may not {operation} topic {topic}",
         hint=allowing_hint(f"User:{user}", [role], topic),
     )
-
-
-def from_proto(message: common_pb2.Error, *, broker: str | None = None) -> LogdError:
-    """Return the exception; `broker` is the address that sent it."""
-    error = error_for(
-        message.code,
-        message.message,
-        hint=message.hint,
-        broker=broker,
-        retriable=message.retriable,
-        next_offset=message.next_offset,
-    )
-    if isinstance(error, NotLeaderError) and message.HasField("leader"):
-        error.leader_id = message.leader.leader_id
-        error.leader_epoch = message.leader.leader_epoch
-        error.leader_address = message.leader.address
-    return error

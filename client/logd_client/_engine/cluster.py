@@ -34,8 +34,8 @@ from logd_client._core.metadata import (
     Snapshot,
     TopicState,
 )
-from logd_client._core.refusals import from_proto
 from logd_client._engine.ports import Clock, Rng
+from logd_client._error_messages import from_proto
 from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.methods import GET_METADATA, HELLO
 from logd_client._transport.security import is_socket_file

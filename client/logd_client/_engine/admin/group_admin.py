@@ -20,7 +20,6 @@ from logd_wire.errors import (
 )
 from logd_wire.words import counted
 
-from logd_client._core.refusals import from_proto
 from logd_client._engine.admin.coordinator_calls import ask_all, patiently
 from logd_client._engine.admin.descriptions import if_known
 from logd_client._engine.admin.topic_requests import texts
@@ -29,6 +28,7 @@ from logd_client._engine.coordinator import Coordinator
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.retrying_calls import RetryingCalls
+from logd_client._error_messages import from_proto
 from logd_client._transport import methods
 from logd_client.group_values import (
     GroupDescription,

@@ -21,7 +21,7 @@ from logd_client._core.consumer.group_reading import FinishedPrefixes, GroupRead
 from logd_client._core.consumer.partition_reader import Frame, Reset
 from logd_client._core.consumer.subscriptions import Plan, Pushed, Subscriptions, no_offset
 from logd_client._core.ports import FreeLock, Lock
-from logd_client._core.refusals import from_proto, is_refusal
+from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.consumer.assignment_watch import AssignmentWatch
 from logd_client._engine.consumer.dead_letters import DeadLetters
@@ -34,6 +34,7 @@ from logd_client._engine.consumer.reading_watch import ReadingWatcher
 from logd_client._engine.consumer.topic_watch import TopicWatch
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
+from logd_client._error_messages import from_proto
 from logd_client._transport.api import Transport
 from logd_client.values import OffsetAndTimestamp, TopicPartition
 

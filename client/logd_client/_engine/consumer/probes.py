@@ -21,9 +21,9 @@ from logd_wire.errors import (
 
 from logd_client._core.consumer.fetch_state import FetchConfig
 from logd_client._core.consumer.subscriptions import Subscribe
-from logd_client._core.refusals import from_proto
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.fetch_link import FetchLink
+from logd_client._error_messages import from_proto
 from logd_client.values import Record, TopicPartition
 
 #: A frame has one batch, and the small window bounds what a node pushes behind it.

@@ -21,13 +21,13 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BASE_RECORD_BYTES_MAX, PART_B
 
 from logd_client._core.metadata import TopicState
 from logd_client._core.producer.sequences import SEQUENCE_MASK
-from logd_client._core.refusals import from_proto
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.envelope import NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration, declare
 from logd_client._engine.ports import Clock, Rng
+from logd_client._error_messages import from_proto
 from logd_client._transport.methods import INIT_PRODUCER_ID, PRODUCE
 
 #: The leader decodes a whole batch to hand out one job of it.

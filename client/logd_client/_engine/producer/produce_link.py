@@ -17,10 +17,11 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, PART_BYTES
 
 from logd_client._core.producer.batch import Ack, ProducerBatch
 from logd_client._core.producer.sender import Send
-from logd_client._core.refusals import from_proto, is_refusal
+from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Clock
+from logd_client._error_messages import from_proto
 from logd_client._transport.api import Stream
 from logd_client._transport.methods import PRODUCE
 

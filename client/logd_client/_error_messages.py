@@ -1,0 +1,23 @@
+"""`logd.v1.Error`, turned into the exception that it stands for."""
+
+from __future__ import annotations
+
+from logd_proto.v1 import common_pb2
+from logd_wire.errors import LogdError, NotLeaderError, error_for
+
+
+def from_proto(message: common_pb2.Error, *, broker: str | None = None) -> LogdError:
+    """Return the exception; `broker` is the address that sent it."""
+    error = error_for(
+        message.code,
+        message.message,
+        hint=message.hint,
+        broker=broker,
+        retriable=message.retriable,
+        next_offset=message.next_offset,
+    )
+    if isinstance(error, NotLeaderError) and message.HasField("leader"):
+        error.leader_id = message.leader.leader_id
+        error.leader_epoch = message.leader.leader_epoch
+        error.leader_address = message.leader.address
+    return error
