@@ -35,6 +35,7 @@
 # values        plain values, as are `*_values`, `transaction_info` and `version`
 # serializers   keys and values to bytes and back
 # read_errors   the errors of reading, which say where
+# _errors       turns a node's error message into its exception
 # _config       checks the options of a client; `_securing` checks those for security
 # _runtime      the lifecycle of a client, and the clock and transport that it is given
 # _io_thread    the one thread that does the I/O of all clients

@@ -11,14 +11,6 @@ announcements  what the log says about their addresses
 from __future__ import annotations
 
 from logd.app.assembly import running_node
-from logd.app.listeners import ADMIN_STOP_GRACE_S, PEER_STOP_GRACE_S, STOP_GRACE_S
 from logd.app.process import run, serve
 
-__all__ = [
-    "ADMIN_STOP_GRACE_S",
-    "PEER_STOP_GRACE_S",
-    "STOP_GRACE_S",
-    "run",
-    "running_node",
-    "serve",
-]
+__all__ = ["run", "running_node", "serve"]

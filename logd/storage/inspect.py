@@ -11,7 +11,6 @@ from logd.storage.aborted import ABORTED_SUFFIX
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.damage import Damage
 from logd.storage.data_dir import LEDGER, PARTITIONS, QUARANTINE, RAFT, parse_partition_name
-from logd.storage.dump import DumpEntry, dump_file
 from logd.storage.epochs import LeaderEpochs, load_epochs
 from logd.storage.files import Files, join
 from logd.storage.layout import LOG_START, Layout, offset_in_name, read_layout, swap_name
@@ -22,16 +21,6 @@ from logd.storage.restored_files import RestoredFiles
 from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
 from logd.storage.sidecar import identity_of
 from logd.storage.walk import Walker
-
-__all__ = [
-    "DumpEntry",
-    "JournalReport",
-    "PartitionReport",
-    "VerifyReport",
-    "dump_file",
-    "verify_directory",
-    "verify_log",
-]
 
 _RAFT_KEY = (bytes(16), 0)
 

@@ -9,7 +9,7 @@ from contextvars import Context
 from typing import Any, Protocol
 
 from google.protobuf.message import Message
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import common_pb2
 from logd_wire.errors import (
     ErrorCode,

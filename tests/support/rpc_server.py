@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast
 import grpc
 import grpc.aio
 from google.protobuf.message import Message
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire.errors import LogdError
 from logd_wire.http2.status import ERROR_TRAILER

@@ -35,7 +35,7 @@ from logd_client._core.metadata import (
     TopicState,
 )
 from logd_client._engine.ports import Clock, Rng
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.methods import GET_METADATA, HELLO
 from logd_client._transport.security import is_socket_file

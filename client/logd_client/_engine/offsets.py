@@ -18,7 +18,7 @@ from logd_wire.errors import (
 from logd_client._core.metadata import STALE_METADATA, Leader
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.ports import Clock
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.methods import LIST_OFFSETS
 from logd_client.values import OffsetAndTimestamp, TopicPartition
 

@@ -17,7 +17,7 @@ from logd_wire.errors import (
 from logd_wire.http2.status import Code, Status
 from logd_wire.words import printable
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 
 #: Services and single calls that an earlier release lacks, and what they are about.
 _LATER_SERVICES: Final = {

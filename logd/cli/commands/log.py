@@ -16,7 +16,8 @@ from logd.cli.terminal.output import emit
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from logd.storage.inspect import DumpEntry, PartitionReport, VerifyReport
+    from logd.storage.dump import DumpEntry
+    from logd.storage.inspect import PartitionReport, VerifyReport
 
 app = group("Read what lies on disk, without a node.", name="log")
 
@@ -45,7 +46,7 @@ def dump(
         bool, typer.Option("--verify", help="Check checksums and the chain of offsets too.")
     ] = False,
 ) -> None:
-    from logd.storage.inspect import dump_file
+    from logd.storage.dump import dump_file
     from logd.storage.segment import INDEX_SUFFIX, LOG_SUFFIX
 
     invocation = invocation_of(ctx)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import Final, TypeVar, cast, get_args
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.api import Channel
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire import read_header

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.flat import RawMessage, flat_layout, pack_flat, unpack_flat
 from logd_wire.joined import JoinedMessage, Outgoing

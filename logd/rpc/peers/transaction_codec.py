@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, assert_never
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
 

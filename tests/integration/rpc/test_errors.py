@@ -10,7 +10,7 @@ import grpc.aio
 import pytest
 from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_proto.v1 import admin_pb2, common_pb2, log_pb2
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import (

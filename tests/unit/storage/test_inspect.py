@@ -9,7 +9,8 @@ import pytest
 from logd_wire.errors import ConfigError
 
 from logd.storage import DataDirectory, Ledger, RealFiles, create_log
-from logd.storage.inspect import dump_file, verify_directory
+from logd.storage.dump import dump_file
+from logd.storage.inspect import verify_directory
 from tests.unit.storage.kit import CONFIG, append, fill, flip, make_batch, sync
 
 KEY = (b"\x07" * 16, 2)

@@ -8,7 +8,8 @@ import pytest
 
 from logd.storage import PartitionLog, RealFiles, create_log
 from logd.storage.cleaner import clean
-from logd.storage.inspect import dump_file, verify_directory
+from logd.storage.dump import dump_file
+from logd.storage.inspect import verify_directory
 from tests.unit.storage.compaction_kit import BATCHES, COMPACT, clean_once, plan_of, put, roll
 from tests.unit.storage.kit import DIRECTORY
 

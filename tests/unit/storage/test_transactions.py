@@ -11,7 +11,8 @@ from logd_wire.errors import FencedError, OutOfOrderSequenceError, TransactionSt
 
 from logd.storage import MemoryFiles, Moment, RealFiles, Verdict, clean
 from logd.storage.aborted import ABORTED_MAGIC, AbortedIndex
-from logd.storage.inspect import dump_file, verify_directory
+from logd.storage.dump import dump_file
+from logd.storage.inspect import verify_directory
 from logd.storage.open_transactions import NOTES_KEPT, OpenTransactions
 from logd.storage.sidecar import encode_sidecar, identity_of, version_of
 from tests.unit.storage.compaction_kit import (

@@ -10,7 +10,7 @@ from typing import Final
 from logd_proto.v1 import admin_pb2
 from logd_wire.errors import LogdError
 
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client.values import (
     ClusterInfo,
     CompactedPartition,

@@ -35,7 +35,7 @@ from logd_client._engine.admin.topic_requests import (
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, ClusterConfig, ForgettingCluster
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.retrying_calls import NOT_DONE, NOT_KNOWN, RetryingCalls
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport import methods
 from logd_client._transport.api import Transport
 from logd_client.values import (

@@ -28,7 +28,7 @@ from logd_client._engine.coordinator import Coordinator
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.retrying_calls import RetryingCalls
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport import methods
 from logd_client.group_values import (
     GroupDescription,

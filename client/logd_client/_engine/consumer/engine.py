@@ -34,7 +34,7 @@ from logd_client._engine.consumer.reading_watch import ReadingWatcher
 from logd_client._engine.consumer.topic_watch import TopicWatch
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.api import Transport
 from logd_client.values import OffsetAndTimestamp, TopicPartition
 

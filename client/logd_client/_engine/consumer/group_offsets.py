@@ -19,7 +19,7 @@ from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.coordinator import Coordinator, by_topic
 from logd_client._engine.ports import Clock
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.methods import COMMIT_OFFSETS, FETCH_OFFSETS
 from logd_client.values import TopicPartition
 

@@ -23,7 +23,7 @@ from logd_client._core.consumer.fetch_state import FetchConfig
 from logd_client._core.consumer.subscriptions import Subscribe
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.fetch_link import FetchLink
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client.values import Record, TopicPartition
 
 #: A frame has one batch, and the small window bounds what a node pushes behind it.

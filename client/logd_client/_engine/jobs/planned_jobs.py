@@ -27,7 +27,7 @@ from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration, declare
 from logd_client._engine.ports import Clock, Rng
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.methods import INIT_PRODUCER_ID, PRODUCE
 
 #: The leader decodes a whole batch to hand out one job of it.

@@ -12,7 +12,7 @@ from logd_wire.limits import MIB, WORK_LANES_MAX
 
 from logd_client._engine.cluster import Cluster, NodeConnection
 from logd_client._engine.conversation import Conversation
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.methods import QUEUE_WORK, QUEUE_WORK_MANY
 
 #: Only pings follow the frame that takes a message beyond this size.

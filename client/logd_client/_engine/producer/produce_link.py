@@ -21,7 +21,7 @@ from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Clock
-from logd_client._error_messages import from_proto
+from logd_client._errors import from_proto
 from logd_client._transport.api import Stream
 from logd_client._transport.methods import PRODUCE
 
