@@ -21,7 +21,7 @@ from logd.storage import Appended, AppendTimes, LogKey, PartitionLog, PlannedRun
 T = TypeVar("T")
 
 #: A run grows no larger, because a round takes it whole and a full disk refuses it whole.
-RUN_BATCHES_MAX: Final = 64
+RUN_BATCHES_MAX: Final = 128
 RUN_BYTES_MAX: Final = 256 * KIB
 
 #: Takes a batch as it was queued, without its offset stamped in; where it lies; and the options
