@@ -27,7 +27,7 @@ from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 #: Every release reads this version. It is the lowest that is written.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 17
+METADATA_VERSION: Final = 18
 #: Adds `NodeRemoved.replaced`.
 VACANCY_VERSION: Final = 17
 #: Adds the eviction of sick nodes.

@@ -17,6 +17,8 @@ from logd.model.vhosts import check_full_name
 QUEUE: Final = "queue"
 QUEUE_NAME: Final = "queue.name"
 QUEUE_TYPE: Final = "queue.type"
+FAIR: Final = "queue.fair"
+RATE_PER_KEY: Final = "queue.rate_per_key"
 QUORUM: Final = "quorum"
 #: Higher priorities count as this one in a quorum queue.
 QUORUM_PRIORITY_MAX: Final = 31
@@ -85,6 +87,8 @@ class QueueConfig:
     single_active_consumer: bool = False
     auto_delete: bool = False
     type: str = "classic"
+    fair: bool = False
+    rate_per_key: Rate | None = None
 
 
 def parse_rate(text: str) -> Rate | None:
@@ -195,6 +199,13 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         syntax=_parse_period,
     ),
     QueueSetting(
+        FAIR,
+        Kind.BOOLEAN,
+        "false",
+        "Keys take turns within a priority, so a key with few jobs does not wait behind one with "
+        "many.",
+    ),
+    QueueSetting(
         "queue.keep_done",
         Kind.TEXT,
         str(KEEP_DONE),
@@ -265,6 +276,13 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         _NO_LIMIT,
         "Most jobs that start in any period, as in `50/s`, `100/m` or `10/5s`; -1: no limit.",
+        syntax=parse_rate,
+    ),
+    QueueSetting(
+        RATE_PER_KEY,
+        Kind.TEXT,
+        _NO_LIMIT,
+        "Most jobs of one key that start in any period, as in `2/s`; -1: no limit.",
         syntax=parse_rate,
     ),
     QueueSetting(
