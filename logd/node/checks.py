@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 from logd_wire.errors import ErrorCode, InvalidRequestError, RecordTooLargeError
@@ -107,3 +108,9 @@ def check_text(what: str, text: str) -> None:
             f"{what} {text[:64]!a} has characters that cannot be printed",
             hint="use letters, digits and punctuation",
         )
+
+
+def one_of(what: str, word: str, words: Collection[str]) -> str:
+    if word not in words:
+        raise InvalidRequestError(f"{what} is {word[:40]!a}", hint=f"use {', '.join(words)}")
+    return word

@@ -2,26 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Sequence
 from typing import Final
 
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import InvalidRequestError
 from logd_wire.words import counted
 
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
-from logd.model.access import Operation, Resource
+from logd.model.access import Operation
 from logd.model.ids import TopicPartitionId
-from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
-from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range
-from logd.node.flows import check_may_remove, may_remove, reach_level
+from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range, one_of
+from logd.node.flows import check_may_remove, reach_level
 from logd.node.protection import check_may_destroy
 from logd.node.queue_changes import QueueChange, apply_change
+from logd.node.worker_link import WorkerLink, check_frame, check_notes, within_level, within_rights
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
@@ -31,7 +31,7 @@ from logd.runtime.queues.children import JobChild
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.event_reader import NOW, EventPage
 from logd.runtime.queues.inspection import Inspection
-from logd.runtime.queues.link import FRAME_BYTES, Budget, Link
+from logd.runtime.queues.link import FRAME_BYTES, Budget
 from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
 from logd.runtime.records.budget import ConnectionBudget
@@ -72,49 +72,8 @@ _RIGHTS_OF_CONTROLS: Final = {
 _LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
     _RIGHTS_OF_CONTROLS, CONTROLS_VERSION
 )
-_PLACEMENTS: Final = tuple(filter(None, work.Placement))
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
-
-
-class WorkerLink:
-    """A `Link` that checks its frames, and ends when its caller may not read the queue any more."""
-
-    def __init__(
-        self, caller: Caller, name: str, link: Link, access: Access, broker: Broker
-    ) -> None:
-        self._broker = broker
-        self._caller = caller
-        self._name = name
-        self._link = link
-        self._access = access
-        self.next, self.take, self.sent = link.next, link.take, link.sent
-        access.watchers[self._check_again] = None
-
-    def listen(self, on_news: Callable[[], None]) -> None:
-        self._link.on_news = on_news
-
-    def submit(self, frame: WorkRequest) -> None:
-        _check_frame(frame)
-        self._link.submit(self._allowed(frame))
-
-    async def submit_in_parts(self, frame: WorkRequest) -> None:
-        _check_frame(frame)
-        await self._link.submit_in_parts(self._allowed(frame))
-
-    def _allowed(self, frame: WorkRequest) -> WorkRequest:
-        frame = _within_level(frame, self._broker)
-        return _within_rights(frame, self._access, self._caller, self._name)
-
-    def close(self, *, broken: bool = True) -> None:
-        self._access.watchers.pop(self._check_again, None)
-        self._link.close(broken=broken)
-
-    def _check_again(self) -> None:
-        try:
-            self._access.check(self._caller, Operation.READ, Resource.TOPIC, self._name)
-        except LogdError as error:
-            self._link.fail(error)
 
 
 class QueueService:
@@ -162,13 +121,13 @@ class QueueService:
         check_count("held jobs", len(attach.held), 2 * work.LEASES_MAX)
         size = len(attach.schedules)
         check_range("the size of schedules", size, 0, work.WORKER_SCHEDULES_BYTES_MAX)
-        _check_frame(first)
+        check_frame(first)
         dispatcher = (await self._broker.queues.driver_of(partition)).dispatcher()
         if rights is not self._broker.image.access:
             self._access.check_topic(caller, Operation.READ, partition.topic)
-        first = _within_rights(first, self._access, caller, partition.topic)
+        first = within_rights(first, self._access, caller, partition.topic)
         link = dispatcher.attach(
-            attach, _within_level(first, self._broker), budget or self._broker.budgets["fetch"]
+            attach, within_level(first, self._broker), budget or self._broker.budgets["fetch"]
         )
         return WorkerLink(caller, partition.topic, link, self._access, self._broker)
 
@@ -200,7 +159,7 @@ class QueueService:
         self, caller: Caller, name: str, partition: int, state: str
     ) -> Minutes | None:
         inspection = await self._inspect(caller, Operation.DESCRIBE, name, partition)
-        return inspection.minutes(JobState(_one_of("minutes", state, _ENDED)))
+        return inspection.minutes(JobState(one_of("minutes", state, _ENDED)))
 
     async def event_readers(self, caller: Caller, name: str, partition: int) -> list[str]:
         led = self._partition(caller, Operation.READ, name, partition)
@@ -256,7 +215,7 @@ class QueueService:
         if state == "stranded":
             return await inspection.stranded_chains(limit or PAGE_JOBS), ()
         check_range("skip", skip, 0, INT64_MAX)
-        which = JobState(_one_of("state", state, (JobState.LEASED, *_UNLEASED, JobState.SCHEDULED)))
+        which = JobState(one_of("state", state, (JobState.LEASED, *_UNLEASED, JobState.SCHEDULED)))
         if which is JobState.SCHEDULED and schedule:
             return await inspection.schedule(schedule), ()
         _check_cursor(cursor)
@@ -404,14 +363,14 @@ class QueueService:
         """Returns how many jobs are changed."""
         rights = _RIGHTS | _RIGHTS_AT_LEVEL | _RIGHTS_OF_CONTROLS
         led = self._partition(caller, rights.get(action, Operation.ALTER), name, partition)
-        _one_of("action", action, rights)
+        one_of("action", action, rights)
         check_count("offsets", len(offsets), CHANGED_JOBS_MAX)
         if action == "purge" and offsets:
             raise InvalidRequestError("purge takes no offsets", hint="use discard for single jobs")
         allowed = _UNLEASED if action == "purge" else _ENDED
-        which = [JobState(_one_of("state", state, allowed)) for state in dict.fromkeys(states)]
+        which = [JobState(one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)
-        _check_notes(notes)
+        check_notes(notes)
         change = QueueChange(action, offsets, which, delay_ms, priority, schedule, notes)
         what = change.in_words(name, partition)
         routine = f"{action} {name}" if offsets else ""
@@ -442,59 +401,3 @@ def _checked_terms(action: str, delay_ms: int | None, priority: int | None) -> t
 def _check_cursor(cursor: Sequence[int]) -> None:
     if len(cursor) not in (0, 2):
         raise InvalidRequestError("the cursor is none", hint="pass that of the previous page")
-
-
-def _one_of(what: str, word: str, words: Collection[str]) -> str:
-    if word not in words:
-        raise InvalidRequestError(f"{what} is {word[:40]!a}", hint=f"use {', '.join(words)}")
-    return word
-
-
-def _within_rights(frame: WorkRequest, access: Access, caller: Caller, name: str) -> WorkRequest:
-    """The frame without the removals that `prepare_removal` would refuse. Its answers count."""
-    if not frame.removals or may_remove(access, caller, name):
-        return frame
-    keeping = (each for each in frame.removals if parse_rule(each.rule) == KEEP_ALL)
-    return frame._replace(removals=tuple(keeping))
-
-
-def _within_level(frame: WorkRequest, broker: Broker) -> WorkRequest:
-    """Drop notes and removals while a node could not replay them, as an older node would."""
-    is_early = (frame.notes or frame.removals) and broker.image.level < CONTROLS_VERSION
-    return frame._replace(notes=(), removals=()) if is_early else frame
-
-
-def _check_notes(notes: Sequence[JobNote]) -> None:
-    check_count("notes", len(notes), work.ANSWERS_MAX)
-    for note in notes:
-        check_range("the size of a note", len(note.text), 0, work.NOTE_BYTES_MAX)
-        if note.placement:
-            _one_of("placement", note.placement, _PLACEMENTS)
-
-
-def _check_frame(frame: WorkRequest) -> None:
-    if frame.notes:
-        _check_notes(frame.notes)
-    check_range("sequence", frame.sequence, 1, INT64_MAX)
-    check_range("window", frame.window, 0, INT32_MAX)
-    check_range("pull", frame.pull, 0, work.LEASES_MAX)
-    answers = len(frame.settled) + len(frame.retried) + len(frame.failed)
-    check_count("answers", max(answers, len(frame.progress)), work.ANSWERS_MAX)
-    if frame.results:
-        if len(frame.results) != len(frame.settled):
-            raise InvalidRequestError(
-                f"{len(frame.results)} results for {len(frame.settled)} settled jobs",
-                hint="send none, or one for each",
-            )
-        check_range("the size of a result", max(map(len, frame.results)), 0, work.RESULT_BYTES_MAX)
-    if frame.started_ms and len(frame.started_ms) != len(frame.settled):
-        raise InvalidRequestError(
-            f"{len(frame.started_ms)} times for {len(frame.settled)} settled jobs",
-            hint="send none, or one for each",
-        )
-    if frame.removals:
-        check_count("removals", len(frame.removals), work.ANSWERS_MAX)
-        if not all(parse_rule(each.rule) for each in frame.removals):
-            raise InvalidRequestError("a rule of removal is malformed", hint=f"use {RULE_SYNTAX}")
-    for report in frame.progress:
-        check_range("the size of a progress", len(report.value), 0, work.PROGRESS_BYTES_MAX)
