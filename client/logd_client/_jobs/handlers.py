@@ -15,6 +15,7 @@ from logd_wire.errors import ConfigError
 from logd_client._core.job_deduplication import Deduplication
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
 from logd_client._core.jobs.job_format import DURATION_MS_MAX, NOT_JSON
+from logd_client._core.jobs.job_key import KeyArgument
 from logd_client._core.jobs.job_signature import Signature
 from logd_client._core.jobs.job_types import UnknownError
 from logd_client._core.jobs.job_values import restore_set_fields
@@ -44,6 +45,7 @@ class Handler:
         self.policy = policy
         #: For the jobs that are sent through the task.
         self.deduplication: Deduplication | None = None
+        self.key_argument: KeyArgument | None = None
         self.signature = Signature(name, function, Job)
         self.is_coroutine = inspect.iscoroutinefunction(function)
         #: 0: none.

@@ -12,7 +12,7 @@ from typing import Any, Final, Literal, TypedDict, get_args
 from logd_wire import job_headers
 from logd_wire.errors import ConfigError
 
-from logd_client._config import choice, integer
+from logd_client._config import choice, integer, switch
 from logd_client._core.job_breaker import Breaker
 from logd_client._core.job_deduplication import Deduplication, deduplication_of
 from logd_client._core.job_policy import Backoff, Duration, duration_ms, positive_ms
@@ -42,6 +42,10 @@ class QueueOptions(TypedDict, total=False):
     concurrency: int | None
     #: Jobs of one key that are in progress at once; 1 keeps their order.
     per_key: int | None
+    #: Keys take turns within a priority, so one with many jobs does not hold up the others.
+    fair: bool | None
+    #: Starts of the jobs of one key, written as `rate` is: "2/s".
+    rate_per_key: str | int | None
     #: A job fails if it has not started so long after it became due.
     ttl: Duration | None
     #: A job becomes a dead letter after so many deliveries.
@@ -70,6 +74,8 @@ class TaskOptions(RunOptions, total=False):
 
     #: Whether the handler runs in a child process of the worker.
     process: bool | None
+    #: The name of the argument whose value is the key of a job, unless the job is given a `key`.
+    key_from: str | None
 
 
 class JobOptions(RunOptions, total=False):
@@ -83,7 +89,7 @@ class JobOptions(RunOptions, total=False):
     priority: int | None
     #: The job fails if it has not started so long after it became due.
     ttl: Duration | None
-    #: For `per_key`. The key chooses the partition; without one, the id does.
+    #: For `fair`, `per_key` and `rate_per_key`. It chooses the partition; without one, the id does.
     key: str | bytes | None
     #: If the job is a child and fails, its parent fails too (the default), starts when all its
     #: children have ended, starts at once, or waits until a retry of the job succeeds.
@@ -123,14 +129,16 @@ def declaration_of(name: str, options: Mapping[str, Any]) -> Declaration:
 
 
 def _setting(name: str, value: Any) -> str:
-    is_keep = name.startswith("keep_")
+    is_keep, is_rate = name.startswith("keep_"), name in ("rate", "rate_per_key")
+    if name == "fair":
+        return "true" if switch(name, value) else "false"
     if value == -1:
         return "-1"
     if name == "ttl":
         return str(duration_ms(name, value))
-    if name == "rate" and "/" not in str(value):
-        raise ConfigError(f"rate is {value!r}", hint='write "50/s", "100/m" or "10/5s"')
-    if isinstance(value, str) and (is_keep or name == "rate"):
+    if is_rate and "/" not in str(value):
+        raise ConfigError(f"{name} is {value!r}", hint='write "50/s", "100/m" or "10/5s"')
+    if isinstance(value, str) and (is_keep or is_rate):
         return value
     if is_keep and isinstance(value, timedelta):
         return f"{duration_ms(name, value)}ms"

@@ -18,6 +18,7 @@ from logd_client._config import integer, number, switch
 from logd_client._core.job_deduplication import deduplication_of
 from logd_client._core.job_policy import Backoff, Policy, positive_ms
 from logd_client._core.jobs.job_format import NOT_JSON, check_keys, to_json
+from logd_client._core.jobs.job_key import KeyArgument
 from logd_client._engine.jobs.app import AppEngine, Bulk
 from logd_client._engine.jobs.envelope import Envelope, NewJob, checked_children
 from logd_client._engine.jobs.flow_walk import FlowWalk
@@ -142,6 +143,9 @@ class BaseQueue:
             )
         handler = Handler(name, function, policy)
         handler.deduplication = deduplication_of(chosen.get("deduplication"))
+        if "key_from" in chosen:
+            supplied = "job" if handler.signature.takes_job else None
+            handler.key_argument = KeyArgument(name, chosen["key_from"], function, supplied)
         self._supervise(handler, chosen.get("time_limit"), chosen.get("process", False))
         if timing:
             self._schedule_in_code(handler, handler.name, None, timing)
@@ -271,12 +275,14 @@ class BaseTask(Generic[Q, P]):
         job = self.options(**of_jobs)._outgoing({} if data is None else data)
         return schedule_of(name, job, timing)
 
-    def _outgoing(self, data: object) -> NewJob:
+    def _outgoing(self, data: Any) -> NewJob:
         envelope = self.options()._envelope if self._is_dated else self._envelope
         signature = self._handler.signature
         try:
             plain = signature.convert(data, "write_same")
             value = to_json(plain)
+            if (argument := self._handler.key_argument) and envelope.key is None:
+                envelope = envelope._replace(key=argument.key_of(data))
             if not signature.is_flat:
                 check_keys(plain, value)
                 if signature.may_take_models and (fields := signature.set_fields(data)):

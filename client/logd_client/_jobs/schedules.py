@@ -51,7 +51,7 @@ class ScheduleOptions(TypedDict, total=False):
     priority: int | None
     #: Each job fails if it has not started so long after it became due.
     ttl: Duration | None
-    #: Of each job, for the queue's `per_key`.
+    #: Of each job, for the queue's `fair`, `per_key` and `rate_per_key`.
     key: str | bytes | None
 
 
@@ -79,9 +79,10 @@ def split_task_options(options: Mapping[str, Any]) -> tuple[dict[str, Any], dict
     own = given(options, ScheduledTaskOptions, "task")
     timing = {name: own.pop(name) for name in ScheduleOptions.__annotations__ if name in own}
     if timing and not timing.keys() & {"cron", "every"}:
+        hint = "add cron or every; the options of one job go to task.options(…)"
         raise ConfigError(
             f"a task has no option {next(iter(timing))!r} without a schedule",
-            hint="add cron or every; the options of one job go to task.options(…)",
+            hint=f"key_from names an argument as the key; or {hint}" if "key" in timing else hint,
         )
     return own, timing
 

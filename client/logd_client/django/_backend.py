@@ -35,6 +35,7 @@ from logd_client.django._api import (
     TaskResultDoesNotExist,
     signals,
 )
+from logd_client.django._keys import TaskKeys
 from logd_client.django._options import Options
 from logd_client.django._result_ids import Reference
 from logd_client.queue_admin import QueueAdmin
@@ -75,18 +76,20 @@ class Backend(BaseTaskBackend):
         job_id = _result_ids.new_id(task.queue_name)
         result = _results.new_result(task, job_id, {"args": args, "kwargs": kwargs})
         queue, due = self._shared.queue(task.queue_name), task.run_after
+        options = self._shared.of_task(task.module_path)
+        data = {"args": result.args, "kwargs": result.kwargs}
         job = queue.job(
             task.module_path,
-            {"args": result.args, "kwargs": result.kwargs},
+            data,
             id=job_id,
+            key=TaskKeys(task, options).key_of(data),
             priority=_results.TOP_PRIORITY - int(task.priority),
             delay=due and due.astimezone(),
         )
         if due is not None:
             headers = (*job.envelope.headers, (_results.RUN_AFTER, due.isoformat().encode()))
             job = job._replace(envelope=job.envelope._replace(headers=headers))
-        option = self._shared.of_task(task.module_path).get("deduplication")
-        if deduplication := deduplication_of(option):
+        if deduplication := deduplication_of(options.get("deduplication")):
             envelope = job.envelope._replace(deduplication=deduplication)
             named = to_json(_named_arguments(result))
             job = job._replace(envelope=envelope.deduplicated(task.module_path, named))

@@ -33,6 +33,7 @@ from logd_client.django._api import (
     task_backends,
 )
 from logd_client.django._backend import Backend
+from logd_client.django._keys import TaskKeys
 from logd_client.jobs import Job
 
 logger = logging.getLogger("logd.client.worker")
@@ -100,12 +101,15 @@ def _register(backend: Backend, queue: Queue, tasks: Mapping[str, Task[Any, Any]
         function = partial(call, _Named(backend.alias, path, task.func.__module__))
         function.__module__ = task.func.__module__
         try:
+            keys = TaskKeys(task, options)
+            # `function` takes `args` and `kwargs`, not the arguments of the task.
+            options.pop("key_from", None)
             handler = queue.task(name=path, **options)(function)._handler
             # Every queue runs every task, but only one adds its ticks.
             if task.queue_name == queue.name:
                 schedules = _schedules.schedules_of(path, backend._shared.tasks)
-                _schedules.declare(queue, handler, task, schedules)
-        except ConfigError as problem:
+                _schedules.declare(queue, handler, task, schedules, keys)
+        except (ConfigError, SerializationError) as problem:
             raise backend._shared.error(f"task {path!r}: {problem}") from None
         handler.policy = _Policy(*handler.policy)
 

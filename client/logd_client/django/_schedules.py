@@ -15,6 +15,7 @@ from logd_client._jobs.handlers import Handler
 from logd_client._jobs.schedules import ScheduleOptions
 from logd_client.app import Queue
 from logd_client.django._api import Task, normalize_json
+from logd_client.django._keys import TaskKeys
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -54,14 +55,21 @@ def _completed(options: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[
 
 
 def declare(
-    queue: Queue, handler: Handler, task: Task[Any, Any], schedules: Mapping[str, dict[str, Any]]
+    queue: Queue,
+    handler: Handler,
+    task: Task[Any, Any],
+    schedules: Mapping[str, dict[str, Any]],
+    keys: TaskKeys,
 ) -> None:
-    """Let the workers of `queue` declare these schedules. Raises ConfigError."""
+    """Let the workers of `queue` declare these schedules. Raises LogdError."""
     for name, options in schedules.items():
         if any(envelope.id == name for envelope, _ in queue._schedules):
             raise ConfigError(f"queue {queue.name!r} has a schedule {name!r} already")
         timing = {key: options[key] for key in options if key not in ("args", "kwargs")}
-        queue._schedule_in_code(handler, name, _data(task, options), timing)
+        data = _data(task, options)
+        if timing.get("key") is None:
+            timing["key"] = keys.key_of(data or {})
+        queue._schedule_in_code(handler, name, data, timing)
 
 
 def _data(task: Task[Any, Any], options: Mapping[str, Any]) -> dict[str, Any] | None:

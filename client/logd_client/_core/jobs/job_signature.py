@@ -49,9 +49,9 @@ class Signature:
                 hint="register the method of an instance: queue.task(mailer.send); for Celery's "
                 "bind=True, name the parameter job",
             )
-        self.result = _result_codec(name, _resolved(signature.return_annotation, function))
+        self.result = _result_codec(name, resolved_hint(signature.return_annotation, function))
         for parameter in signature.parameters.values():
-            hint = _resolved(parameter.annotation, function)
+            hint = resolved_hint(parameter.annotation, function)
             if parameter.name == "job" and hint in (Any, job_type, job_type | None):
                 self.takes_job = True
             else:
@@ -159,7 +159,7 @@ def _result_codec(task: str, hint: Any) -> Codec:
     return codec
 
 
-def _resolved(annotation: object, function: Callable[..., object]) -> Any:
+def resolved_hint(annotation: object, function: Callable[..., object]) -> Any:
     if annotation is Parameter.empty:
         return Any
     # One at a time: a name that is imported only for type checkers leaves the others checked.
