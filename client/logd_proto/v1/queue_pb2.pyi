@@ -226,21 +226,23 @@ class RenewResponse(_message.Message):
     def __init__(self, renewed: bool = ...) -> None: ...
 
 class DescribeQueueRequest(_message.Message):
-    __slots__ = ("queue", "partition", "workers", "priorities", "minutes")
+    __slots__ = ("queue", "partition", "workers", "priorities", "minutes", "keys")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     PRIORITIES_FIELD_NUMBER: _ClassVar[int]
     MINUTES_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     workers: bool
     priorities: _containers.RepeatedScalarFieldContainer[int]
     minutes: str
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., workers: bool = ..., priorities: _Optional[_Iterable[int]] = ..., minutes: _Optional[str] = ...) -> None: ...
+    keys: int
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., workers: bool = ..., priorities: _Optional[_Iterable[int]] = ..., minutes: _Optional[str] = ..., keys: _Optional[int] = ...) -> None: ...
 
 class DescribeQueueResponse(_message.Message):
-    __slots__ = ("waiting", "leased", "delayed", "failed", "done", "sessions", "paused", "totals", "oldest_waiting_ms", "held", "schedules", "throttled_ms", "workers", "waiting_by_priority", "limited_ms", "minutes", "event_readers")
+    __slots__ = ("waiting", "leased", "delayed", "failed", "done", "sessions", "paused", "totals", "oldest_waiting_ms", "held", "schedules", "throttled_ms", "workers", "waiting_by_priority", "limited_ms", "minutes", "event_readers", "keys")
     WAITING_FIELD_NUMBER: _ClassVar[int]
     LEASED_FIELD_NUMBER: _ClassVar[int]
     DELAYED_FIELD_NUMBER: _ClassVar[int]
@@ -258,6 +260,7 @@ class DescribeQueueResponse(_message.Message):
     LIMITED_MS_FIELD_NUMBER: _ClassVar[int]
     MINUTES_FIELD_NUMBER: _ClassVar[int]
     EVENT_READERS_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
     waiting: int
     leased: int
     delayed: int
@@ -275,7 +278,24 @@ class DescribeQueueResponse(_message.Message):
     limited_ms: int
     minutes: QueueMinutes
     event_readers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, waiting: _Optional[int] = ..., leased: _Optional[int] = ..., delayed: _Optional[int] = ..., failed: _Optional[int] = ..., done: _Optional[int] = ..., sessions: _Optional[int] = ..., paused: bool = ..., totals: _Optional[_Union[QueueTotals, _Mapping]] = ..., oldest_waiting_ms: _Optional[int] = ..., held: _Optional[int] = ..., schedules: _Optional[int] = ..., throttled_ms: _Optional[int] = ..., workers: _Optional[_Iterable[_Union[WorkerDescription, _Mapping]]] = ..., waiting_by_priority: _Optional[_Iterable[int]] = ..., limited_ms: _Optional[int] = ..., minutes: _Optional[_Union[QueueMinutes, _Mapping]] = ..., event_readers: _Optional[_Iterable[str]] = ...) -> None: ...
+    keys: QueueKeys
+    def __init__(self, waiting: _Optional[int] = ..., leased: _Optional[int] = ..., delayed: _Optional[int] = ..., failed: _Optional[int] = ..., done: _Optional[int] = ..., sessions: _Optional[int] = ..., paused: bool = ..., totals: _Optional[_Union[QueueTotals, _Mapping]] = ..., oldest_waiting_ms: _Optional[int] = ..., held: _Optional[int] = ..., schedules: _Optional[int] = ..., throttled_ms: _Optional[int] = ..., workers: _Optional[_Iterable[_Union[WorkerDescription, _Mapping]]] = ..., waiting_by_priority: _Optional[_Iterable[int]] = ..., limited_ms: _Optional[int] = ..., minutes: _Optional[_Union[QueueMinutes, _Mapping]] = ..., event_readers: _Optional[_Iterable[str]] = ..., keys: _Optional[_Union[QueueKeys, _Mapping]] = ...) -> None: ...
+
+class QueueKeys(_message.Message):
+    __slots__ = ("counted", "busiest")
+    COUNTED_FIELD_NUMBER: _ClassVar[int]
+    BUSIEST_FIELD_NUMBER: _ClassVar[int]
+    counted: bool
+    busiest: _containers.RepeatedCompositeFieldContainer[KeyCount]
+    def __init__(self, counted: bool = ..., busiest: _Optional[_Iterable[_Union[KeyCount, _Mapping]]] = ...) -> None: ...
+
+class KeyCount(_message.Message):
+    __slots__ = ("key", "waiting")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    waiting: int
+    def __init__(self, key: _Optional[bytes] = ..., waiting: _Optional[int] = ...) -> None: ...
 
 class QueueMinutes(_message.Message):
     __slots__ = ("total", "opened_ms", "total_before", "counts")

@@ -115,7 +115,7 @@ cannot be lowered.
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 17
+  logd cluster level --raise-to 18
 """
 
 

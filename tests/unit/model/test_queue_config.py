@@ -35,6 +35,9 @@ def test_a_plain_topic_neither_stores_nor_shows_queue_settings():
         ("keep_failed", "60m", "1h", Keep(age_ms=3_600_000)),
         ("ttl.ms", "2s", "2000", 2000),
         ("per_key", " 1", "1", 1),
+        ("fair", "True", "true", True),
+        ("rate_per_key", "2/1000ms", "2/s", Rate(2, 1000)),
+        ("rate_per_key", "-1", "-1", None),
     ],
 )
 def test_a_value_survives_its_plain_form(name, text, plain, value):
