@@ -148,6 +148,12 @@ class Processes:
                 kill_group(process)
 
 
+def memory_bytes_of(pid: int, field: str = "VmRSS") -> int:
+    """The resident memory of a process; with `VmHWM`, its peak."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    return int(status.partition(f"{field}:")[2].split()[0]) * 1024
+
+
 def cpu_seconds_of(groups: set[int]) -> float:
     """Processor time of all processes of these process groups."""
     found = []

@@ -13,7 +13,7 @@ from bench.runs import RunError, Running
 from tools import npm
 from tools.processes import cpu_seconds_of, kill_group
 
-_SCRIPT = Path(__file__).with_name("client.mjs")
+SCRIPT = Path(__file__).with_name("client.mjs")
 _PATIENCE_S = 120.0
 #: Jobs of `addBulk` for each one of `add`.
 _BULK_SHARE = 10
@@ -28,7 +28,7 @@ class Rig:
         self._queue, self._jobs = "", 0
         self._clients = {
             role: subprocess.Popen(
-                [npm.NODE, _SCRIPT, npm.PACKAGE, system, server.address],
+                [npm.NODE, SCRIPT, npm.PACKAGE, system, server.address],
                 bufsize=0,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,

@@ -7,7 +7,6 @@ import random
 import signal
 import time
 from itertools import pairwise
-from pathlib import Path
 
 from logd_client import Admin, App
 
@@ -15,7 +14,7 @@ from bench.jobs.latency import latency, probes
 from bench.jobs.rates import through
 from bench.jobs.rig import Rig
 from bench.runner import Figures
-from tools.processes import ServerError
+from tools.processes import ServerError, memory_bytes_of
 
 JOBS = 1_000_000
 _BULK = 10_000
@@ -25,8 +24,7 @@ _FAILOVER_RATE = 200
 
 
 def _memory_mb(pid: int, field: str = "VmRSS") -> float:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.partition(f"{field}:")[2].split()[0]) * 1024 / 1e6
+    return memory_bytes_of(pid, field) / 1e6
 
 
 def _growth(name: str, pid: int, before_mb: float) -> Figures:

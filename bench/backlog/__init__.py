@@ -1,0 +1,1 @@
+"""What a deep backlog of jobs costs: `python -m bench.backlog`."""
