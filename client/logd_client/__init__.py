@@ -194,6 +194,7 @@ if TYPE_CHECKING:
         JobInfo,
         JobNotFoundError,
         JobStateError,
+        KeyCount,
         QueueCounts,
         QueueEvent,
         QueueTotals,
@@ -227,7 +228,7 @@ else:
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
         "queue_values": "Child EventKind JobEvent JobInfo JobNotFoundError JobStateError"
-        " FailureGroup FailureMark Failures FlowJob QueueCounts"
+        " FailureGroup FailureMark Failures FlowJob KeyCount QueueCounts"
         " QueueEvent QueueTotals Schedule WorkerInfo",
         "read_errors": "ReadError",
         "rebalance": "RebalanceListener",
@@ -315,6 +316,7 @@ __all__ = [
     "JobInfo",
     "JobNotFoundError",
     "JobStateError",
+    "KeyCount",
     "ListenerInfo",
     "LogdError",
     "MemberInfo",

@@ -176,6 +176,19 @@ class QueueEvent:
 
 
 @dataclass(frozen=True, slots=True)
+class KeyCount:
+    """A key of a queue, and how many of its jobs wait."""
+
+    raw_key: bytes
+    waiting: int
+
+    @property
+    def key(self) -> str:
+        """The key as text. Bytes that are not UTF-8 appear as escapes."""
+        return self.raw_key.decode(errors="backslashreplace")
+
+
+@dataclass(frozen=True, slots=True)
 class WorkerInfo:
     """One worker of a queue, over all partitions. `session` is as in the histories of jobs.
 

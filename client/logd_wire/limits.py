@@ -54,6 +54,9 @@ PARTITIONS_PER_TOPIC_MAX: Final = 10_000
 #: Batches of one producer id that are remembered per partition; more may not be in flight.
 PRODUCER_WINDOW_BATCHES: Final = 32
 
+#: Of the keys with the most waiting jobs in a queue.
+LISTED_KEYS_MAX: Final = 100
+
 assert KEY_BYTES_MAX < BASE_RECORD_BYTES_MAX
 assert HEADER_BYTES_MAX < BASE_RECORD_BYTES_MAX
 assert BASE_RECORD_BYTES_MAX + RECORD_FRAMING_BYTES_MAX + BATCH_HEADER_BYTES < BASE_BATCH_BYTES_MAX

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from logd_wire.errors import InvalidRequestError
+from logd_wire.limits import LISTED_KEYS_MAX
 from logd_wire.words import counted
 
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
@@ -154,6 +155,14 @@ class QueueService:
         self, caller: Caller, name: str, partition: int
     ) -> tuple[list[WorkerDescription], Counts]:
         return await (await self._inspect(caller, Operation.READ, name, partition)).workers()
+
+    async def busiest_keys(
+        self, caller: Caller, name: str, partition: int, count: int
+    ) -> dict[bytes, int] | None:
+        """Keys are part of the records, so they need more than the right to count jobs."""
+        inspection = await self._inspect(caller, Operation.READ, name, partition)
+        check_range("keys", count, 1, LISTED_KEYS_MAX)
+        return await inspection.busiest_keys(count)
 
     async def minutes(
         self, caller: Caller, name: str, partition: int, state: str

@@ -80,6 +80,10 @@ class QueueHandlers:
             values["event_readers"] = await self._queues.event_readers(*where)
         if request.minutes and (found := await self._queues.minutes(*where, request.minutes)):
             values["minutes"] = {field.name: getattr(found, field.name) for field in fields(found)}
+        if request.keys:
+            keys = await self._queues.busiest_keys(*where, request.keys)
+            busiest = [{"key": key, "waiting": count} for key, count in (keys or {}).items()]
+            values["keys"] = {"counted": keys is not None, "busiest": busiest}
         return queue_pb2.DescribeQueueResponse(**values, waiting_by_priority=waiting)
 
     async def jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:

@@ -7,14 +7,16 @@ from datetime import datetime
 from typing import Any, Literal, Protocol
 
 from logd_wire.errors import ConfigError
+from logd_wire.limits import LISTED_KEYS_MAX
 
-from logd_client._config import choice
+from logd_client._config import choice, integer
 from logd_client._core.job_deduplication import deduplication_id_of
 from logd_client._core.job_policy import Duration
 from logd_client._core.jobs.job_conditions import Where
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.flow_walk import FlowWalk
 from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.jobs.queue_keys import busiest_keys_of
 from logd_client._engine.jobs.queue_workers import workers_of
 from logd_client._jobs.failures import Discarding, Grouping, discard_all
 from logd_client._jobs.listing import Listing, Retrying, failure_mark, one_page
@@ -28,6 +30,7 @@ from logd_client.queue_values import (
     FlowJob,
     JobInfo,
     JobState,
+    KeyCount,
     QueueCounts,
     Schedule,
     WorkerInfo,
@@ -157,6 +160,15 @@ class QueueAdmin:
         """The workers that are connected or still hold jobs, each with the ids of its jobs."""
         calls = await self._calls()
         return await self._life.arun(workers_of(calls))
+
+    async def busiest_keys(self, limit: int = 10) -> list[KeyCount]:
+        """The keys with the most waiting jobs, the busiest first; `limit` is at most 100.
+
+        Raises ConfigError unless the queue has `fair`, `per_key` or `rate_per_key`.
+        """
+        integer("limit", limit, 1, LISTED_KEYS_MAX)
+        calls = await self._calls()
+        return await self._life.arun(busiest_keys_of(calls, limit))
 
     async def retry_failed(
         self,

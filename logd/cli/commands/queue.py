@@ -19,6 +19,7 @@ from logd.cli.commands import (
     queue_deduplication,
     queue_failures,
     queue_jobs,
+    queue_keys,
     queue_listing,
     queue_purge,
     queue_schedules,
@@ -57,6 +58,7 @@ Examples:
   logd queue create emails
   logd queue create emails -c queue.rate=50/s -c queue.keep_done=100
   logd queue create orders -c queue.per_key=1    one job of a key at a time, in order
+  logd queue create exports -c queue.fair=true -c queue.rate_per_key=2/s
 """
 
 
@@ -320,6 +322,7 @@ def delete(
 
 app.registered_commands += queue_purge.app.registered_commands
 app.registered_commands += queue_listing.app.registered_commands
+app.registered_commands += queue_keys.app.registered_commands
 app.registered_commands += queue_jobs.app.registered_commands
 app.registered_commands += queue_deduplication.app.registered_commands
 app.registered_commands += queue_failures.app.registered_commands

@@ -135,7 +135,8 @@ def add(
         typer.Option("--ttl", metavar="TIME", help="Fail if it has to wait for longer."),
     ] = None,
     key: Annotated[
-        str | None, typer.Option("--key", "-k", metavar="KEY", help="For queue.per_key.")
+        str | None,
+        typer.Option("--key", "-k", metavar="KEY", help="For fairness and limits per key."),
     ] = None,
     dedup: DedupId = None,
     dedup_ttl: DedupTtl = None,

@@ -17,13 +17,13 @@ app = typer.Typer()
 JOBS_HELP = """List the jobs in one state.
 
 Waiting and delayed jobs come in their order of running, failed and done ones newest first.
-Held jobs wait for their children.
+Held jobs wait for their children. The order leaves out the turns and limits of keys.
 
 \b
 Examples:
   logd queue jobs emails
   logd queue jobs emails --state failed            the dead letters
-  logd queue jobs emails --state failed -F wide    with key, first failure and offset
+  logd queue jobs emails --state failed -F wide    with first failure and offset
   logd queue jobs emails --state failed --where 'error~Timeout' --all -F json
   logd queue jobs emails --where 'data~"user_id": 17'
 """

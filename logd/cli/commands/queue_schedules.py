@@ -134,7 +134,8 @@ def schedule(
     ] = None,
     ttl: Annotated[str | None, _text("--ttl", "TIME", "A job fails if it waits longer.")] = None,
     key: Annotated[
-        str | None, typer.Option("--key", "-k", metavar="KEY", help="For queue.per_key.")
+        str | None,
+        typer.Option("--key", "-k", metavar="KEY", help="For fairness and limits per key."),
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_app

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
         Child,
         Failures,
         JobInfo,
+        KeyCount,
         MemoryQueueInfo,
         QueueCounts,
         Schedule,
@@ -120,8 +121,9 @@ def emit_result(invocation: Invocation, names: Sequence[str] = (), **document: o
 def emit_jobs(invocation: Invocation, state: str, jobs: Sequence[JobInfo]) -> None:
     """One line a job."""
     wide = invocation.format is Format.WIDE
-    columns = ("id", "name", *_COLUMNS[state], *(_WIDE if wide else ()))
     rows = [_fields(job) for job in jobs]
+    has_keys = any(row["key"] for row in rows)
+    columns = ("id", "name", *_COLUMNS[state], *(_WIDE if wide else ["key"] * has_keys))
     if sys.stdout.isatty() and not wide:
         rows = [row | {key: _cut(row[key]) for key in columns[1:]} for row in rows]
     emit(
@@ -130,6 +132,13 @@ def emit_jobs(invocation: Invocation, state: str, jobs: Sequence[JobInfo]) -> No
         tables=[_table(state, columns, rows)],
         names=[row["id"] for row in rows],
     )
+
+
+def emit_keys(invocation: Invocation, keys: Sequence[KeyCount]) -> None:
+    """One line a key."""
+    documents = [{"key": each.key, "waiting": each.waiting} for each in keys]
+    table = _table("keys", ("waiting", "key"), documents)
+    emit(invocation, document=documents, tables=[table], names=[printable(it.key) for it in keys])
 
 
 def emit_job(invocation: Invocation, job: JobInfo) -> None:

@@ -122,6 +122,13 @@ class NamedQueue:
         place = {"partition": job.partition, "at": job.position}
         return self.url("jobs", job.id, action, **place, **query)
 
+    def key_url(self, key: bytes) -> str | None:
+        """The list of a key's waiting jobs, if a condition can spell the key."""
+        text = key.decode(errors="surrogateescape")
+        where = f"key= {text}" if text.startswith(("=", "~")) else f"key={text}"
+        fits = text.isprintable() and len(where) <= _CONDITION_CHARACTERS_MAX
+        return self.url(state="waiting", where=where) if fits and text == text.strip() else None
+
     def line(self, verb: str, *arguments: str, options: Sequence[str] = ()) -> str:
         return line(verb, self.name, *arguments, options=options)
 

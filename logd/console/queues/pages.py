@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from logd_client.exchange_values import MemoryQueueInfo
-from logd_client.queue_values import QueueCounts
+from logd_client.queue_values import KeyCount, QueueCounts
 from logd_wire.errors import AuthError, ErrorCode, LogdError
 
 from logd.console.charts import chart, sparkline
@@ -119,6 +119,17 @@ async def _contents(
         "failures": await newest_groups(request, named, mark)
         if mark and mark.count and shows_groups
         else None,
+        "keys": await _busiest_keys(named) if counts.waiting and shows_groups else [],
         "workers": await named.admin.workers() if counts.sessions or counts.leased else [],
         "schedules": request.paged(await named.admin.schedules() if counts.schedules else [], 20),
     }
+
+
+async def _busiest_keys(named: NamedQueue) -> list[KeyCount]:
+    """Empty if the queue does not count its jobs by key, or its leader is too old for that."""
+    try:
+        return await named.admin.busiest_keys()
+    except LogdError as error:
+        if error.code not in (ErrorCode.CONFIG, ErrorCode.UNSUPPORTED_VERSION):
+            raise
+        return []

@@ -72,6 +72,25 @@ class Inspection:
         """Both are of one moment."""
         return workers(self._dispatcher.queue), await self.counts()
 
+    async def busiest_keys(self, count: int) -> dict[bytes, int] | None:
+        """The keys with the most waiting jobs; None if the queue does not count by key.
+
+        The state has only hashes, so each key is read from the record of one of its jobs.
+        """
+        config = self._dispatcher.queue.config
+        if not (config.fair or config.rate_per_key or config.per_key > 0):
+            return None
+        waiting = {offset: jobs for jobs, offset in self._state.waiting.busiest_keys(count)}
+        offsets, found = list(waiting), {}
+        while page := await self._completed(
+            [JobDescription(offset, JobState.WAITING) for offset in offsets], records=True
+        ):
+            for job in page:
+                if job.record and job.record.key is not None:
+                    found[job.record.key] = waiting[job.offset]
+            del offsets[: len(page)]
+        return found
+
     def minutes(self, which: JobState) -> Minutes | None:
         """The ends of one kind by minute, if the queue counts them."""
         state = self._state

@@ -232,3 +232,17 @@ def test_a_cursor_of_events_goes_on_only_if_the_backup_has_its_place(backups):
                 await events(restored, lost)
 
     run(scenario)
+
+
+def test_a_fair_queue_keeps_its_settings_and_keys(backups):
+    async def scenario(old):
+        queue = old.app().queue("q", fair=True, rate_per_key="2/h")
+        await add(queue, ["a1", "a2", "a3"], key="a")
+        await add(queue, ["b1"], key="b")
+        await backups.create(old)
+        async with backups.restored(1) as new:
+            restored = new.app().queue("q")
+            assert await restored.busiest_keys() == await queue.busiest_keys()
+            assert await work(restored) == ["a1", "b1", "a2"]
+
+    run(scenario)

@@ -91,3 +91,18 @@ def test_a_worker_of_the_old_queue_moves_a_schedule_without_a_mark_and_names_the
 def test_a_worker_does_not_start_with_arguments_that_do_not_fit(site, options, words):
     assert words in site.start({PATH: options})
     assert site.worker.wait(30) == 2
+
+
+def test_key_from_gives_schedules_and_enqueued_tasks_their_key(site):
+    schedules = {"acme": {"cron": "0 0 29 2 *", "args": [7]}}
+    site.start({PATH: {"key_from": "tenant", "schedules": schedules}})
+    site.new.pause()
+    site.new.run_schedule("acme")
+    calls = "from shop.tasks import report as r; r.enqueue(1); r.enqueue(tenant='b'); r.enqueue()"
+    command = [sys.executable, "-m", "django", "shell", "-c", calls]
+    subprocess.run(command, cwd=site.folder, env=site.environ, check=True, timeout=60)
+    assert [job.record.key for job in site.new.jobs("waiting")] == [b"7", b"1", b"b", b"0"]
+
+
+def test_a_worker_refuses_a_key_from_that_is_no_argument(site):
+    assert "it takes tenant, kind" in site.start({PATH: {"key_from": "context"}})

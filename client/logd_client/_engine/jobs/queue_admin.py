@@ -100,9 +100,9 @@ class QueueCalls:
     async def partition_count(self) -> int:
         return len(await self._partitions(self._cluster.config.request_timeout_ms))
 
-    async def describe(self, partition: int, *, workers: bool = False) -> Any:
+    async def describe(self, partition: int, *, workers: bool = False, keys: int = 0) -> Any:
         request = queue_pb2.DescribeQueueRequest(
-            queue=self._name, partition=partition, workers=workers
+            queue=self._name, partition=partition, workers=workers, keys=keys
         )
         return (await self._at_leader(methods.QUEUE_DESCRIBE, request))[0]
 

@@ -1,0 +1,31 @@
+"""`logd queue keys`, and the guide to queues for many customers, on a real node."""
+
+import re
+import shlex
+import subprocess
+import sys
+
+from tests.integration.cli.conftest import ROOT
+from tests.integration.cli.test_queues import app, cli, queue
+
+__all__ = ["app", "cli", "queue"]
+
+
+def test_keys_are_listed_as_text(node, queue, cli):
+    cli("keys Q", 2, "needs one of queue.fair")
+    node.out("topic", "alter", queue.name, "-c", "queue.fair=true", "-c", "queue.rate_per_key=2/s")
+    config = cli("describe Q -F json")["config"]
+    assert (config["queue.fair"], config["queue.rate_per_key"]) == ("true", "2/s")
+    assert cli("keys Q -F json", says="no job with a key") == []
+    queue.add_many(queue.job("t", key=key) for key in (b"\x1b\xff", "007", "007"))
+    assert cli("keys Q -n 1 -F json") == [{"key": "007", "waiting": 2}]
+    assert cli("keys Q").split()[-4:] == ["2", "007", "1", r"\x1b\xff"]
+    assert cli("jobs Q --where key=007").split()[-1] == "007"
+
+
+def test_the_examples_of_the_guide_run(node):
+    page = (ROOT / "docs/jobs/customers.md").read_text()
+    program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
+    subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)
+    shown = [node.out(*shlex.split(line, True)) for line in re.findall(r"(?m)^logd (.*)", page)]
+    assert "megacorp" in shown[0]

@@ -1,0 +1,35 @@
+"""The keys on the page of a queue."""
+
+from tests.integration.console.test_queues import app, links
+from tests.support.console import HOSTILE, assert_inert, text_of
+
+__all__ = ["app"]
+
+
+async def test_the_busiest_keys_lead_to_their_jobs(console, app):
+    queue = app.queue("q", fair=True, partitions=2)
+    await queue.add_many(queue.job("t", key=key) for key in ("=b", "a&b", "a&b", None))
+    page = await console.get("/queues/q")
+    assert "Key Waiting a&b 2 =b 1" in text_of(page)
+    lists = [await console.get(link) for link in links(page, "where=key")]
+    assert [len(links(each, "/jobs/")) for each in lists] == [2, 1]
+
+
+async def test_a_plain_queue_has_a_column_of_keys_once_a_job_has_one(console, app):
+    await app.queue("q").add("t")
+    assert "Task Priority" in text_of(await console.get("/queues/q"))
+    await app.queue("q").add("t", key="ann")
+    text = text_of(await console.get("/queues/q"))
+    assert "Task Key Priority" in text
+    assert "t ann 0" in text
+    assert "most waiting jobs" not in text
+
+
+async def test_keys_stay_text(console, app):
+    queue = app.queue("q", fair=True)
+    await queue.add_many(queue.job("t", key=key) for key in (HOSTILE, b"\xff", "k" * 2000, " ", ""))
+    page = await console.get("/queues/q")
+    assert "most waiting jobs" in text_of(page)
+    assert_inert(page)
+    for link in links(page, "where=key"):
+        assert len(links(await console.get(link), "/jobs/")) == 1
