@@ -65,6 +65,7 @@ nav:
       - jobs/schedules.md
       - jobs/flows.md
       - jobs/deduplication.md
+      - jobs/customers.md
       - jobs/events.md
       - jobs/django.md
       - jobs/fastapi.md
