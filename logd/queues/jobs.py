@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 from typing import Any, Final
 
 from logd.model.work import Placement
@@ -22,6 +23,7 @@ from logd.queues.dependencies import Dependencies
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows
 from logd.queues.forwards import Forwards
+from logd.queues.job_ids import JobIds
 from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
@@ -35,8 +37,10 @@ from logd.queues.work import NO_TRIES, Tries
 
 #: Duplicates that are remembered at least, for a producer that repeats its batch.
 DUPLICATES_KEPT: Final = 100_000
-#: Passing so many timers counts 1 in `Jobs.work`.
-TIMERS_PER_WORK: Final = 32
+#: Roughly the memory of an entry in a dict, with its objects.
+_ENTRY_BYTES: Final = 150
+#: What a replay spends on a job's id or timer, in the unit of `Jobs.work`.
+INDEX_WORK: Final = 4
 
 
 @dataclass(slots=True)
@@ -82,8 +86,8 @@ class Jobs:
         self.expiries = OffsetMap()
         self.tries: dict[int, Tries] = {}
         self.progress: dict[int, bytes] = {}
-        self.ids: dict[bytes, int] = {}
-        self.id_of: dict[int, bytes] = {}
+        self.ids = JobIds()
+        self.id_of = self.ids.by_offset
         #: For each dropped record, how far before it the job with its id lies.
         self.duplicates = OffsetMap()
         self.deduplication = Deduplication()
@@ -103,6 +107,30 @@ class Jobs:
         self.totals = Totals()
         #: Roughly the microseconds that replaying the applied steps takes.
         self.work = 0
+
+    @property
+    def nbytes(self) -> int:
+        """Roughly the memory of all that grows with the number of jobs."""
+        waiting = self.waiting
+        packed = (
+            self.alive.nbytes,
+            self.ids.nbytes,
+            self.timers.nbytes,
+            self.expiries.nbytes,
+            self.duplicates.nbytes,
+            waiting.ranks.nbytes + waiting.keys.nbytes + waiting.sizes.nbytes,
+        )
+        entries = (
+            self.leased,
+            len(self.done) + len(self.failed),
+            len(self.tries) + len(self.removals),
+            len(self.deduplication.id_of) + len(self.deduplication.claims),
+            len(self.priorities) + len(self.placements) + len(self.pending_dead_letters),
+            len(self.revisions.amendments) + len(self.revisions.notes),
+            len(self.flows.children) + 4 * len(self.flows.parents),
+            3 * len(self.dependencies.ties) + 4 * len(self.dependencies.families),
+        )
+        return sum(packed) + _ENTRY_BYTES * sum(entries)
 
     def state_of(self, offset: int) -> JobState:
         if offset not in self.alive:
@@ -143,12 +171,9 @@ class Jobs:
 
     def _claim_ids(self, offsets: Sequence[int], ids: Sequence[bytes]) -> list[bool]:
         """Whether each record is a new job."""
-        distances = []
-        for offset, job_id in zip(offsets, ids, strict=True):
-            first = self.ids.setdefault(job_id, offset) if job_id else offset
-            if job_id and first == offset:
-                self.id_of[offset] = job_id
-            distances.append(offset - first)
+        claim, jobs = self.ids.claim, zip(offsets, ids, strict=True)
+        distances = [offset - claim(job_id, offset) if job_id else 0 for offset, job_id in jobs]
+        self.work += INDEX_WORK * len(ids)
         self.totals.deduplicated += len(ids) - distances.count(0)
         self._note_duplicates(offsets, distances)
         return [not distance for distance in distances]
@@ -157,14 +182,12 @@ class Jobs:
         known = self.duplicates
         known.extend(offsets, distances)
         if len(known) > 2 * DUPLICATES_KEPT:
-            del known.offsets[:-DUPLICATES_KEPT], known.values[:-DUPLICATES_KEPT]
+            known.pop(len(known) - DUPLICATES_KEPT)
 
     def _wait(self, offsets: Sequence[int], at_ms: int, delays: Sequence[int]) -> None:
         if delays:
-            self.work += 2 * len(delays)
-            for offset, delay_ms in zip(offsets, delays, strict=True):
-                if delay_ms:
-                    self.timers.add(at_ms + delay_ms, offset)
+            self.work += INDEX_WORK * len(delays)
+            self.timers.extend([at_ms + ms for ms in delays if ms], list(compress(offsets, delays)))
             offsets = [offset for offset, ms in zip(offsets, delays, strict=True) if not ms]
         self.waiting.add(self._place(offsets) if self.placements else offsets)
 
@@ -211,7 +234,7 @@ class Jobs:
         self.waiting.remove(waiting)
         if delayed := set(offsets).difference(waiting, self.flows.release(offsets)):
             before = len(self.timers)
-            self.work += before // TIMERS_PER_WORK
+            self.work += INDEX_WORK * len(delayed)
             self.timers.discard(delayed)
             if before - len(self.timers) != len(delayed):
                 raise ValueError("a job is leased, has ended or is gone")

@@ -1,66 +1,61 @@
-"""A number for each of some jobs, in 16 bytes per job."""
+"""A number for each of some jobs, in 3 to 16 bytes per job."""
 
 from __future__ import annotations
 
-from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from itertools import compress
+from itertools import compress, takewhile
+
+from logd.queues.sorted_pairs import BELOW_ALL, Chunk, SortedPairs
 
 
-class OffsetMap:
-    """A map from offsets to integers, as two sorted arrays.
+class OffsetMap(SortedPairs):
+    """A map from offsets to integers. The value 0 stands for no entry."""
 
-    `extend` takes offsets in ascending order, and is quick if they follow all others.
-    The value 0 stands for no entry.
-    """
+    __slots__ = ()
 
-    __slots__ = ("_removed", "offsets", "values")
-
-    def __init__(self, offsets: Iterable[int] = (), values: Iterable[int] = ()) -> None:
-        self.offsets, self.values = array("q", offsets), array("q", values)
-        self._removed = self.values.count(0)
-
-    def __len__(self) -> int:
-        return len(self.offsets) - self._removed
+    @property
+    def offsets(self) -> list[Chunk]:
+        return self.chunks
 
     def extend(self, offsets: Sequence[int], values: Sequence[int]) -> None:
-        if offsets and self.offsets and offsets[0] <= self.offsets[-1]:
+        """Set ascending offsets, but for values of 0. It is quick if they follow all others."""
+        if offsets and self._lasts and offsets[0] <= self._lasts[-1]:
             for offset, value in compress(zip(offsets, values, strict=True), values):
                 self.put(offset, value)
-            return
-        self.offsets.extend(compress(offsets, values))
-        self.values.extend(filter(None, values))
+        elif any(values):
+            super().extend(list(compress(offsets, values)), list(filter(None, values)))
 
     def put(self, offset: int, value: int) -> None:
-        """Set any offset. A new one moves the entries behind it."""
-        offsets, values = self.offsets, self.values
-        at = bisect_left(offsets, offset)
-        if at < len(offsets) and offsets[at] == offset:
-            self._removed += (not value) - (not values[at])
-            values[at] = value
+        index, row, is_known = self._find(offset, BELOW_ALL)
+        if is_known:
+            self._delete(index, row, 1)
+            if value:
+                self.add(offset, value)
         elif value:
-            offsets.insert(at, offset)
-            values.insert(at, value)
+            self._insert(index, row, offset, value)
 
     def get(self, offset: int) -> int:
-        offsets = self.offsets
-        at = bisect_left(offsets, offset)
-        return self.values[at] if at < len(offsets) and offsets[at] == offset else 0
+        lasts = self._lasts
+        if not lasts or offset > lasts[-1]:
+            return 0
+        chunk = self.chunks[bisect_left(lasts, offset)]
+        distance = offset - chunk.first_base
+        row = bisect_left(chunk.firsts, distance)
+        return chunk.second_base + chunk.seconds[row] if chunk.firsts[row] == distance else 0
 
     def between(self, start: int, end: int) -> dict[int, int]:
-        found = range(bisect_left(self.offsets, start), bisect_left(self.offsets, end))
-        return {self.offsets[at]: self.values[at] for at in found if self.values[at]}
+        return dict(takewhile(lambda pair: pair[0] < end, self.after((start, BELOW_ALL))))
 
     def discard(self, gone: Iterable[int]) -> None:
-        offsets, values = self.offsets, self.values
-        if not offsets:
-            return
-        for offset in gone:
-            at = bisect_left(offsets, offset)
-            if at < len(offsets) and offsets[at] == offset and values[at]:
-                values[at] = 0
-                self._removed += 1
-        if 2 * self._removed > len(offsets):
-            self.offsets, self.values, self._removed = array("q"), array("q"), 0
-            self.extend(offsets, values)
+        """Neighbouring entries are removed together."""
+        left = sorted(gone, reverse=True) if self.chunks else []
+        while left:
+            index, row, is_known = self._find(left.pop(), BELOW_ALL)
+            if is_known:
+                base, firsts = self.chunks[index].first_base, self.chunks[index].firsts
+                end = row + 1
+                while left and end < len(firsts) and base + firsts[end] == left[-1]:
+                    left.pop()
+                    end += 1
+                self._delete(index, row, end - row)

@@ -11,6 +11,8 @@ from typing import Final
 PAGE_BITS: Final = 10
 PAGE: Final = 1 << PAGE_BITS
 _PAGE_BYTES: Final = PAGE // 8
+#: The memory of a full page, with its Python objects.
+_PAGE_MEMORY_BYTES: Final = 260
 
 
 def _masks_of(offsets: Sequence[int]) -> list[tuple[int, int]]:
@@ -52,6 +54,10 @@ class OffsetSet:
 
     def __len__(self) -> int:
         return self._size
+
+    @property
+    def nbytes(self) -> int:
+        return len(self._pages) * _PAGE_MEMORY_BYTES
 
     def __contains__(self, offset: int) -> bool:
         return bool(self._masks.get(offset >> PAGE_BITS, 0) >> (offset % PAGE) & 1)

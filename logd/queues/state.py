@@ -17,7 +17,7 @@ from logd.queues.deduplication import Holding
 from logd.queues.dependencies import Terms
 from logd.queues.flows import Parent
 from logd.queues.forwards import DUPLICATE, PendingForward
-from logd.queues.jobs import TIMERS_PER_WORK, Holder, Jobs, discard_keys
+from logd.queues.jobs import INDEX_WORK, Holder, Jobs, discard_keys
 from logd.queues.rate import START_MS
 from logd.queues.schedules import CHAIN, Schedule
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
@@ -377,10 +377,10 @@ class State(Jobs):
 
     def _rescheduled(self, step: steps.Rescheduled) -> None:
         at_ms, offsets, delay_ms, priority = step
-        self.work += len(self.timers) // TIMERS_PER_WORK + 3 * len(offsets)
+        self.work += 3 * len(offsets)
         # The job behind which others of its key are parked may not be next any more.
         self.waiting.unpark_all()
-        dues = self.timers.dues_of(set(offsets))
+        dues = self.timers.dues_of(offsets)
         moved = [each for each in offsets if delay_ms != UNCHANGED or each not in dues]
         self._withdraw(moved)
         for offset in offsets:
@@ -421,7 +421,7 @@ class State(Jobs):
         self.work += len(offsets)
         self.alive.remove(sorted(offsets))
         for column in (self.waiting.ranks, self.waiting.keys, self.waiting.sizes, self.expiries):
-            if column.offsets:
+            if column.chunks:
                 column.discard(offsets)
         for by_offset in (self.tries, self.priorities, self.progress, self.pending_dead_letters):
             if by_offset:
@@ -433,9 +433,9 @@ class State(Jobs):
         discard_keys(self.deduplication.id_of, offsets)
         if self.on_gone is not None:
             self.on_gone(offsets)
-        for offset in offsets if self.id_of else ():
-            if job_id := self.id_of.pop(offset, b""):
-                del self.ids[job_id]
+        if self.ids:
+            self.work += INDEX_WORK * len(offsets)
+            self.ids.discard(offsets)
 
 
 _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {

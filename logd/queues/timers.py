@@ -1,135 +1,84 @@
-"""Delayed jobs, ordered by due time and offset, in 16 bytes per job."""
+"""Delayed jobs, in 7 to 16 bytes per job."""
 
 from __future__ import annotations
 
-from array import array
-from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Set
-from itertools import compress
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
 
-CHUNK_MAX: Final = 1024
+from logd.queues.offset_map import OffsetMap
+from logd.queues.sorted_pairs import CHUNK_MAX, Pair, SortedPairs
 
 
 class Timers:
-    """The delayed jobs: a sorted list in chunks, so that an insertion moves one chunk at most."""
+    """The delayed jobs, ordered by due time and offset, and also found by offset."""
 
     def __init__(self, chunk_max: int = CHUNK_MAX) -> None:
-        self._chunk_max = chunk_max
-        #: Due times and offsets; none is empty.
-        self.chunks: list[tuple[array[int], array[int]]] = []
-        #: The last entry of each chunk.
-        self._lasts: list[tuple[int, int]] = []
-        self._size = 0
+        self.by_due = SortedPairs(chunk_max)
+        self.by_offset = OffsetMap(chunk_max)
 
     def __len__(self) -> int:
-        return self._size
+        return len(self.by_due)
+
+    def __contains__(self, entry: Pair) -> bool:
+        return entry in self.by_due
+
+    @property
+    def nbytes(self) -> int:
+        return self.by_due.nbytes + self.by_offset.nbytes
 
     @property
     def next_due_ms(self) -> int | None:
-        return self.chunks[0][0][0] if self.chunks else None
-
-    def extend(self, dues: array[int], offsets: array[int]) -> None:
-        """Append sorted entries that follow all others."""
-        for start in range(0, len(dues), self._chunk_max):
-            some = slice(start, start + self._chunk_max)
-            chunk = dues[some], offsets[some]
-            self.chunks.append(chunk)
-            self._lasts.append((chunk[0][-1], chunk[1][-1]))
-        self._size += len(dues)
-
-    def add(self, due_ms: int, offset: int) -> None:
-        entry, lasts = (due_ms, offset), self._lasts
-        if lasts and entry < lasts[-1]:
-            self._insert(bisect_left(lasts, entry), due_ms, offset)
-        elif lasts and len(self.chunks[-1][0]) < self._chunk_max:
-            dues, offsets = self.chunks[-1]
-            dues.append(due_ms)
-            offsets.append(offset)
-            lasts[-1] = entry
-            self._size += 1
-        else:
-            self.extend(array("q", [due_ms]), array("q", [offset]))
-
-    def _insert(self, index: int, due_ms: int, offset: int) -> None:
-        dues, offsets = self.chunks[index]
-        at = bisect_right(dues, due_ms)
-        if at and dues[at - 1] == due_ms:
-            at = bisect_left(offsets, offset, bisect_left(dues, due_ms), at)
-        dues.insert(at, due_ms)
-        offsets.insert(at, offset)
-        self._size += 1
-        if len(dues) > self._chunk_max:
-            half = len(dues) // 2
-            self.chunks[index] = dues[half:], offsets[half:]
-            self.chunks.insert(index, (dues[:half], offsets[:half]))
-            self._lasts.insert(index, (dues[half - 1], offsets[half - 1]))
-
-    def __contains__(self, entry: tuple[int, int]) -> bool:
-        index = bisect_left(self._lasts, entry)
-        if index == len(self.chunks):
-            return False
-        (dues, offsets), (due_ms, offset) = self.chunks[index], entry
-        return offset in offsets[bisect_left(dues, due_ms) : bisect_right(dues, due_ms)]
-
-    def remove(self, due_ms: int, offset: int) -> None:
-        """Remove an entry that is there."""
-        index = bisect_left(self._lasts, (due_ms, offset))
-        dues, offsets = self.chunks[index]
-        at = offsets.index(offset, bisect_left(dues, due_ms))
-        del dues[at], offsets[at]
-        self._size -= 1
-        if dues:
-            self._lasts[index] = dues[-1], offsets[-1]
-        else:
-            del self.chunks[index], self._lasts[index]
+        return self.by_due.first()[0] if self.by_due.chunks else None
 
     @property
     def last_due_ms(self) -> int:
-        return self._lasts[-1][0]
+        return self.by_due.last()[0]
+
+    def first(self) -> Pair:
+        return self.by_due.first()
+
+    def add(self, due_ms: int, offset: int) -> None:
+        self.by_due.add(due_ms, offset)
+        self.by_offset.add(offset, due_ms)
+
+    def extend(self, dues: Sequence[int], offsets: Sequence[int]) -> None:
+        """Add jobs in any order."""
+        if len(dues) == 1:
+            self.add(dues[0], offsets[0])
+        elif dues:
+            self.by_due.extend(*_sorted_together(dues, offsets))
+            self.by_offset.extend(*_sorted_together(offsets, dues))
+
+    def remove(self, due_ms: int, offset: int) -> None:
+        """Raises KeyError for an entry that is not there."""
+        self.by_due.remove(due_ms, offset)
+        self.by_offset.put(offset, 0)
 
     def count_due(self, until_ms: int, at_most: int) -> int:
-        count = 0
-        for dues, _ in self.chunks:
-            count += bisect_right(dues, until_ms)
-            if count >= at_most or dues[-1] > until_ms:
-                break
-        return min(count, at_most)
+        return self.by_due.count_until(until_ms, at_most)
 
     def pop(self, count: int) -> list[int]:
         """Remove the soonest jobs; raises IndexError if there are fewer."""
-        taken: list[int] = []
-        while left := count - len(taken):
-            dues, offsets = self.chunks[0]
-            taken += offsets[:left]
-            del dues[:left], offsets[:left]
-            if not dues:
-                del self.chunks[0], self._lasts[0]
-        self._size -= count
-        return taken
+        offsets = self.by_due.pop(count)
+        self.by_offset.discard(offsets)
+        return offsets
 
-    def discard(self, gone: Set[int]) -> None:
-        """Looks at every entry."""
-        chunks, self.chunks, self._lasts, self._size = self.chunks, [], [], 0
-        chunks.reverse()
-        while chunks:
-            dues, offsets = chunks.pop()
-            if not gone.isdisjoint(offsets):
-                stay = [offset not in gone for offset in offsets]
-                dues = array("q", compress(dues, stay))
-                offsets = array("q", compress(offsets, stay))
-            self.extend(dues, offsets)
+    def discard(self, gone: Iterable[int]) -> None:
+        for offset, due_ms in self.dues_of(gone).items():
+            self.remove(due_ms, offset)
 
-    def dues_of(self, wanted: Set[int]) -> dict[int, int]:
-        """Looks at every entry; the due times of those of the jobs that are delayed."""
-        chunks = (chunk for chunk in self.chunks if not wanted.isdisjoint(chunk[1]))
-        return {at: ms for chunk in chunks for ms, at in zip(*chunk, strict=True) if at in wanted}
+    def dues_of(self, wanted: Iterable[int]) -> dict[int, int]:
+        """The due times of those of the jobs that are delayed."""
+        dues = ((offset, self.by_offset.get(offset)) for offset in wanted)
+        return {offset: due_ms for offset, due_ms in dues if due_ms or (0, offset) in self}
 
     def due_ms_of(self, offset: int) -> int:
-        """Looks at every entry; 0 if the job is not delayed."""
-        found = (dues[offsets.index(offset)] for dues, offsets in self.chunks if offset in offsets)
-        return next(found, 0)
+        """0 if the job is not delayed."""
+        return self.by_offset.get(offset)
 
-    def after(self, entry: tuple[int, int]) -> Iterator[tuple[int, int]]:
-        for dues, offsets in self.chunks[bisect_right(self._lasts, entry) :]:
-            yield from (each for each in zip(dues, offsets, strict=True) if each > entry)
+    def after(self, entry: Pair) -> Iterator[Pair]:
+        return self.by_due.after(entry)
+
+
+def _sorted_together(firsts: Sequence[int], seconds: Sequence[int]) -> tuple[list[int], list[int]]:
+    pairs = sorted(zip(firsts, seconds, strict=True))
+    return [pair[0] for pair in pairs], [pair[1] for pair in pairs]

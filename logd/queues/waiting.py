@@ -190,7 +190,7 @@ class Waiting:
     def oldest(self) -> int | None:
         heads = (next(iter(ranked)) for ranked in self.by_rank.values())
         # Of the jobs with a position, the next of each rank stands for all.
-        firsts = (line.chunks[0][1][0] for line in self._lines.values())
+        firsts = (line.first()[1] for line in self._lines.values())
         return min(chain(heads, firsts, self.parked), default=None)
 
     # --- keys --------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from logd_wire.compression import compress, decompress
 from logd_wire.limits import KIB
 
 from logd.model.machines import InconsistentLogError
-from logd.queues.checkpoint import Piece
+from logd.queues.columns import Piece
 from logd.queues.steps import Step, Turn
 from logd.runtime.by_type import OneOf, Schema, snake_case_names
 from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType

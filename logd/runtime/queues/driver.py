@@ -26,6 +26,7 @@ from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
+from logd.queues.columns import Piece
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
 from logd.queues.steps import Turn
@@ -436,10 +437,10 @@ class QueueDriver(Leadership[Dispatcher]):
             self._append_then(dispatcher, QUEUE_CHECKPOINT, part, committed)
 
 
-def _encoded(pieces: Iterator[checkpoint.Piece], wall_ms: int) -> _Encoded:
+def _encoded(pieces: Iterator[Piece], wall_ms: int) -> _Encoded:
     size = 0
 
-    def counted(piece: checkpoint.Piece) -> checkpoint.Piece:
+    def counted(piece: Piece) -> Piece:
         nonlocal size
         size += len(piece[1])
         return piece

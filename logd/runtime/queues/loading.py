@@ -11,7 +11,8 @@ from logd_wire.limits import KIB, MIB
 
 from logd.model.machines import InconsistentLogError
 from logd.queues import checkpoint
-from logd.queues.checkpoint import Needed, Piece
+from logd.queues.checkpoint import Needed
+from logd.queues.columns import Piece
 from logd.queues.offsets import OffsetSet
 from logd.queues.queue import Queue
 from logd.queues.state import State

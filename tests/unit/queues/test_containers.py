@@ -53,9 +53,10 @@ def test_offset_map(rng):
         real.discard(gone)
         model = {at: value for at, value in (model | new).items() if value and at not in gone}
         if rng.chance(0.2):
-            real = OffsetMap(real.offsets, real.values)
+            frames, real = real.dump(), OffsetMap(8)
+            real.load(frames)
         near = range(first - 9, first + 2)
-        assert len(real.offsets) / 2 <= len(real) == len(model)
+        assert len(real) == len(model)
         assert [real.get(at) for at in near] == [model.get(at, 0) for at in near]
         assert real.between(near.start, near.stop) == {at: model[at] for at in near if at in model}
 
@@ -111,7 +112,7 @@ def test_timers_while_time_passes(rng, chunk_max):
         assert real.pop(real.count_due(now_ms, most)) == due
         del model[: len(due)]
         assert (len(real), real.next_due_ms) == (len(model), model[0][0] if model else None)
-        assert all(0 < len(dues) <= chunk_max for dues, _ in real.chunks)
+        assert all(0 < len(chunk) <= chunk_max for chunk in real.by_due.chunks)
         for entry in [(0, -1), *some(rng, model)]:
             assert real.due_ms_of(entry[1]) == entry[0]
             assert list(real.after(entry)) == [each for each in model if each > entry]
