@@ -29,3 +29,10 @@ groups:
         annotations:
           runbook: docs/operating/runbook.md#consumers-or-workers-fall-behind
           summary: "Waiting jobs: {{ $value }}, and no worker is connected."
+      - alert: LogdQueueMemoryRunsOut
+        expr: logd_queue_memory_bytes / logd_queue_memory_limit_bytes > 0.7
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#queues-run-out-of-memory
+          summary: "Queues use {{ $value | humanizePercentage }} of their memory. At 100% new jobs are refused."

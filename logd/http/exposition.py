@@ -310,11 +310,15 @@ def _of_queues(queues: QueueGauges, label_of: Callable[[str], str]) -> Iterator[
         for state in STATES:
             yield "logd_queue_jobs", level[state], queue, state
         yield "logd_queue_schedules", level["schedules"], queue
+        yield "logd_queue_state_bytes", level["state_bytes"], queue
         yield "logd_queue_sessions", level["sessions"], queue
         yield "logd_queue_unattended_jobs", level["unattended"], queue
         yield "logd_queue_oldest_waiting_seconds", level["oldest_waiting_ms"] / 1000, queue
     for topic, totals in queues.totals.items():
         for name, key in _OF_QUEUE_TOTALS.items():
             yield name, totals[key], label_of(topic)
+    yield "logd_queue_memory_bytes", queues.used_bytes
+    yield "logd_queue_memory_limit_bytes", -1 if queues.limit_bytes is None else queues.limit_bytes
+    yield "logd_queue_memory_refusals_total", queues.refusals
     yield "logd_queue_turn_seconds", queues.turns
     yield "logd_queue_load_seconds", queues.loads

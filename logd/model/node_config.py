@@ -143,6 +143,7 @@ class LimitsSection:
     produce_bytes_per_connection: int
     fetch_bytes: int
     memory_queue_bytes: int
+    queue_state_bytes: int
     amqp_message_bytes: int
     kafka_frame_bytes: int
     connections: int

@@ -369,6 +369,18 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
         ),
     ),
     (
+        "limits.queue_state_bytes",
+        Setting(
+            "limits.queue_state_bytes",
+            Kind.SIZE,
+            "-1",
+            "Memory for the ids, timers and other state of stored jobs; -1: no limit. On Linux, "
+            "`logd serve` defaults to a third of its cgroup's or machine's memory beyond 128 MiB. "
+            "Senders are refused at 90 % of it, and at 45 % in a cluster.",
+            minimum=-1,
+        ),
+    ),
+    (
         "limits.amqp_message_bytes",
         Setting(
             "limits.amqp_message_bytes",

@@ -137,9 +137,12 @@ class ClusterService:
         """The state of this node's disk, certificate, loop and connections."""
         self._access.check_cluster(caller, Operation.DESCRIBE)
         found = await self.find_condition() if self.find_condition else NodeCondition()
+        problems = list(found.problems)
         if shortage := self._connections.shortage():
-            return replace(found, problems=[*found.problems, Reason("connections_full", shortage)])
-        return found
+            problems.append(Reason("connections_full", shortage))
+        if reason := self._broker.queues.budget.shortage():
+            problems.append(reason)
+        return replace(found, problems=problems)
 
     async def oldest_transaction_ms(self, caller: Caller) -> int:
         """The longest that a transaction has held readers back here."""

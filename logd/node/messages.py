@@ -243,13 +243,12 @@ class MessageSession:
             self.budget.release_each(sizes)
             raise
 
-    def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
+    def blocked(self, queue_id: bytes, low_on: str | None, /) -> None:
         """See `Sender`."""
         was_blocked = bool(self._blocked)
-        (self._blocked.add if is_blocked else self._blocked.discard)(queue_id)
-        if is_blocked and not was_blocked:
-            queue = self._topology.current.queue_by_id(queue_id)
-            self._client.blocked("disk" if queue and queue.durable else "memory")
+        (self._blocked.add if low_on else self._blocked.discard)(queue_id)
+        if low_on and not was_blocked:
+            self._client.blocked(low_on)
         elif was_blocked and not self._blocked:
             self._client.blocked(None)
         self._changed.set()

@@ -352,8 +352,9 @@ class Node:
         context = LeaderContext(
             "job", lambda: member.session.serving, ports.disk, ports.clock, self._steady
         )
+        state_bytes_max = config.limits.queue_state_bytes
         self._queues = QueueCoordinator(
-            context, lambda: member.metadata.image, self._spawn, config.metrics
+            context, lambda: member.metadata.image, self._spawn, config.metrics, state_bytes_max
         )
 
     def _led(self, partition: Partition) -> None:

@@ -107,9 +107,12 @@ class RoutedParcel(Parcel):
         self._messages.append(routed)
         self.records.append(record)
 
-    def waits_for_memory(self) -> bool:
+    def waits_for_memory(self, *, is_stored: bool) -> bool:
         """Clients that give up must not fill the produce budget with waiting messages."""
-        return any(each.is_unconfirmed and not each.publisher.is_closed for each in self._messages)
+        return any(
+            (is_stored or each.is_unconfirmed) and not each.publisher.is_closed
+            for each in self._messages
+        )
 
     def sent(self, queue_id: bytes, start: int, end: int, error: LogdError | None) -> None:
         messages, is_last_queue = self._messages, len(self.pending) == 1

@@ -292,6 +292,13 @@ _QUEUES: Final = (
     _gauge("logd_queue_schedules", "Schedules that are declared.", "queue"),
     _gauge("logd_queue_sessions", "Connected workers, counted in each partition.", "queue"),
     _gauge("logd_queue_unattended_jobs", "Waiting jobs in partitions without a worker.", "queue"),
+    _gauge("logd_queue_state_bytes", "Estimated memory of a queue's state.", "queue"),
+    _gauge("logd_queue_memory_bytes", "Estimated memory of the state of all queues led here."),
+    _gauge(
+        "logd_queue_memory_limit_bytes",
+        "The value of `logd_queue_memory_bytes` from which new jobs are refused; -1: none.",
+    ),
+    _counter("logd_queue_memory_refusals_total", "Batches of jobs refused for lack of memory."),
     _counter("logd_queue_added_total", "Jobs that were added, without duplicates.", "queue"),
     _counter("logd_queue_leased_total", "Times that a job was handed to a worker.", "queue"),
     _counter("logd_queue_settled_total", "Jobs that were finished.", "queue"),

@@ -7,6 +7,12 @@ from contextlib import suppress
 from pathlib import Path
 
 
+def machine_memory(root: Path) -> Iterator[int]:
+    """Yield the machine's memory, if it is known. It bounds every cgroup."""
+    with suppress(OSError, ValueError, IndexError):
+        yield 1024 * int((root / "proc/meminfo").read_text().partition("MemTotal:")[2].split()[0])
+
+
 def memory_limits(root: Path) -> Iterator[int]:
     """Yield the limits of the cgroup and its ancestors, in both versions of cgroups.
 

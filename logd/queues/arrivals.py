@@ -95,6 +95,8 @@ class Options:
     dues: Sequence[int] = ()
     #: A move has brought the batch, so a full queue could not refuse it.
     is_forwarded: bool = False
+    #: They come from another queue, which gets shorter by them.
+    are_dead_letters: bool = False
     #: By index, the records with headers of deduplication or removal, until these are read.
     with_terms: dict[int, RecordView] | None = None
     removals: Sequence[bytes] = ()

@@ -15,7 +15,13 @@ from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, Que
 from logd.reports.clients import CONNECTIONS_FULL, is_saturated
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
-from logd.reports.health import is_hanging, partition_problems
+from logd.reports.health import (
+    QUEUE_MEMORY_FULL,
+    QUEUE_MEMORY_LOW,
+    SHORTAGES,
+    is_hanging,
+    partition_problems,
+)
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT, states_of
 from logd.reports.sickness import cure_of, disk_fault_in_words
@@ -132,6 +138,7 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
     yield from _of_disk(seen, node)
     yield from _of_loop(seen, node)
     yield from _of_connections(seen, node)
+    yield from _of_queue_memory(seen, node)
     end_ms = node.certificate_end_ms
     if end_ms is not None and end_ms - now_ms < CERTIFICATE_MS_MIN:
         is_over = end_ms <= now_ms
@@ -177,10 +184,20 @@ def _of_connections(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
         )
 
 
+def _of_queue_memory(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
+    said = seen.answers.get(node.id)
+    for kind, severity, title in (
+        (QUEUE_MEMORY_LOW, WARNING, f"Node {node.id} has little memory left for jobs"),
+        (QUEUE_MEMORY_FULL, CRITICAL, f"Node {node.id} refuses new jobs"),
+    ):
+        if said and (words := dict(said.problems).get(kind)):
+            remedy = "See which queues hold the most jobs", command("queue", "list")
+            yield Finding(kind, severity, title, _sentence(words), *remedy, name=str(node.id))
+
+
 def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
     said = seen.answers.get(node.id)
-    problems = dict(said.problems) if said else {}
-    problems.pop(CONNECTIONS_FULL, None)
+    problems = dict(each for each in said.problems if each[0] not in SHORTAGES) if said else {}
     disk, name = f"The disk of node {node.id}", str(node.id)
     free, kept = node.free_bytes, node.free_bytes_min
     if (full := problems.pop("disk_full", "")) or is_disk_low(node):

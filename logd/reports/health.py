@@ -35,6 +35,9 @@ _NAMED_MAX = 20
 _TRANSACTION_MS_MAX = 120_000
 _CLOCKS_APART_MS_MAX = 60_000
 TRANSACTION_OPEN = "transaction_open"
+QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL = "queue_memory_low", "queue_memory_full"
+#: What a node reports of the load that its clients cause.
+SHORTAGES = (CONNECTIONS_FULL, QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL)
 
 
 class Problem(NamedTuple):
@@ -89,7 +92,9 @@ def cluster_health(
         "voters": [member.id for member in cluster.members if member.voter],
         "partitions": sum(len(topic.partitions) for topic in topics),
     }
-    return Health(problems, summary, [Problem(*each) for each in advice(cluster, topics)])
+    warnings = [each for each in problems if each.name == QUEUE_MEMORY_LOW]
+    advised = [*warnings, *(Problem(*each) for each in advice(cluster, topics))]
+    return Health([each for each in problems if each not in warnings], summary, advised)
 
 
 def node_problems(node: QuorumInfo) -> Problems:
@@ -132,8 +137,8 @@ def with_transactions(health: Health, listed: Sequence[TransactionInfo], now_ms:
 def membership_health(cluster: ClusterInfo, own: Problems) -> Health:
     """Whether the node that described the cluster is in service. `own` is what it reports."""
     problems = [Problem(printable(name), printable(message)) for name, message in own]
-    # A probe that took this node out of service would pass the leak on to the next one.
-    problems = [each for each in problems if each.name != CONNECTIONS_FULL]
+    # A probe that took this node out of service would pass the load on to the next one.
+    problems = [each for each in problems if each.name not in SHORTAGES]
     if cluster.controller_id is None:
         problems.append(Problem("no_controller", "no leader of the metadata quorum is known"))
     if not any(each.id == cluster.node_id and not each.fenced for each in cluster.members):

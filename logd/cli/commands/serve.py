@@ -128,7 +128,7 @@ def _load(
     dev: bool,
 ) -> tuple[NodeConfig, list[NodeConfigEntry]]:
     """The configuration in force. Raises UsageProblem, which names the file where that is wrong."""
-    from logd.cli.local.memory_limit import fitting_budgets
+    from logd.cli.local.memory_limit import fitting_budgets, queue_state_budget
     from logd.model.listeners import (
         DEV_AMQP_ADDRESS,
         DEV_KAFKA_ADDRESS,
@@ -144,7 +144,7 @@ def _load(
     }
     if dev and not missing_libraries():
         for_dev["listeners.schema_registry"] = DEV_SCHEMA_REGISTRY_ADDRESS
-    defaults = for_dev if dev else {}
+    defaults = queue_state_budget() | (for_dev if dev else {})
     load = partial(load_node_config, file_text=text, environ=environ, flags=flags)
     # A configuration that needs the built-in budgets keeps them.
     with contextlib.suppress(InvalidConfigError):

@@ -7,12 +7,13 @@ from typing import Final
 
 from logd_wire.limits import MIB
 
-from logd.platform.cgroups import memory_limits
+from logd.platform.cgroups import machine_memory, memory_limits
 
 #: The built-in budgets fit from this limit on.
 _ROOMY_BYTES: Final = 1024 * MIB
 #: What the interpreters of node and cleaner take without any load.
 _BASE_BYTES: Final = 128 * MIB
+_QUEUE_STATE_MIB_MIN: Final = 16
 #: The built-in size of each budget, and the least that takes the largest request, in MiB.
 BUDGETS_MIB: Final = {
     "limits.produce_bytes": (64, 16),
@@ -20,6 +21,15 @@ BUDGETS_MIB: Final = {
     "limits.memory_queue_bytes": (256, 32),
     "log.cleaner.dedupe.buffer.size": (128, 16),
 }
+
+
+def queue_state_budget(root: Path = Path("/")) -> dict[str, str]:
+    """Its default, if the memory is known. The other thirds are for checkpoints and for batches."""
+    limit = min((*memory_limits(root), *machine_memory(root)), default=None)
+    if limit is None:
+        return {}
+    size_mib = max((limit - _BASE_BYTES) // 3 // MIB, _QUEUE_STATE_MIB_MIN)
+    return {"limits.queue_state_bytes": f"{size_mib}MiB"}
 
 
 def fitting_budgets(root: Path = Path("/")) -> dict[str, str]:

@@ -67,7 +67,8 @@ class LocalQueues:
             partition = self._partition(call.queue_id, call.partition)
             self.queues.submit(partition, call.batch, -1, -1, reply, is_forwarded=True)
         else:
-            self.queues.submit(self._partition(call.queue_id), call.batch, -1, -1, reply)
+            partition = self._partition(call.queue_id)
+            self.queues.submit(partition, call.batch, -1, -1, reply, are_dead_letters=call.is_move)
 
     async def answer(self, call: WaitingCall) -> Done:
         match call:

@@ -37,6 +37,7 @@ from logd.runtime.messages.relay import (
     no_answer,
 )
 from logd.runtime.messages.shared_batches import SharedEncoder
+from logd.runtime.queues.state_budget import is_over_budget
 from logd.runtime.relay_frames import Append, Done, RelayAnswer
 
 NewProducer = Callable[[], Awaitable[tuple[int, int]]]
@@ -53,8 +54,8 @@ _MESSAGE_US: Final = 3
 class Sender(Protocol):
     """A client whose messages are in a parcel."""
 
-    def blocked(self, queue_id: bytes, is_blocked: bool, /) -> None:
-        """Messages of this sender wait for room on a disk or in memory, or no longer."""
+    def blocked(self, queue_id: bytes, low_on: str | None, /) -> None:
+        """Messages of this sender wait for room on a "disk" or in "memory"; None: no longer."""
         ...
 
 
@@ -79,8 +80,11 @@ class Parcel(ABC):
     def sent(self, queue_id: bytes, start: int, end: int, error: LogdError | None) -> None:
         """These records are committed, or given up: then they may be in the queue or not."""
 
-    def waits_for_memory(self) -> bool:
-        """Whether it waits, at present, where memory is full. Otherwise it is refused."""
+    def waits_for_memory(self, *, is_stored: bool) -> bool:
+        """Whether it waits, at present, where memory is full. Otherwise it is refused.
+
+        `is_stored`: its queue keeps messages on disk, and only their state in memory.
+        """
         return False
 
 
@@ -248,7 +252,7 @@ class QueueProducer:
             return
         is_full = isinstance(error, OverloadedError)
         if self._waits_for_room(error, count):
-            self._block()
+            self._block("memory" if is_full else "disk")
             flight.deadline_ms = now_ms + RETRY_TIMEOUT_MS
         elif is_full or not error.retriable or now_ms > flight.deadline_ms:
             self._give_up(count, error)
@@ -275,21 +279,21 @@ class QueueProducer:
         if isinstance(error, OverloadedError) and not is_overflow(error):
             count += self._answered
             for parcel in self._waiting:
-                if parcel.waits_for_memory():
+                if parcel.waits_for_memory(is_stored=is_over_budget(error)):
                     return True
                 if (count := count - len(parcel.records)) <= 0:
                     break
         return isinstance(error, StorageFullError)
 
-    def _block(self) -> None:
+    def _block(self, low_on: str) -> None:
         for sender in dict.fromkeys(each for parcel in self._waiting for each in parcel.senders):
             if sender not in self._blocked:
                 self._blocked[sender] = None
-                sender.blocked(self._queue_id, True)
+                sender.blocked(self._queue_id, low_on)
 
     def _complete(self, count: int, error: LogdError | None) -> None:
         while self._blocked:
-            self._blocked.popitem()[0].blocked(self._queue_id, False)
+            self._blocked.popitem()[0].blocked(self._queue_id, None)
         waiting, self._flight = self._waiting, None
         while count:
             parcel, start = waiting[0], self._answered

@@ -40,6 +40,7 @@ from logd.runtime.queues.roles import (
     level_of,
     produced_roles,
 )
+from logd.runtime.queues.state_budget import UNLIMITED, StateBudget
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
 from logd.runtime.records.outcomes import Duplicates, OnOutcome, ProduceOutcome
@@ -63,6 +64,7 @@ class QueueCoordinator:
         image: Callable[[], ClusterImage],
         spawn: Spawn,
         metrics: MetricsSection,
+        state_bytes_max: int = UNLIMITED,
     ) -> None:
         def serving() -> bool:
             return not self._stopped and context.serving() and not is_restoring(image())
@@ -78,10 +80,12 @@ class QueueCoordinator:
         self._load_listeners: list[LoadListener] = []
         self._intake = Intake(context.clock, spawn)
         self.scheduler = TurnScheduler(context.steady)
+        self.budget = StateBudget(state_bytes_max, lambda: len(image().nodes) > 1, context.clock)
         self.watch = QueueWatch(
             metrics,
             context.clock,
             spawn,
+            budget=self.budget,
             exists=lambda name: name in image().topic_ids,
             oldest_waiting_ms=self._oldest_waiting_ms,
         )
@@ -175,6 +179,7 @@ class QueueCoordinator:
         *,
         admit: Admit | None = None,
         is_forwarded: bool = False,
+        are_dead_letters: bool = False,
     ) -> None:
         """As `Partition.submit`. A batch with ids is answered once its duplicates are committed.
 
@@ -185,7 +190,7 @@ class QueueCoordinator:
         assert config is not None
         header = produced_header(records) or verify_produced_batch(records)
         options = options_of(records, config, header)
-        options.is_forwarded = is_forwarded
+        options.is_forwarded, options.are_dead_letters = is_forwarded, are_dead_letters
         if options.with_terms:
             admit_terms(options, partition.topic, admit)
         if options.placements and self._image().level < CONTROLS_VERSION:
@@ -217,9 +222,12 @@ class QueueCoordinator:
             check_room(driver.machine.queue.state, config, options, incoming)
         if options.deduplications and not is_forwarded and driver and driver.machine:
             check_claims(driver.machine.queue.state.deduplication, options)
+        state = driver.machine.queue.state if driver and driver.machine else None
+        self.budget.check(partition, state, options)
 
         def appended(outcome: ProduceOutcome | LogdError) -> None:
             incoming.pop(options, None)
+            self.budget.incoming -= options.size
             if isinstance(outcome, LogdError) or not (options.may_have_duplicates and acks):
                 reply(outcome)
             else:
@@ -234,6 +242,7 @@ class QueueCoordinator:
         except LogdError:
             del incoming[options]
             raise
+        self.budget.incoming += options.size
 
     def _check_roles(
         self, partition: Partition, records: Buffer, options: Options, admit: Admit | None

@@ -17,6 +17,7 @@ from logd.observe.meters import OTHERS
 from logd.queues.listing import counts
 from logd.queues.queue import Queue
 from logd.runtime.ports import Clock, Spawn
+from logd.runtime.queues.state_budget import StateBudget
 from logd.runtime.records.partition import Partition
 
 #: How often the age of the oldest waiting job is read from the log of a queue that changes.
@@ -30,13 +31,18 @@ class QueueGauges(NamedTuple):
     The mappings are by queue; `OTHERS` stands for those without series of their own.
     """
 
-    #: Jobs in each of `STATES`, `sessions`, `schedules`, `unattended` and `oldest_waiting_ms`.
+    #: Jobs in each of `STATES`, `sessions`, `schedules`, `unattended`, `oldest_waiting_ms` and
+    #: `state_bytes`.
     levels: dict[str, Counter[str]]
     #: What this node has added to the fields of `Totals`. The queue's own totals would jump
     #: whenever the leadership of one of its partitions moves.
     totals: dict[str, Counter[str]]
     turns: Histogram
     loads: Histogram
+    #: Of the `StateBudget`.
+    used_bytes: int
+    limit_bytes: int | None
+    refusals: int
 
 
 @dataclass(slots=True)
@@ -57,7 +63,7 @@ class _Watched:
 class QueueWatch:
     """The collector of a node's queue metrics, to which drivers report loads and turns.
 
-    `exists` says whether a topic does.
+    It passes their changes on to `budget`. `exists` says whether a topic does.
     """
 
     def __init__(
@@ -66,12 +72,14 @@ class QueueWatch:
         clock: Clock,
         spawn: Spawn,
         *,
+        budget: StateBudget,
         exists: Callable[[str], bool],
         oldest_waiting_ms: Callable[[Partition], Awaitable[int]],
     ) -> None:
         self._series_max = metrics.partitions_max if metrics.per_partition else 0
         self._clock = clock
         self._spawn = spawn
+        self._budget = budget
         self._exists = exists
         self._oldest_waiting_ms = oldest_waiting_ms
         self._watched: dict[Queue, _Watched] = {}
@@ -84,6 +92,7 @@ class QueueWatch:
 
     def loaded(self, partition: Partition, queue: Queue, duration_ns: int) -> None:
         self._loads.observe(duration_ns)
+        self._budget.add(partition, queue.state)
         self._forget_deleted()
         has_room = len(self._earlier) - (OTHERS in self._earlier) < self._series_max
         label = partition.topic if has_room or partition.topic in self._earlier else OTHERS
@@ -96,6 +105,7 @@ class QueueWatch:
         if queue.state.work == watched.work:
             return
         watched.work, watched.measured_ms = queue.state.work, None
+        self._budget.measure(queue.state)
         if not queue.state.waiting:
             watched.oldest_waiting_ms = 0
             return
@@ -106,6 +116,7 @@ class QueueWatch:
 
     def unloaded(self, queue: Queue) -> None:
         watched = self._watched.pop(queue)
+        self._budget.remove(queue.state)
         self._changed.pop(queue, None)
         if watched.label in self._earlier:
             self._earlier[watched.label] += _totals(queue) - watched.inherited
@@ -126,11 +137,13 @@ class QueueWatch:
             now, level = counts(queue), levels.setdefault(watched.label, Counter())
             level.update({key: getattr(now, key) for key in (*STATES, "sessions", "schedules")})
             level["unattended"] += 0 if now.sessions else now.waiting
+            level["state_bytes"] += self._budget.measure(queue.state)
             age_ms = watched.oldest_waiting_ms if now.waiting else 0
             if now.waiting and watched.measured_ms is not None:
                 age_ms += self._clock.monotonic_ms() - watched.measured_ms
             level["oldest_waiting_ms"] = max(level["oldest_waiting_ms"], age_ms)
-        return QueueGauges(levels, totals, self.turns.copy(), self._loads.copy())
+        memory = self._budget.used_bytes, self._budget.limit_bytes, self._budget.refusals
+        return QueueGauges(levels, totals, self.turns.copy(), self._loads.copy(), *memory)
 
     async def _measure_ages(self) -> None:
         while self._changed:

@@ -29,6 +29,21 @@ def test_the_lowest_limit_sizes_the_budgets(tmp_path, listed, files, queue_bytes
     assert load_node_config(defaults=budgets)
 
 
+@pytest.mark.parametrize(
+    ("limit", "budget"), [(512 * MIB, "128MiB"), (64 * MIB, "16MiB"), ("max", "640MiB")]
+)
+def test_queue_state_follows_the_cgroup_or_the_machine(tmp_path, limit, budget):
+    assert memory_limit.queue_state_budget(tmp_path) == {}
+    for name, text in {
+        "proc/self/cgroup": "0::/",
+        "proc/meminfo": "MemTotal: 2097152 kB",
+        "sys/fs/cgroup/memory.max": limit,
+    }.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    assert memory_limit.queue_state_budget(tmp_path) == {"limits.queue_state_bytes": budget}
+
+
 def test_the_table_has_the_built_in_sizes():
     usual = {name: f"{size}MiB" for name, (size, _) in memory_limit.BUDGETS_MIB.items()}
     assert load_node_config(flags=usual)[0] == load_node_config()[0]
@@ -38,4 +53,5 @@ def test_settings_stay_and_remain_valid(monkeypatch):
     monkeypatch.setattr(memory_limit, "memory_limits", lambda _: [256 * MIB])
     limits = _load(None, None, {}, {"limits.fetch_bytes": "99MiB"}, dev=False)[0].limits
     assert (limits.produce_bytes, limits.fetch_bytes) == (16 * MIB, 99 * MIB)
+    assert limits.queue_state_bytes == 42 * MIB
     assert _load(None, None, {}, {"limits.produce_bytes_per_connection": "64MiB"}, dev=False)

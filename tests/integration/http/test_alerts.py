@@ -178,6 +178,13 @@ FAULTS = [
         {"queue": "emails"},
         3,
     ),
+    (
+        "LogdQueueMemoryRunsOut",
+        {"logd_queue_memory_bytes": "70x10 71x9", "logd_queue_memory_limit_bytes": "100x20"},
+        11,
+        {},
+        "71%",
+    ),
     ("LogdTransactionHoldsReadersBack", {OLDEST: "0x8 60+60x11"}, 11, {}, ""),
 ]
 

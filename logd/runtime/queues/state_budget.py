@@ -1,0 +1,146 @@
+"""The memory budget for the state of the queues that this node leads.
+
+It only refuses batches. Loads and turns never ask it, so stored queues open and workers go on.
+docs/decisions/0117-queue-memory.md explains the shares.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from logd_wire.errors import LogdError, OverloadedError
+
+from logd.model.units import rough_size
+from logd.observe import Reason
+from logd.queues.arrivals import Options
+from logd.queues.footprint import state_bytes
+from logd.queues.state import State
+from logd.queues.urgency import Urgency, urgency_of
+from logd.runtime.ports import Clock
+from logd.runtime.records.partition import Partition
+from logd.runtime.records.refusals import not_open_yet
+
+_logger = logging.getLogger("logd.queues")
+
+UNLIMITED: Final = -1
+#: Of the node's share. The rest is kept for small partitions, and for what workers wait for.
+_SENDERS_PERCENT: Final = 90
+_SMALL_PERCENT: Final = 1
+#: Of the senders' limit, as in the alert LogdQueueMemoryRunsOut.
+_LOW_PERCENT: Final = 70
+#: What an accepted job counts until its batch is answered.
+_INCOMING_JOB_BYTES: Final = 64
+#: Between two ticks, a batch has its partition measured again after so much `State.work`.
+_WORK_UNMEASURED_MAX: Final = 1_000
+_WARNING_INTERVAL_MS: Final = 60_000
+_SETTING: Final = "limits.queue_state_bytes"
+_REMEDY: Final = f"work off or purge jobs, also done and failed ones, or raise {_SETTING}"
+
+
+def is_over_budget(error: LogdError) -> bool:
+    """Whether this is the budget's refusal, which may come from another node."""
+    return isinstance(error, OverloadedError) and _SETTING in (error.hint or "")
+
+
+class _Measured(NamedTuple):
+    """The size of a partition's state, as of a value of `State.work`."""
+
+    size_bytes: int
+    work: int
+
+
+class StateBudget:
+    """The sizes of a node's loaded queues, and the check that a batch has room beside them."""
+
+    def __init__(self, bytes_max: int, has_peers: Callable[[], bool], clock: Clock) -> None:
+        self._bytes_max = bytes_max
+        self._has_peers = has_peers
+        self._clock = clock
+        self._measured: dict[State, _Measured] = {}
+        #: The jobs that each partition has taken since its state was last loaded.
+        self._unseen: WeakKeyDictionary[Partition, int] = WeakKeyDictionary()
+        self._next_warning_ms = 0
+        self.used_bytes = self.refusals = 0
+        #: The jobs of the batches that are accepted and not answered. The caller counts them.
+        self.incoming = 0
+
+    @property
+    def _share_bytes(self) -> int:
+        """In a cluster, the other half is for the queues of a node that fails."""
+        return self._bytes_max // 2 if self._has_peers() else self._bytes_max
+
+    @property
+    def limit_bytes(self) -> int | None:
+        """From this use on, senders are refused; None: never."""
+        return None if self._bytes_max == UNLIMITED else self._share_bytes * _SENDERS_PERCENT // 100
+
+    def add(self, partition: Partition, state: State) -> None:
+        self._unseen.pop(partition, None)
+        self._measured[state] = _Measured(0, -1)
+        self.measure(state)
+
+    def measure(self, state: State, work_ignored: int = 0) -> int:
+        """Bring the size of an added state up to date, and return it."""
+        size, work = self._measured[state]
+        if state.work - work > work_ignored:
+            before, size = size, state_bytes(state)
+            self._measured[state] = _Measured(size, state.work)
+            self.used_bytes += size - before
+        return size
+
+    def remove(self, state: State) -> None:
+        self.used_bytes -= self._measured.pop(state).size_bytes
+
+    def check(self, partition: Partition, state: State | None, batch: Options) -> None:
+        """Raise a retriable LogdError if there is no room. `state` is None until it is loaded.
+
+        The batch's own size does not count, so none is too large for an empty node.
+        """
+        if (limit := self.limit_bytes) is None:
+            return
+        if state is None or state not in self._measured:
+            self._check_unloaded(partition, batch, limit)
+            return
+        size = self.measure(state, _WORK_UNMEASURED_MAX)
+        used = self.used_bytes + self.incoming * _INCOMING_JOB_BYTES
+        if used < limit or (urgency := urgency_of(batch, state)) is Urgency.ESSENTIAL:
+            return
+        has_reserve = urgency is Urgency.AWAITED or self._is_small(size)
+        if not has_reserve or used >= self._share_bytes:
+            raise self._refusal(partition, limit)
+
+    def _is_small(self, size: int) -> bool:
+        return size * 100 <= self._share_bytes * _SMALL_PERCENT
+
+    def _check_unloaded(self, partition: Partition, batch: Options, limit: int) -> None:
+        """Its size is unknown, so it takes only as much as a small partition holds."""
+        taken = self._unseen.get(partition, 0)
+        if self.used_bytes >= limit or not self._is_small(taken * _INCOMING_JOB_BYTES):
+            raise not_open_yet(partition.name)
+        self._unseen[partition] = taken + batch.size
+
+    def _refusal(self, partition: Partition, limit: int) -> OverloadedError:
+        error = OverloadedError(
+            f"queue {partition.topic} takes no new jobs at present: the queues of its node have "
+            f"used up their {rough_size(limit)} of memory",
+            hint=_REMEDY,
+        )
+        self.refusals += 1
+        if (now_ms := self._clock.monotonic_ms()) >= self._next_warning_ms:
+            self._next_warning_ms = now_ms + _WARNING_INTERVAL_MS
+            _logger.warning("%s", error)
+        return error
+
+    def shortage(self) -> Reason | None:
+        """What the cluster's health says of this node. It names no queue."""
+        used, limit = self.used_bytes, self.limit_bytes
+        if limit is None or used * 100 <= limit * _LOW_PERCENT:
+            return None
+        return Reason(
+            "queue_memory_low" if used < limit else "queue_memory_full",
+            f"its queues take {rough_size(used)} of memory, and new jobs are refused from "
+            f"{rough_size(limit)} on; {_REMEDY}",
+        )
