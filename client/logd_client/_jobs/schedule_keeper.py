@@ -11,8 +11,11 @@ import asyncio
 import contextlib
 import logging
 import shlex
+import sys
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
 from typing import Final
 
 from logd_wire import job_headers
@@ -105,6 +108,7 @@ class ScheduleKeeper:
             await engine.clock.sleep_ms(max(pause_ms, _SOON_MS))
             look = await self._look(engine, everywhere=is_first and bool(self._code.app))
             changes = list(filter(self._may_undo, self._code.changes(look.stored)))
+            changes = self._without_other_modules(changes, look)
             if not (changes or self._code.schedules):
                 return
             is_first, pause_ms = False, _PAUSE_MS * (len(look.stored) + len(self._watched))
@@ -122,6 +126,18 @@ class ScheduleKeeper:
     def _may_undo(self, change: Change) -> bool:
         """What an operator has removed or replaced stays so until a worker starts."""
         return change.old is not None and self._code.owns(change.old) and self._concerns(change)
+
+    def _without_other_modules(self, changes: list[Change], look: _Look) -> list[Change]:
+        """A module with its own queue and workers keeps its schedules, also while those restart."""
+        kept, wanted = [], look.wanted()
+        for old, new in changes:
+            assert old is not None
+            module = old.header(job_headers.MODULE)
+            if new or self._code.knows_queue_of(old) or not _exists_unimported(module):
+                kept.append(Change(old, new))
+            elif old.fingerprint() not in wanted:
+                self._warn(old, f"has no connected worker, and stays while module {module} exists")
+        return kept
 
     async def _undo(self, engine: AppEngine, look: _Look, changes: list[Change]) -> int:
         """Make the changes whose time has come; returns the time until the next look."""
@@ -230,6 +246,20 @@ def code_of(app: str, queues: Collection[BaseQueue], *, has_paths: bool) -> Code
     tasks = {(each.name, module_of(each.function)) for each in handlers}
     names = {queue.name for queue in queues}
     return Code(app, {each.key: each for each in entries}, names, tasks, has_paths)
+
+
+def _exists_unimported(module: str) -> bool:
+    """Whether this process could import the module, and has not. Imports nothing."""
+    package, *parts = module.split(".")
+    if module in sys.modules or not package:
+        return False
+    try:
+        spec = find_spec(package)
+    except (ImportError, ValueError):
+        return False
+    for part in parts:
+        spec = spec and PathFinder.find_spec(part, list(spec.submodule_search_locations or ()))
+    return spec is not None
 
 
 async def _queue_names(engine: AppEngine) -> set[str]:

@@ -96,7 +96,7 @@ class Code(NamedTuple):
         """
         if app := stored.header(job_headers.APP):
             return app == self.app
-        if stored.queue not in self.queues and stored.header(job_headers.ORIGIN) not in self.queues:
+        if not self.knows_queue_of(stored):
             return False
         if module := stored.header(job_headers.MODULE):
             return (stored.header(job_headers.NAME), module) in self.tasks
@@ -125,9 +125,25 @@ class Code(NamedTuple):
     def _predecessor(self, own: ScheduleEntry, left: list[ScheduleEntry]) -> ScheduleEntry | None:
         """The schedule that has moved to another queue, or else one that has been renamed."""
         names = {name for _, name in self.schedules}
+        left = [each for each in left if self._may_succeed(own, each)]
         moved = (each for each in left if each.name == own.name)
         renamed = (each for each in left if each.name not in names and each.ticks_like(own))
         return next(moved, None) or next(renamed, None)
+
+    def _may_succeed(self, own: ScheduleEntry, stored: ScheduleEntry) -> bool:
+        """Whether `stored` is from another release of the module that declares `own`.
+
+        Equal names or times alone prove nothing: other workers may run other parts of the app.
+        """
+        module = stored.header(job_headers.MODULE)
+        if module not in ("", own.header(job_headers.MODULE)):
+            return False
+        # Every script is `__main__`.
+        return self.knows_queue_of(stored) or (stored.name == own.name and module != "__main__")
+
+    def knows_queue_of(self, stored: ScheduleEntry) -> bool:
+        """Whether the code has tasks in its queue, or in the one that it has moved from."""
+        return stored.queue in self.queues or stored.header(job_headers.ORIGIN) in self.queues
 
     def doubtful(
         self, stored: Iterable[ScheduleEntry], new: Collection[ScheduleEntry]

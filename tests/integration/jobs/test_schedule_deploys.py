@@ -218,3 +218,61 @@ async def test_a_schedule_moves_in_a_cluster_that_cannot_reach_level_15(cluster,
         async with cluster.worker(release(cluster, [], tasks)):
             pass
     assert await stored(cluster, "a", "b") == ["b/t"]
+
+
+def part_of_shop(cluster, module, where):
+    """The app "shop" as a worker has it that imports only `module`."""
+    app, (queue, task) = cluster.app(name="shop"), where.split("/")
+
+    def run(): ...
+
+    run.__module__ = module
+    app.queue(queue).task(name=task, every=1)(run)
+    return app
+
+
+@pytest.mark.parametrize(
+    ("modules", "where"),
+    [
+        (("billing", "mail"), "b/u"),
+        (("billing", "mail"), "b/t"),
+        (("billing", "mail"), "a/u"),
+        (("factory", "factory"), "b/u"),
+        (("__main__", "__main__"), "b/t"),
+    ],
+)
+@in_memory
+async def test_another_part_of_the_app_keeps_its_schedule(cluster, modules, where):
+    async with (
+        cluster.worker(part_of_shop(cluster, modules[0], "a/t")),
+        cluster.worker(part_of_shop(cluster, modules[1], where)),
+    ):
+        await asyncio.sleep(20)
+        assert await stored(cluster, "a", "b") == ["a/t", where]
+
+
+@pytest.mark.parametrize("exists", [True, False])
+@in_memory
+async def test_a_module_without_a_worker_keeps_its_schedule_until_it_is_deleted(
+    cluster, caplog, monkeypatch, tmp_path, exists
+):
+    (tmp_path / "shop_parts").mkdir()
+    (tmp_path / "shop_parts" / ("billing.py" if exists else "other.py")).write_text("1 / 0")
+    monkeypatch.syspath_prepend(tmp_path)
+    async with cluster.worker(part_of_shop(cluster, "shop_parts.billing", "a/t")):
+        pass
+    async with cluster.worker(part_of_shop(cluster, "shop_parts.mail", "b/u")):
+        await asyncio.sleep(20)
+    assert await stored(cluster, "a") == ["a/t"] * exists
+    assert commands(caplog) == ["logd queue unschedule a t"]
+
+
+@in_memory
+async def test_a_worker_warns_of_a_limit_that_has_left_the_code(cluster, caplog):
+    for options in ({"rate": "1/m"}, {}, {"rate": -1}, {}):
+        app = cluster.app()
+        app.queue("q", **options).task(name="t")(lambda: None)
+        async with cluster.worker(app):
+            pass
+    (warning,) = (each for each in caplog.messages if "does not declare" in each)
+    assert "queue q has rate=1/" in warning and "declare rate=-1" in warning

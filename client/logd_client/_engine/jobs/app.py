@@ -33,7 +33,12 @@ from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.job_receipt import FlowReceipt, JobReceipt
 from logd_client._engine.jobs.job_results import JobResults
 from logd_client._engine.jobs.queue_admin import QueueCalls
-from logd_client._engine.jobs.queue_setup import Declaration, declare
+from logd_client._engine.jobs.queue_setup import (
+    Declaration,
+    declare,
+    undeclared_limits,
+    warn_of_limits,
+)
 from logd_client._engine.jobs.worker import Worker
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.producer.engine import NewLoan, ProducerConfig, ProducerEngine
@@ -110,6 +115,8 @@ class AppEngine:
         self._declared: dict[str, asyncio.Task[bytes]] = {}
         #: By queue, the topic id of its last declaration that succeeded.
         self._topic_ids: dict[str, bytes] = {}
+        #: By queue, until its first worker has warned of them.
+        self._undeclared_limits: dict[str, dict[str, str]] = {}
         #: The ids of the topics whose cluster is known to take schedules and flows.
         self._prepared: set[bytes] = set()
         #: The same for deduplication, which an old node would ignore.
@@ -140,7 +147,10 @@ class AppEngine:
         return await shield(task)
 
     async def _declare(self, queue: Declaration) -> bytes:
-        topic_id = await declare(self.admin, queue)
+        topic = await declare(self.admin, queue)
+        topic_id = bytes.fromhex(topic.id)
+        if limits := undeclared_limits(queue, topic):
+            self._undeclared_limits[queue.name] = limits
         await self.producer.partitions_for(queue.name)
         self._topic_ids[queue.name] = topic_id
         return topic_id
@@ -407,6 +417,7 @@ class AppEngine:
         """Declare the queues, and run `worker` in a task that no caller's cancellation ends."""
         for queue in queues:
             await self.declare(queue)
+            warn_of_limits(queue.name, self._undeclared_limits.pop(queue.name, {}))
         if self._closed:
             raise ClosedError("the app is closed")
         task = self._workers[worker] = asyncio.create_task(worker.run(), name="logd-client work")
@@ -433,6 +444,8 @@ class AppEngine:
 
 def _partition_of(envelope: Envelope, topic: TopicQueues) -> int | None:
     """A job without a key goes where its deduplication id, or else its id, is known."""
+    if envelope.partition is not None:
+        return envelope.partition
     if envelope.key is not None or (envelope.id is None and envelope.deduplication_id is None):
         return None
     return partition_for_key(envelope.chooser() or b"", topic.partitions)

@@ -30,6 +30,8 @@ class Envelope(NamedTuple):
     #: The option, until the job's data are known. `deduplicated` turns it into headers.
     deduplication: Deduplication | None = None
     deduplication_id: bytes | None = None
+    #: Of a schedule's job that is added by hand: the schedule's partition.
+    partition: int | None = None
 
     def deduplicated(self, task: str, value: bytes) -> Envelope:
         """The envelope of a job with these data. Raises ConfigError."""

@@ -208,7 +208,7 @@ class JobSender:
         if declared == queue and is_same and topic is not None and topic.error is None:
             return topic
         self._declared.pop(name, None)
-        topic_id = await declare(self._admin, queue)
+        topic_id = bytes.fromhex((await declare(self._admin, queue)).id)
         await self._cluster.refresh([name])
         topic = metadata.topic(name)
         if topic is None or topic.topic_id != topic_id or not topic.partitions:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from logd_proto.v1 import queue_pb2
 from logd_wire.errors import (
@@ -25,6 +25,9 @@ from logd_client.values import TopicInfo
 
 logger = logging.getLogger("logd.client.admin")
 
+#: The options of a queue that hold its jobs back.
+_LIMITS: Final = ("rate", "rate_per_key", "concurrency", "per_key")
+
 
 class Declaration(NamedTuple):
     """A queue as a program wants it. Settings that it leaves out stay as they are."""
@@ -37,8 +40,8 @@ class Declaration(NamedTuple):
     breaker: Breaker | None = None
 
 
-async def declare(admin: AdminEngine, queue: Declaration) -> bytes:
-    """Create or alter the queue only where that is needed, and return the id of its topic."""
+async def declare(admin: AdminEngine, queue: Declaration) -> TopicInfo:
+    """Create or alter the queue only where that is needed, and return its topic as it was found."""
     try:
         (topic,) = await admin.describe_topics([queue.name])
     except UnknownTopicError:
@@ -63,7 +66,23 @@ async def declare(admin: AdminEngine, queue: Declaration) -> bytes:
             "the settings of queue %s stay as they are: comparing them needs DESCRIBE_CONFIGS",
             queue.name,
         )
-    return bytes.fromhex(topic.id)
+    return topic
+
+
+def undeclared_limits(queue: Declaration, topic: TopicInfo) -> dict[str, str]:
+    """By option. One that is deleted from the code stays, because an operator may have set it."""
+    return {
+        option: value
+        for option in _LIMITS
+        if f"queue.{option}" not in queue.settings
+        if (value := topic.config.get(f"queue.{option}")) and value != "-1"
+    }
+
+
+def warn_of_limits(queue: str, undeclared: Mapping[str, str]) -> None:
+    for option, value in undeclared.items():
+        message = "queue %s has %s=%s, which this code does not declare; to lift it, declare %s=-1"
+        logger.warning(message, queue, option, value, option)
 
 
 async def _is_queue(admin: AdminEngine, topic: TopicInfo) -> bool:
