@@ -363,6 +363,8 @@ class Schedule:
     overlap: str = "allow"
     app: str | None = None
     module: str | None = None
+    #: The ticks that `overlap="skip"` has left out.
+    skipped: int = 0
 
     @property
     def data(self) -> Any:
@@ -370,7 +372,7 @@ class Schedule:
         return _decoded(f"the value of schedule {self.name!r} in {self.queue}", self.raw_data)
 
     @classmethod
-    def of(cls, stored: JobInfo, ticks: int) -> Schedule:
+    def of(cls, stored: JobInfo, ticks: int, skipped: int = 0) -> Schedule:
         """The schedule whose record `stored` describes."""
         cron, tz, missed, overlap, app, module = (
             (stored.header(f"logd-{name}") or b"").decode(errors="replace")
@@ -398,6 +400,7 @@ class Schedule:
             app=app or None,
             module=module or None,
             ticks=ticks,
+            skipped=skipped,
             raw_data=(stored.record.value if stored.record else None) or b"",
         )
 

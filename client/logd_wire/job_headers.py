@@ -28,6 +28,7 @@ FIELDS: Final = "logd-fields"
 DEDUP: Final = "logd-dedup"
 DEDUP_TTL: Final = "logd-dedup-ttl"
 DEDUP_MODE: Final = "logd-dedup-mode"
+DEDUP_LATEST: Final = "logd-dedup-latest"
 
 # Changes to a job after it was added.
 AMENDS: Final = "logd-amends"
@@ -55,6 +56,8 @@ ORIGIN: Final = "logd-origin"
 # Of a job that a schedule has added.
 SCHEDULE: Final = "logd-schedule"
 TICK: Final = "logd-tick"
+#: In the `ID` of a job that runs a schedule by hand, after the name of the schedule.
+RUN_INFIX: Final = b"@run-"
 
 # Of a chain, which is a schedule whose jobs clients add.
 TICKS: Final = "logd-ticks"

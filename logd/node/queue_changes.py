@@ -61,7 +61,9 @@ async def apply_change(  # noqa: C901 (its `match` only dispatches)
     notes = [n for n in notes if is_noted and queue.state.state_of(n.offset) in allowed_before]
     match action:
         case "retry":
-            count = queue.revive(offsets, which or [JobState.FAILED], wall_ms)
+            # BullMQ's retries carry notes, and pass by deduplication as they do on Redis.
+            retry = queue.revive if change.notes else queue.retry
+            count = retry(offsets, which or [JobState.FAILED], wall_ms)
         case "discard" | "discard_failed":
             count = _discard(
                 dispatcher, offsets, which if action == "discard" else [JobState.FAILED]

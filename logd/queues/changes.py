@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from itertools import chain
+from itertools import chain, islice
 
 from logd.model.work import JobProgress
 from logd.queues import chains, open_flows, steps
 from logd.queues.decisions import Decisions, cancellations
+from logd.queues.deduplication import IDS_PER_STEP
 from logd.queues.steps import UNCHANGED, JobState
 
 
@@ -60,6 +61,25 @@ class Changes(Decisions):
         if found:
             self._do(steps.Revived(wall_ms, found, self._states_of(found)))
         return len(found)
+
+    def retry(self, offsets: Iterable[int], states: Collection[JobState], wall_ms: int) -> int:
+        """As `revive`, but jobs take their deduplication ids again, or stay if another has them."""
+        state, chosen, claims = self.state, [], dict[bytes, steps.Claim]()
+        for offset in sorted(self._not_moving(offsets)):
+            dedup_id = state.deduplication.id_of.get(offset)
+            if dedup_id and state.state_of(offset) in states:
+                holding = state.deduplication.holding(dedup_id, wall_ms)
+                # A claim with a ttl limits how often jobs arrive, and lets them overlap.
+                if dedup_id in claims or (holding and not holding.until_ms):
+                    continue
+                if not holding:
+                    claims[dedup_id] = steps.Claim(offset, dedup_id, 0)
+            chosen.append(offset)
+        count, rest = self.revive(chosen, states, wall_ms), iter(claims.values())
+        while some := tuple(islice(rest, IDS_PER_STEP)):
+            # Every release that knows claims applies those of an arrival without records.
+            self._do(steps.Arrived(wall_ms, state.seen_end, 0, claims=some))
+        return count
 
     def discard(self, offsets: Iterable[int], wall_ms: int) -> int:
         unleased = self._not_leased(self._not_moving(offsets))

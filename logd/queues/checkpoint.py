@@ -9,7 +9,7 @@ import json
 from array import array
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
-from itertools import chain, count, islice
+from itertools import chain, count, islice, product
 from typing import Final, NamedTuple
 
 from logd.model.work import Placement
@@ -160,6 +160,11 @@ def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
     # A tick changes these in place.
     times = [s.next_ms for s in found], [s.ticks for s in found], [s.last_ms for s in found]
     yield packed_later("schedules", chain.from_iterable(zip(digests, *times, strict=True)))
+    entries = schedules.by_offset.items()
+    skipped = [(offset, each.skipped) for offset, each in entries if each.skipped]
+    yield packed_later("schedules.skipped", chain.from_iterable(skipped))
+    extra = [product([offset], each.extra_jobs) for offset, each in entries if each.extra_jobs]
+    yield packed_later("schedules.extra", chain.from_iterable(chain.from_iterable(extra)))
 
 
 def _dump_deduplication(known: Deduplication) -> Iterator[Iterator[Piece]]:
@@ -305,9 +310,13 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     state.throttled_until_ms = sum(columns.numbers("throttled"))
     state.cancelled = set(columns.numbers("cancelled"))
     state.priorities = columns.pairs("priorities")
-    names = columns.texts("schedules.names").items()
-    for (offset, name), row in zip(names, columns.rows("schedules", 4), strict=True):
-        state.schedules.add(offset, Schedule(name, *row))
+    names, rows = columns.texts("schedules.names").items(), columns.rows("schedules", 4)
+    for (offset, name), (digest, next_ms, ticks, last_ms) in zip(names, rows, strict=True):
+        state.schedules.add(offset, Schedule(name, digest, next_ms, ticks, last_ms))
+    for offset, skipped in columns.rows("schedules.skipped", 2):
+        state.schedules.by_offset[offset].skipped = skipped
+    for offset, job in columns.rows("schedules.extra", 2):
+        state.schedules.by_offset[offset].extra_jobs.append(job)
     _restore_flows(state.flows, columns)
     _restore_forwards(state.forwards, columns)
     _restore_dependencies(state.dependencies, columns)

@@ -5,6 +5,9 @@ none                                              becomes a job, and holds the i
 is delayed                      replace           replaces that job
 is leased                       keep_last         becomes the successor of that job
 any other                                         is dropped; `extend` and `reschedule` apply
+
+With `latest`, a waiting holder is replaced too, and `keep_last` applies wherever older data would
+otherwise run last. BullMQ's jobs lack it, and behave as on Redis.
 """
 
 from __future__ import annotations
@@ -29,6 +32,16 @@ class DeduplicationTerms(NamedTuple):
     replace: bool = False
     reschedule: bool = False
     keep_last: bool = False
+    latest: bool = False
+
+    def replaces(self, holder: JobState) -> bool:
+        is_unstarted = holder is JobState.DELAYED or (self.latest and holder is JobState.WAITING)
+        return self.replace and is_unstarted
+
+    def follows(self, holder: JobState, *, has_successor: bool) -> bool:
+        """Whether the record becomes the successor of a holder that it does not replace."""
+        is_outdated = has_successor or (self.replace and holder is JobState.HELD)
+        return self.keep_last and (holder is JobState.LEASED or (self.latest and is_outdated))
 
     def until_ms(self, at_ms: int) -> int:
         return at_ms + self.ttl_ms if self.ttl_ms and not self.keep_last else 0
@@ -76,12 +89,12 @@ class DeduplicatedBatch(NamedTuple):
         terms, at_ms, offset = self.terms[at], self.at_ms, self.first + at
         holding = self.state.deduplication.claims[terms.id]
         holder, holder_state = holding.offset, self.state.state_of(holding.offset)
-        if terms.replace and holder_state is JobState.DELAYED:
+        if terms.replaces(holder_state):
             is_renewed = terms.extend or terms.keep_last or not terms.ttl_ms
             until_ms = terms.until_ms(at_ms) if is_renewed else holding.until_ms
             yield steps.Replaced(at_ms, holder, terms.id, offset)
             yield self.arrived(at, at + 1)._replace(claims=(Claim(offset, terms.id, until_ms),))
-        elif terms.keep_last and holder_state is JobState.LEASED:
+        elif terms.follows(holder_state, has_successor=self._has_successor(terms.id, holder)):
             job = self.arrived(at, at + 1)._replace(claims=(Claim(offset, terms.id, 0),))
             # It waits behind the jobs that arrive meanwhile, but a key's jobs keep their order.
             placement = "" if job.keys else self.placements.get(at, Placement.BACK.value)
@@ -92,6 +105,10 @@ class DeduplicatedBatch(NamedTuple):
                 yield steps.Rescheduled(at_ms, (holder,), delay_ms, UNCHANGED)
             until_ms = self._extended(terms, holding)
             yield steps.Deduplicated(at_ms, offset, terms.id, holder, until_ms, terms.replace)
+
+    def _has_successor(self, dedup_id: bytes, holder: int) -> bool:
+        successor = self.state.deduplication.successors.get(dedup_id)
+        return successor is not None and successor.holder == holder
 
     def _extended(self, terms: DeduplicationTerms, holding: Holding) -> int:
         if not (terms.extend and terms.ttl_ms) or terms.replace:

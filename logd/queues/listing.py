@@ -73,6 +73,7 @@ class JobDescription:
     history: tuple[JobEvent, ...] = ()
     priority: int | None = None
     ticks: int = 0
+    skipped: int = 0
     cancelled: bool = False
     started_ms: int = 0
     parent_note: bytes = b""
@@ -120,7 +121,7 @@ def _described(state: State, which: JobState, offset: int, due_ms: int) -> JobDe
     elif which is JobState.SCHEDULED:
         schedule = state.schedules.by_offset[offset]
         job.due_ms = 0 if chains.is_stranded(state, offset) else schedule.next_ms
-        job.ticks = schedule.ticks
+        job.ticks, job.skipped = schedule.ticks, schedule.skipped
     return job
 
 

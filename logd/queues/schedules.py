@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import Final
+
+from logd_wire.job_headers import RUN_INFIX
+
+from logd.queues.steps import Ticked
 
 _SET_BACK_MS: Final = 1_000
 _LEADERS_APART_MS: Final = 3_600_000
@@ -24,6 +29,10 @@ class Schedule:
     ticks: int = 0
     #: The latest tick with a job, also of the schedules that it has replaced; 0: none.
     last_ms: int = 0
+    #: The ticks that it has left out to avoid an overlap.
+    skipped: int = 0
+    #: The offsets of its jobs that were run or retried by hand. Ticks drop those that have ended.
+    extra_jobs: list[int] = field(default_factory=list)
 
     @property
     def is_chain(self) -> bool:
@@ -62,7 +71,9 @@ class Schedules:
     def add(self, offset: int, schedule: Schedule) -> None:
         if schedule.name in self.names:
             before = self.names[schedule.name]
-            schedule.last_ms = 0 if schedule.is_chain else self.by_offset[before].last_ms
+            if not schedule.is_chain:
+                replaced = self.by_offset[before]
+                schedule.last_ms, schedule.extra_jobs = replaced.last_ms, replaced.extra_jobs
             self.remove(before)
         self.by_offset[offset], self.names[schedule.name] = schedule, offset
         self.set_next(offset, schedule.next_ms)
@@ -70,6 +81,32 @@ class Schedules:
     def remove(self, offset: int) -> None:
         del self.names[self.by_offset.pop(offset).name]
         self.suspended.discard(offset)
+
+    def note_runs(self, first: int, job_ids: Iterable[bytes]) -> None:
+        """Remember the runs by hand among the records that arrive from the offset `first` on."""
+        for offset, job_id in enumerate(job_ids if self.names else (), first):
+            if RUN_INFIX in job_id:
+                self._note_extra_job(offset, job_id)
+
+    def note_retries(self, offsets: Iterable[int], id_of: Callable[[int], bytes | None]) -> None:
+        for offset in offsets if self.names else ():
+            self._note_extra_job(offset, id_of(offset) or b"")
+
+    def _note_extra_job(self, offset: int, job_id: bytes) -> None:
+        schedule = self.by_offset.get(self.names.get(job_id.rpartition(b"@")[0], -1))
+        if schedule and schedule.next_ms and not schedule.is_chain:
+            schedule.extra_jobs.append(offset)
+
+    def advance(self, step: Ticked, has_ended: Callable[[int], bool]) -> None:
+        for offset, tick_ms, next_ms in step.ticks:
+            self.set_next(offset, next_ms)
+            schedule = self.by_offset[offset]
+            if tick_ms:
+                schedule.ticks, schedule.last_ms = schedule.ticks + 1, tick_ms
+            while schedule.extra_jobs and has_ended(schedule.extra_jobs[-1]):
+                schedule.extra_jobs.pop()
+        for offset in step.skipped:
+            self.by_offset[offset].skipped += 1
 
     def pending_job(self, offset: int) -> int | None:
         """The offset of the latest job of the chain at this offset, unless the chain has ended."""

@@ -65,6 +65,7 @@ class State(Jobs):
         if step.ids and not all(new := self._claim_ids(offsets, step.ids)):
             offsets = list(compress(offsets, new))
             delays, ranks, lives, keys, sizes = (tuple(compress(each, new)) for each in columns)
+        self.schedules.note_runs(step.first, step.ids)
         self.totals.added += len(offsets)
         self.alive.update(offsets)
         if step.removals or step.claims:
@@ -172,11 +173,9 @@ class State(Jobs):
 
     def _ticked(self, step: steps.Ticked) -> None:
         self.work += 5 * len(step.ticks)
-        for offset, tick_ms, next_ms in step.ticks:
-            self.schedules.set_next(offset, next_ms)
+        self.schedules.advance(step, self.has_ended)
+        for offset, tick_ms, _ in step.ticks:
             if tick_ms:
-                schedule = self.schedules.by_offset[offset]
-                schedule.ticks, schedule.last_ms = schedule.ticks + 1, tick_ms
                 self.forwards.add(Kind.TICK, offset, PendingForward(number=tick_ms))
 
     def _staged(self, step: steps.Staged) -> None:
@@ -356,6 +355,7 @@ class State(Jobs):
         discard_keys(self.tries, step.offsets)
         discard_keys(self.pending_dead_letters, step.offsets)
         open_flows.revive(self, step.offsets)
+        self.schedules.note_retries(step.offsets, self.id_of.get)
         self.expiries.discard(step.offsets)
         self._wait([at for at in step.offsets if not self.flows.hold_again(at)], step.at_ms, ())
 

@@ -90,7 +90,7 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Announced: lambda step: len(step.data),
     Declared: lambda step: len(step.name),
     Chained: lambda step: len(step.name),
-    Ticked: lambda step: 32 * len(step.ticks),
+    Ticked: lambda step: 32 * len(step.ticks) + 10 * len(step.skipped),
     Staged: lambda step: 4 * len(step.policies) + sum(map(len, step.policies)),
     Reported: lambda step: sum([48 + 4 * len(report.error) for report in step.reports]),
     Forwarded: lambda step: 10 * len(step.refused),

@@ -308,6 +308,8 @@ class Ticked(NamedTuple):
 
     at_ms: int
     ticks: tuple[Tick, ...]
+    #: The schedules that leave out a tick to avoid an overlap.
+    skipped: tuple[int, ...] = ()
 
 
 class Staged(NamedTuple):

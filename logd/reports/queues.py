@@ -144,7 +144,7 @@ def schedule_document(schedule: Schedule) -> dict[str, Any]:
         **{key: getattr(schedule, key) for key in plain},
         "every_ms": None if schedule.every is None else round(schedule.every * 1000),
         "phase_ms": None if schedule.phase is None else round(schedule.phase * 1000),
-        **{key: getattr(schedule, key) for key in ("overlap", "app", "module")},
+        **{key: getattr(schedule, key) for key in ("overlap", "app", "module", "skipped")},
         **{f"{key}_ms": _ms(getattr(schedule, key)) for key in ("next", "start", "end")},
         "data": _json(schedule.raw_data),
     }

@@ -22,8 +22,8 @@ class Deduplication:
     job holds it until its end, or for `ttl`.
 
     `extend`: each dropped job begins the ttl anew. `replace`: a new job replaces a holder that is
-    still delayed. `reschedule`: that holder stays, and gets the new job's delay. `keep_last`: the
-    latest job that is sent while the holder runs is added when the holder ends.
+    delayed or waiting. `reschedule`: a delayed holder stays, and gets the new job's delay.
+    `keep_last`: the latest job that is sent while the holder runs is added when the holder ends.
     """
 
     __slots__ = ("_by", "_headers", "_id")
@@ -54,21 +54,28 @@ class Deduplication:
         chosen = {b"extend": extend, b"replace": replace, b"reschedule": reschedule}
         modes = [name for name, is_on in (chosen | {b"keep-last": keep_last}).items() if is_on]
         self._headers: Headers = ((job_headers.DEDUP_MODE, b",".join(modes)),) if modes else ()
+        if replace or keep_last:
+            self._headers += ((job_headers.DEDUP_LATEST, b"1"),)
         if ttl is not None:
             self._headers += (
                 (job_headers.DEDUP_TTL, b"%d" % positive_ms("the ttl of a deduplication", ttl)),
             )
 
+    @property
+    def by(self) -> tuple[str, ...]:
+        """The names of the arguments that the id stands for; empty if none are chosen."""
+        return self._by
+
     def id_for(self, task: str, value: bytes) -> bytes:
         """The id of a job whose data are `value` in JSON."""
         if self._id is not None:
             return self._id
-        data = json.loads(value)
+        data = json.loads(value, parse_float=_number)
         for name in self._by:
             if not isinstance(data, Mapping) or name not in data:
                 raise ConfigError(
                     f"a job of task {task!r} is deduplicated by {name!r}, and lacks that argument",
-                    hint="pass it, even if it has a default",
+                    hint="pass it, or correct `by`; only the task itself knows its defaults",
                 )
         chosen = {name: data[name] for name in self._by} if self._by else data
         text = json.dumps(chosen, sort_keys=True, separators=(",", ":"))
@@ -82,6 +89,12 @@ class Deduplication:
         what = repr(self._id.decode()) if self._id else f"by {', '.join(self._by) or 'arguments'}"
         terms = (f" {name}={(text or b'').decode()}" for name, text in self._headers)
         return f"<Deduplication {what}{''.join(terms)}>"
+
+
+def _number(text: str) -> float:
+    """1.0 and 1 are the same argument."""
+    number = float(text)
+    return int(number) if number.is_integer() else number
 
 
 def _names(by: object) -> tuple[str, ...]:

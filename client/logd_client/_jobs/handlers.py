@@ -57,6 +57,18 @@ class Handler:
         #: Whether a thread can run job after job without the loop.
         self.is_plain_function = not self.is_coroutine
 
+    def deduplicate(self, deduplication: Deduplication | None) -> None:
+        """An unknown name is only a warning here, because a worker runs the task all the same."""
+        self.deduplication = deduplication
+        for name in deduplication.by if deduplication else ():
+            if not self.signature.takes(name):
+                logger.warning(
+                    "task %r is deduplicated by %r, which is none of its parameters, so sending "
+                    "it fails; correct `by`",
+                    self.name,
+                    name,
+                )
+
     def supervise(self, time_limit_ms: int, origin: Origin | None) -> None:
         self.time_limit_ms, self.origin = time_limit_ms, origin
         self.is_supervised, self.is_plain_function = True, False

@@ -128,6 +128,9 @@ class BaseQueue:
         return self._app._connection.environment.clock.wall_ms()
 
     def _register(self, function: object, name: str | None, options: Mapping[str, Any]) -> Handler:
+        if isinstance(function, BaseTask):
+            # Stacked decorators make several tasks of one function.
+            function = function._handler.function
         if not callable(function):
             raise ConfigError(f"{function!r} is not a function", hint='write @queue.task(name="…")')
         chosen, timing = split_task_options(options)
@@ -142,7 +145,7 @@ class BaseQueue:
                 hint='give one of them another name: @queue.task(name="…")',
             )
         handler = Handler(name, function, policy)
-        handler.deduplication = deduplication_of(chosen.get("deduplication"))
+        handler.deduplicate(deduplication_of(chosen.get("deduplication")))
         if "key_from" in chosen:
             supplied = "job" if handler.signature.takes_job else None
             handler.key_argument = KeyArgument(name, chosen["key_from"], function, supplied)
@@ -280,7 +283,9 @@ class BaseTask(Generic[Q, P]):
         signature = self._handler.signature
         try:
             plain = signature.convert(data, "write_same")
-            value = to_json(plain)
+            value = compared = to_json(plain)
+            if envelope.deduplication and (omitted := envelope.deduplication.by - plain.keys()):
+                compared = to_json(plain | signature.defaults(omitted))
             if (argument := self._handler.key_argument) and envelope.key is None:
                 envelope = envelope._replace(key=argument.key_of(data))
             if not signature.is_flat:
@@ -291,7 +296,7 @@ class BaseTask(Generic[Q, P]):
         except NOT_JSON as problem:
             raise _unfit(self.name, data, problem) from None
         if envelope.deduplication:
-            envelope = envelope.deduplicated(self.name, value)
+            envelope = envelope.deduplicated(self.name, compared)
         return NewJob(envelope, value)
 
     def __repr__(self) -> str:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, tzinfo
+from functools import cache
 from typing import Any, Final, Literal, TypedDict
+from zoneinfo import available_timezones
 
 from logd_wire import job_headers
 from logd_wire.errors import ConfigError
@@ -37,7 +39,7 @@ class ScheduleOptions(TypedDict, total=False):
     every: Duration | None
     #: Shifts the ticks of `every`: by a duration that is shorter, or so that one is at a datetime.
     phase: Duration | datetime | None
-    #: "skip": a tick adds no job while the schedule's last job waits or runs.
+    #: "skip": a tick adds no job while the last one, or one that was added by hand, waits or runs.
     overlap: Literal["allow", "skip"] | None
     #: Of the ticks that the queue had no leader for, add the latest (the default) or none.
     missed: Literal["once", "skip"] | None
@@ -104,19 +106,30 @@ def schedule_of(name: str, job: NewJob, timing: Mapping[str, Any]) -> NewJob:
             hint=f"the limit is {job_format.SCHEDULE_NAME_BYTES_MAX}",
         )
     headers = {job_headers.KIND: b"schedule", job_headers.ID: raw, **_timing(timing)}
-    return NewJob(envelope._replace(id=name, headers=(*envelope.headers, *headers.items())), value)
+    # All ticks have the same data, so a later one has no reason to displace one that waits.
+    kept = (each for each in envelope.headers if each[0] != job_headers.DEDUP_LATEST)
+    return NewJob(envelope._replace(id=name, headers=(*kept, *headers.items())), value)
 
 
 async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> NewJob:
     """The job of a tick, without the tick's id and time. Raises JobNotFoundError."""
     raw = text_of("the name of a schedule", name)
     pages = await calls.everywhere(lambda part: calls.jobs(part, state="scheduled", id=raw))
-    for record in (job.record for jobs, _ in pages for job in jobs if job.record):
+    for stored, record in ((job, job.record) for jobs, _ in pages for job in jobs if job.record):
         kept = [header for header in record.headers if header[0] not in _NOT_IN_JOBS]
         headers = (*kept, (job_headers.SCHEDULE, raw))
-        return NewJob(
-            Envelope(queue.name, headers, record.key, declaration=queue), record.value or b""
-        )
+        envelope = Envelope(queue.name, headers, record.key, declaration=queue)
+        dedup_id = stored.header(job_headers.DEDUP)
+        if dedup_id or stored.header(job_headers.OVERLAP) == b"skip":
+            # The ticks have to meet this job: in their partition, and by its id.
+            job_id = raw + job_headers.RUN_INFIX + b"%014x" % int(calls.rng.random() * 2**53)
+            envelope = envelope._replace(
+                headers=(*headers, (job_headers.ID, job_id)),
+                id=job_id.decode(),
+                deduplication_id=dedup_id,
+                partition=stored.partition,
+            )
+        return NewJob(envelope, record.value or b"")
     raise JobNotFoundError(
         f"queue {queue.name} has no schedule {name!r}", hint="see `logd queue schedules`"
     )
@@ -194,11 +207,18 @@ def _header(name: str, value: Any) -> bytes:
 
 
 def _zone(zone: object) -> bytes:
-    """The node knows which zones there are."""
+    """The node decides which zones there are. Those of this machine only correct the spelling."""
     name = "UTC" if zone is UTC else getattr(zone, "key", zone)
+    if isinstance(name, str) and name != "UTC":
+        name = _zones_by_lower_case().get("_".join(name.lower().split()), name)
     if not isinstance(name, str) or not re.fullmatch(r"[\w+/-]{1,64}", name, re.ASCII):
         raise ConfigError(f"tz is {zone!r:.80}", hint='name a zone, as in "Europe/Berlin"')
     return name.encode()
+
+
+@cache
+def _zones_by_lower_case() -> dict[str, str]:
+    return {name.lower(): name for name in sorted({"UTC", *available_timezones()})}
 
 
 def _interval(every: object) -> bytes:

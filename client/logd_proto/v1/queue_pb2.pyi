@@ -408,7 +408,7 @@ class JobChild(_message.Message):
     def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., id: _Optional[bytes] = ..., state: _Optional[str] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., on_failure: _Optional[str] = ..., name: _Optional[bytes] = ..., label: _Optional[bytes] = ...) -> None: ...
 
 class JobDescription(_message.Message):
-    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled", "started_ms", "parent_note")
+    __slots__ = ("offset", "state", "record", "failures", "losses", "first_failure_ms", "due_ms", "ended_ms", "progress", "result", "reason", "error", "traceback", "history", "priority", "ticks", "cancelled", "skipped", "started_ms", "parent_note")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
@@ -426,6 +426,7 @@ class JobDescription(_message.Message):
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     TICKS_FIELD_NUMBER: _ClassVar[int]
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
     STARTED_MS_FIELD_NUMBER: _ClassVar[int]
     PARENT_NOTE_FIELD_NUMBER: _ClassVar[int]
     offset: int
@@ -445,9 +446,10 @@ class JobDescription(_message.Message):
     priority: int
     ticks: int
     cancelled: bool
+    skipped: int
     started_ms: int
     parent_note: bytes
-    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ..., started_ms: _Optional[int] = ..., parent_note: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, offset: _Optional[int] = ..., state: _Optional[str] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., failures: _Optional[int] = ..., losses: _Optional[int] = ..., first_failure_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., progress: _Optional[bytes] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ..., history: _Optional[_Iterable[_Union[JobEvent, _Mapping]]] = ..., priority: _Optional[int] = ..., ticks: _Optional[int] = ..., cancelled: bool = ..., skipped: _Optional[int] = ..., started_ms: _Optional[int] = ..., parent_note: _Optional[bytes] = ...) -> None: ...
 
 class JobEvent(_message.Message):
     __slots__ = ("at_ms", "kind", "detail")

@@ -317,12 +317,14 @@ class QueueStep(_message.Message):
         next_ms: int
         def __init__(self, offset: _Optional[int] = ..., tick_ms: _Optional[int] = ..., next_ms: _Optional[int] = ...) -> None: ...
     class Ticked(_message.Message):
-        __slots__ = ("at_ms", "ticks")
+        __slots__ = ("at_ms", "ticks", "skipped")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         TICKS_FIELD_NUMBER: _ClassVar[int]
+        SKIPPED_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         ticks: _containers.RepeatedCompositeFieldContainer[QueueStep.Tick]
-        def __init__(self, at_ms: _Optional[int] = ..., ticks: _Optional[_Iterable[_Union[QueueStep.Tick, _Mapping]]] = ...) -> None: ...
+        skipped: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, at_ms: _Optional[int] = ..., ticks: _Optional[_Iterable[_Union[QueueStep.Tick, _Mapping]]] = ..., skipped: _Optional[_Iterable[int]] = ...) -> None: ...
     class Staged(_message.Message):
         __slots__ = ("root", "first", "policies")
         ROOT_FIELD_NUMBER: _ClassVar[int]

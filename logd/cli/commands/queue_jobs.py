@@ -254,11 +254,11 @@ def retry(
             raise UsageProblem("give either ids, or --where, --limit and --rate")
         _change_each(invocation, name, ids, at, lambda job: job.retry(), "retried")
         return
-    line, count = StatusLine(invocation, tells=True), 0
+    line, count, left = StatusLine(invocation, tells=True), 0, 0
 
     def progress(retried: int, selected: int) -> None:
-        nonlocal count
-        count = retried
+        nonlocal count, left
+        count, left = retried, selected - retried
         line.write(f"{retried:,} of {counted(selected, 'job')} retried")
 
     with admin_for(invocation, name) as admin:
@@ -279,6 +279,11 @@ def retry(
             raise
     line.clear()
     report_change(invocation, name, "retried", count)
+    if left:
+        invocation.say(
+            f"{counted(left, 'job')} not retried: changed meanwhile, or another job holds the "
+            "deduplication id; run it again when that has ended"
+        )
 
 
 RESCHEDULE_HELP = """Let delayed jobs run now, or change when waiting and delayed jobs run.

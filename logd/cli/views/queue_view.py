@@ -199,6 +199,8 @@ def emit_schedules(invocation: Invocation, schedules: Sequence[Schedule]) -> Non
         for each, document in zip(schedules, documents, strict=True)
     ]
     columns = (*_SCHEDULE, *(_SCHEDULE_WIDE if invocation.format is Format.WIDE else ()))
+    if any(each.skipped for each in schedules):
+        columns += ("skipped",)
     emit(
         invocation,
         document=documents,

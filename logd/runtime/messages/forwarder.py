@@ -133,7 +133,7 @@ class Forwarder:
         some = doubted[-FORWARDS_MAX:]
         due = sorted(known.by_offset.keys() & some) or known.due(self._wall_ms(), FORWARDS_MAX)
         records = await read_records(self._dispatcher, due) if due else {}
-        at_ms, ticks = self._wall_ms(), []
+        at_ms, ticks, skipping = self._wall_ms(), [], dict[int, bool]()
         now_ms, led_ms = at_ms + known.calendar_offset_ms, self._led_ms + known.calendar_offset_ms
         async for offset, record in Pacer(self._relay.clock, TICKS_AT_ONCE).each(records.items()):
             if (schedule := known.by_offset.get(offset)) is None:
@@ -146,7 +146,8 @@ class Forwarder:
                     known.suspended.add(offset)
                 elif 0 < schedule.next_ms <= now_ms:
                     terms = offset, schedule, timing, led_ms, now_ms
-                    busy = schedules.is_busy(self._state, schedule)
+                    busy = timing.skips_overlap and schedules.is_busy(self._state, schedule)
+                    skipping[offset] = busy
                     ticks.append(schedules.next_tick(*terms, busy=busy))
                 elif earlier := schedules.earlier_tick(offset, schedule, timing, now_ms):
                     ticks.append(earlier)
@@ -158,7 +159,8 @@ class Forwarder:
         doubted[-FORWARDS_MAX:] = [at for at in some if at in known.by_offset and at not in records]
         # A schedule may be replaced or removed between the steps.
         if ticks := [tick for tick in ticks if tick.offset in known.by_offset]:
-            self._dispatcher.queue.forward(Ticked(at_ms, tuple(ticks)))
+            skipped = tuple(tick.offset for tick in ticks if skipping.get(tick.offset))
+            self._dispatcher.queue.forward(Ticked(at_ms, tuple(ticks), skipped))
 
     # --- records -----------------------------------------------------------------------------
 

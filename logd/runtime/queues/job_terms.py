@@ -82,7 +82,8 @@ def _deduplication_of(fields: Fields) -> DeduplicationTerms:
             job_headers.DEDUP_MODE, f"any of {b', '.join(_MODES).decode()}, with commas"
         )
     ttl_ms = fields.number(job_headers.DEDUP_TTL, 0, DELAY_MS_MAX, 0)
-    terms = DeduplicationTerms(dedup_id, ttl_ms, *(mode in modes for mode in _MODES))
+    latest = fields.number(job_headers.DEDUP_LATEST, 0, 1, 0) == 1
+    terms = DeduplicationTerms(dedup_id, ttl_ms, *[*(mode in modes for mode in _MODES), latest])
     if terms.replace and terms.reschedule:
         raise fields.invalid(job_headers.DEDUP_MODE, "replace or reschedule, not both")
     is_open_leaf = job_headers.OPEN in fields and job_headers.CHILDREN not in fields

@@ -159,9 +159,10 @@ def with_first_tick(declaration: Declaration, now_ms: int) -> Declaration:
 
 
 def is_busy(state: State, schedule: Schedule) -> bool:
-    """Whether the job of the schedule's last tick has not ended."""
+    """Whether the job of the schedule's last tick, or one run or retried by hand, has not ended."""
     job = state.ids.get(_job_id(schedule.name, schedule.last_ms))
-    return job is not None and not state.has_ended(job)
+    jobs = chain(() if job is None else (job,), reversed(schedule.extra_jobs))
+    return not all(map(state.has_ended, jobs))
 
 
 def next_tick(

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from logd_client import ConfigError, Deduplication, JobFailedError, LogdError
+from logd_client import ConfigError, Deduplication, JobFailedError, JobStateError, LogdError, fixed
 
 from tests.integration.jobs.scenes import in_memory, leader_of, now
 
@@ -144,3 +144,83 @@ async def test_equal_arguments_have_one_id_in_any_order(cluster):
 def test_terms_that_mean_nothing_are_refused(terms):
     with pytest.raises(ConfigError):
         Deduplication(**terms)
+
+
+@pytest.mark.parametrize("keep_last", [False, True])
+@in_memory
+async def test_a_job_that_waits_for_a_worker_is_replaced(cluster, keep_last):
+    app, runs = cluster.app(), []
+    latest = Deduplication("d", replace=True, keep_last=keep_last)
+
+    @app.queue("q", per_key=1).task(deduplication=latest)
+    async def publish(n: int):
+        runs.append(n)
+
+    for n in range(3):
+        await publish.options(delay=n, key="k").send(n)
+        await asyncio.sleep(5)
+    await cluster.restart()
+    async with cluster.worker(app):
+        await asyncio.sleep(5)
+    assert runs == [2]
+
+
+@in_memory
+async def test_a_job_sent_between_two_attempts_displaces_an_older_successor(cluster):
+    app, runs = cluster.app(), []
+    last = Deduplication("d", keep_last=True)
+
+    @app.queue("q").task(deduplication=last, attempts=2, backoff=fixed(10))
+    async def publish(n: int):
+        runs.append(n)
+        if runs == [0]:
+            await publish.send(1)
+            raise OSError
+
+    async with cluster.worker(app):
+        await publish.send(0)
+        await asyncio.sleep(2)
+        await publish.send(2)
+        await asyncio.sleep(20)
+    assert runs == [0, 0, 2]
+
+
+@in_memory
+async def test_a_retried_job_takes_its_id_again_or_stays_failed(cluster):
+    queue = cluster.app().queue("q")
+    for name, dedup_id in {"a1": "a", "a2": "a", "b": "b", "plain": False}.items():
+        await (await queue.add("t", id=name, deduplication=dedup_id)).cancel()
+    assert await queue.retry_failed() == 3
+    await cluster.restart()
+    holder = await queue.add("t", deduplication="a")
+    assert (holder.deduplicated, holder.id) == (True, "a1")
+    second = await queue.get("a2")
+    with pytest.raises(JobStateError, match="another job holds its deduplication id"):
+        await second.retry()
+    await holder.cancel()
+    await second.retry()
+    assert (await queue.deduplication_holder("a")).id == "a2"
+
+
+@in_memory
+async def test_a_retry_leaves_the_ttl_of_an_id(cluster):
+    queue, hourly = cluster.app().queue("q"), Deduplication("d", ttl=3600)
+    added = await queue.add("t", deduplication=hourly)
+    await added.cancel()
+    assert await queue.retry_failed() == 1
+    await added.cancel()
+    assert (await queue.add("t", deduplication=hourly)).deduplicated
+
+
+@in_memory
+async def test_defaults_and_equal_numbers_have_one_id(cluster, caplog):
+    queue = cluster.app().queue("q")
+
+    @queue.task(deduplication=Deduplication(by=["a", "b"]))
+    def scale(a: int, b: float = 1): ...
+
+    added = [await scale.send(7, *b) for b in ((), (1,), (1.0,), (1.5,))]
+    assert [each.deduplicated for each in added] == [False, True, True, False]
+    assert "none of its parameters" not in caplog.text
+    queue.task(name="t", deduplication=Deduplication(by="typo"))(scale)
+    assert "by 'typo', which is none of its parameters" in caplog.text

@@ -243,3 +243,56 @@ def test_a_wrong_option_is_named_without_a_connection(mistake, words):
 def test_the_data_of_a_schedule_must_fit_its_task():
     with pytest.raises(SerializationError, match="tenant"):
         ticking(App("nowhere:1"), []).schedule("s", {"tenant": "7"}, every=1)
+
+
+@pytest.mark.parametrize("key", [None, "a", "b"])
+@in_memory
+async def test_ticks_are_skipped_and_counted_beside_runs_by_hand(cluster, key):
+    queue = cluster.app().queue("q", partitions=4)
+    await queue.schedule("s", "t", every=60, overlap="skip", key=key)
+    runs = [await queue.run_schedule("s") for _ in range(2)]
+    await cluster.restart()
+    for skipped, run in enumerate(reversed(runs), 1):
+        await asyncio.sleep(60)
+        assert [(it.ticks, it.skipped) for it in await queue.schedules()] == [(0, skipped)]
+        await (await queue.get(run.id)).discard()
+    await asyncio.sleep(60)
+    assert [(it.ticks, it.skipped) for it in await queue.schedules()] == [(1, 2)]
+
+
+@in_memory
+async def test_a_tick_is_skipped_beside_an_earlier_one_that_is_retried(cluster):
+    app = cluster.app()
+    queue = app.queue("q")
+    queue.task(name="t", every=60, overlap="skip")(lambda: 1 / 0)
+    async with cluster.worker(app):
+        await asyncio.sleep(130)
+    assert await queue.retry_failed(limit=1) == 1
+    await asyncio.sleep(60)
+    assert [(it.ticks, it.skipped) for it in await queue.schedules()] == [(2, 1)]
+
+
+@in_memory
+async def test_a_zone_is_found_in_any_letter_case(cluster):
+    queue = cluster.app().queue("q")
+    await queue.schedule("a", "t", cron="0 9 * * *", tz="utc")
+    await queue.schedule("b", "t", cron="CRON_TZ=asia/tokyo 0 9 * * *")
+    await queue.schedule("c", "t", cron="0 9 * * *", tz="AMERICA/New York")
+    assert [it.tz for it in await queue.schedules()] == ["UTC", "Asia/Tokyo", "America/New_York"]
+
+
+@in_memory
+async def test_stacked_decorators_give_a_function_several_schedules(cluster):
+    app, runs = cluster.app(), []
+    queue = app.queue("q")
+
+    @queue.task(name="rarely", every=50)
+    @queue.task(every=30)
+    async def often(*, job: Job):
+        runs.append(job.name)
+
+    with pytest.raises(ConfigError, match=r"has a task 'often' already.*another name"):
+        queue.task(every=5)(often)
+    async with cluster.worker(app):
+        await asyncio.sleep(70)
+    assert runs == ["often", "rarely", "often"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import reprlib
 import typing
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from inspect import Parameter
 from types import SimpleNamespace
 from typing import Any, Final, Literal
@@ -37,7 +37,7 @@ class Signature:
         self.takes_job = False
         self._positional: list[str] = []
         self._required: set[str] = set()
-        self._default_to_none: set[str] = set()
+        self._defaults: dict[str, object] = {}
         self._codecs: dict[str, tuple[Codec, str]] = {}
         #: For most arguments, a look at this is the whole check.
         self._exact: dict[str, object] = {}
@@ -77,13 +77,24 @@ class Signature:
                     "the Job goes to a parameter named job",
                 )
             self._required.add(parameter.name)
-        elif parameter.default is None:
-            self._default_to_none.add(parameter.name)
+        else:
+            self._defaults[parameter.name] = parameter.default
         if parameter.kind is Parameter.POSITIONAL_OR_KEYWORD:
             self._positional.append(parameter.name)
         self._codecs[parameter.name] = (codec, shown)
         if hint in _PLAIN:
             self._exact[parameter.name] = hint
+
+    def takes(self, name: str) -> bool:
+        return name in self._codecs or self._others is not None
+
+    def defaults(self, names: Iterable[str]) -> dict[str, object]:
+        """As JSON values, for those of the parameters that have one. Raises TypeError."""
+        return {
+            name: self._convert_one(name, self._defaults[name], "write_same")
+            for name in names
+            if name in self._defaults
+        }
 
     def named(self, arguments: tuple[object, ...], named: dict[str, Any]) -> dict[str, Any]:
         """The arguments of a call, all by name. Raises TypeError."""
@@ -136,7 +147,7 @@ class Signature:
     def _convert_one(self, name: str, value: object, direction: str) -> object:
         found = self._codecs.get(name, self._others)
         assert found is not None
-        if value is None and name in self._default_to_none:
+        if value is None and self._defaults.get(name, Parameter.empty) is None:
             return None
         try:
             return getattr(found[0], direction)(value)

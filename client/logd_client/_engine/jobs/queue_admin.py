@@ -62,7 +62,7 @@ class QueueCalls:
     def __init__(self, cluster: Cluster, clock: Clock, rng: Rng, name: str) -> None:
         self._cluster = cluster
         self.clock = clock
-        self._rng = rng
+        self.rng = rng
         self._name = name
 
     async def counts(self) -> QueueCounts:
@@ -90,7 +90,7 @@ class QueueCalls:
 
     def of_queue(self, name: str) -> QueueCalls:
         """The calls for another queue of the cluster."""
-        return QueueCalls(self._cluster, self.clock, self._rng, name)
+        return QueueCalls(self._cluster, self.clock, self.rng, name)
 
     def topic_id(self) -> bytes:
         """As of the latest metadata; empty if that does not tell."""
@@ -191,7 +191,7 @@ class QueueCalls:
     async def schedules(self) -> list[Schedule]:
         parts = await self.everywhere(lambda part: self._pages(part, state="scheduled"))
         found = [
-            Schedule.of(_job_info(self._name, partition, job), job.ticks)
+            Schedule.of(_job_info(self._name, partition, job), job.ticks, job.skipped)
             for partition, pages in enumerate(parts)
             for page in pages
             for job in page.jobs
@@ -256,6 +256,9 @@ class QueueCalls:
             raise self._refusal(job, job.state, "only a failed or done job can be retried")
         if not await self.revive(job.partition, [job.offset], job.state):
             state = await self._state_of(job)
+            if state == job.state and job.header(job_headers.DEDUP):
+                why = f"{state}, and another job holds its deduplication id"
+                raise self._refusal(job, why, "retry it when that job has ended, or discard it")
             raise self._refusal(
                 job,
                 "no longer kept" if state == job.state else f"{state} by now",
@@ -346,7 +349,7 @@ class QueueCalls:
                 elif not error.retriable or error.code is ErrorCode.STORAGE_FULL:
                     raise
                 attempt += 1
-                delay_ms = Backoff().delay_ms(attempt, self._rng)
+                delay_ms = Backoff().delay_ms(attempt, self.rng)
                 left_ms = deadline_ms - self.clock.monotonic_ms() - delay_ms
                 if left_ms <= 0:
                     raise
