@@ -161,6 +161,12 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_queue_burst.py",
     ),
     of_nodes(
+        "queue-memory",
+        "under a memory limit of 512 MiB, a sender that never stops is refused, the node lives and "
+        "restarts, and every accepted job runs once",
+        "test_queue_memory.py",
+    ),
+    of_nodes(
         "amqp-kills",
         "200 kills under pika's clients: no confirmed message is lost, none comes again after its "
         "ack is committed or without `redelivered`, and each dead letter arrives once",

@@ -1,6 +1,7 @@
 """Each section of the runbook: real nodes get its fault, and its commands show and cure it."""
 
 import re
+import secrets
 import shlex
 import shutil
 import subprocess
@@ -9,6 +10,7 @@ from contextlib import ExitStack
 import pika
 import pytest
 import yaml
+from logd_client import Admin, App
 
 from tests.acceptance.sick.cluster import FAULTS, SickCluster
 from tests.integration.cli.conftest import Shell, clean_environ
@@ -216,6 +218,20 @@ def test_clients_cannot_connect(operator, node):
         operator.diagnose()
         assert operator.step().count("amqp") >= 9
     operator.check_serves()
+
+
+def test_queues_run_out_of_memory(operator, tmp_path):
+    node = RealNode(tmp_path / "data", settings={"LOGD__LIMITS__QUEUE_STATE_BYTES": "2MiB"})
+    with node, App(node.address) as app, Admin(node.address) as admin:
+        operator.set_up(node)
+        queue = app.queue("emails")
+        while not admin.describe_quorum().problems:
+            queue.add_many(queue.job("t", id=secrets.token_urlsafe(150)) for _ in range(200))
+        operator.diagnose(code=0)
+        assert "emails" in operator.step()
+        operator.step()
+        operator.aside("queue purge emails")
+        wait_for("the warning ends", lambda: not admin.describe_quorum().problems)
 
 
 @pytest.mark.usefixtures("node")

@@ -140,6 +140,13 @@ def test_lines(shell: Shell, tmp_path: Path) -> None:
     assert b"| logd | 3,000 | " in said, errors
 
 
+def test_backlog(shell: Shell, tmp_path: Path) -> None:
+    need_linux("/proc")
+    arguments = f"bench.backlog --jobs 1000 --only delays --out {tmp_path}"
+    said, errors = python(shell, tmp_path, arguments).communicate()
+    assert b"| delays: longest wait, ms | " in said, errors
+
+
 def test_handlers(shell: Shell, tmp_path: Path) -> None:
     need_linux("/proc")
     arguments = "bench.handlers --records 1500 --rounds 1 --seconds 0.05"

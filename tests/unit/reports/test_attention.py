@@ -7,6 +7,7 @@ from logd_client.values import ClusterInfo, MemberInfo, PartitionInfo, QuorumInf
 
 from logd.reports.activity import Activity, TopicFigures
 from logd.reports.attention import findings
+from logd.reports.health import cluster_health, membership_health
 
 DAY_MS = 86_400_000
 PARTITION = PartitionInfo(
@@ -61,6 +62,17 @@ def test_a_leak_of_connections_leads_to_its_clients():
     [finding] = found(problems=(("connections_full", "9 by User:ann"),))
     assert (finding.title, finding.cause) == ("Node 1 refuses connections", "9 by User:ann.")
     assert finding.command == "logd cluster clients --node 1 --limit 0"
+
+
+@pytest.mark.parametrize(
+    ("kind", "severity"), [("queue_memory_low", "warning"), ("queue_memory_full", "critical")]
+)
+def test_queue_memory_leads_to_the_queues_and_leaves_the_node_in_service(kind, severity):
+    said, cluster = ((kind, "9 MiB"),), ClusterInfo("c", 1, 1, "1", (), (MEMBER,))
+    [finding] = found(problems=said)
+    assert (finding.severity, finding.command) == (severity, "logd queue list")
+    assert cluster_health(cluster, (), said, {}).healthy == (severity == "warning")
+    assert membership_health(cluster, said).healthy
 
 
 def test_a_saturated_loop_leads_to_its_clients():
