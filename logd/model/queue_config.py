@@ -90,6 +90,15 @@ class QueueConfig:
     fair: bool = False
     rate_per_key: Rate | None = None
 
+    @property
+    def limits_keys(self) -> bool:
+        return self.per_key > 0 or self.rate_per_key is not None
+
+    @property
+    def uses_keys(self) -> bool:
+        """Whether the queue reads the keys of new jobs."""
+        return self.fair or self.limits_keys
+
 
 def parse_rate(text: str) -> Rate | None:
     """Return the rate of `50/s` or `10/5s`, and None for -1; raises InvalidConfigError."""

@@ -35,6 +35,7 @@ from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, PendingForward
 from logd.queues.jobs import Holder
+from logd.queues.key_columns import dump_keys, restore_keys
 from logd.queues.minutes import Minutes
 from logd.queues.offsets import OffsetSet
 from logd.queues.packing import handed_over
@@ -74,6 +75,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     """The columns that cost most to pack are only copied here, and packed when they are taken."""
     waiting = state.waiting
     yield "numbers", packed([state.turn, state.lease, state.seen_end, state.paused])
+    yield from dump_keys(waiting)
     yield from _dump_indexes(state, compact)
     yield from dump_set("alive", state.alive)
     for name, total in asdict(state.totals).items():
@@ -86,7 +88,6 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
         pieces = dump_set("lanes", ranked)
         yield "lanes", packed([rank, len(pieces[0][1]) // 8])
         yield from pieces
-    yield packed_later("parked", list(waiting.parked))
     yield packed_later("started", list(waiting.started))
     for session, holder in state.holders.items():
         yield "holders", packed([session, holder.attempt, holder.timeout_ms, len(holder.jobs)])
@@ -295,6 +296,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     for rank, size in columns.rows("lanes", 2):
         waiting.add_rank(rank, OffsetSet.restored(pages[start : start + size], bitmaps, start))
         start += size
+    # Only releases before level 18 write this column.
     waiting.add(columns.numbers("parked"))
     waiting.start(columns.numbers("started"))
     _restore_ids_and_timers(state, columns)
@@ -323,6 +325,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     state.removals = columns.texts("removals")
     _restore_deduplication(state.deduplication, columns)
     _restore_revisions(state, columns)
+    restore_keys(waiting, columns)
     if kept := columns.numbers("minutes"):
         state.minutes_kept = kept[0]
         state.done_minutes, state.failed_minutes = (

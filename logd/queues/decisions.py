@@ -99,8 +99,9 @@ class Decisions:
         if self._urgent or (everything and self._steps):
             self._end_turn()
         turns, replies, self._turns, self._replies = self._turns, self._replies, [], {}
+        config = self.config
         for reply in replies.values():
-            reply.limited = self.config.rate is not None or self.config.concurrency >= 0
+            reply.limited = bool(config.rate or config.rate_per_key) or config.concurrency >= 0
             reply.waiting = len(self.state.waiting)
             if reply.cancelled:
                 reply.cancelled = tuple(filter(self.state.cancelled.__contains__, reply.cancelled))

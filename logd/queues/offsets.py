@@ -86,6 +86,35 @@ class OffsetSet:
                 offset += gap + size
                 yield range(offset - size, offset)
 
+    def add(self, offset: int) -> None:
+        page, bit = offset >> PAGE_BITS, 1 << offset % PAGE
+        before = self._masks.get(page, 0)
+        if not before:
+            insort(self._pages, page)
+        self._masks[page] = before | bit
+        self._size += not before & bit
+
+    def discard(self, offset: int) -> bool:
+        """Returns whether the offset was in the set."""
+        page, bit = offset >> PAGE_BITS, 1 << offset % PAGE
+        before = self._masks.get(page, 0)
+        if not before & bit:
+            return False
+        if before == bit:
+            del self._masks[page], self._pages[bisect_left(self._pages, page)]
+        else:
+            self._masks[page] = before ^ bit
+        self._size -= 1
+        return True
+
+    def extend_shifted(self, other: OffsetSet, by: int = 0) -> None:
+        """Add `other`, shifted by whole pages to a stretch in which this set has none."""
+        if pages := [page + (by >> PAGE_BITS) for page in other._pages]:
+            at = bisect_left(self._pages, pages[0])
+            self._pages[at:at] = pages
+            self._masks.update(zip(pages, map(other._masks.__getitem__, other._pages), strict=True))
+            self._size += other._size
+
     def update(self, offsets: Sequence[int]) -> None:
         for page, mask in _masks_of(offsets):
             before = self._masks.get(page, 0)

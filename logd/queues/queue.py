@@ -36,6 +36,8 @@ from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
 from logd.queues.deduplication import IDS_PER_STEP
 from logd.queues.ended import Ended
+from logd.queues.key_rate import KeyRateLimiter
+from logd.queues.key_search import KeySearch
 from logd.queues.lengths import overflow, without_room
 from logd.queues.rate import RateLimiter
 from logd.queues.sessions import RETURN_MS, Session
@@ -66,6 +68,8 @@ class Queue(Changes):
     def __init__(self, config: QueueConfig, state: State | None = None) -> None:
         super().__init__(config, state)
         self._limiter = RateLimiter()
+        self._key_limiter = KeyRateLimiter(self.state.waiting.key_starts)
+        self._search = KeySearch(self.state.waiting, config)
         self._has_surplus = False
         #: The last `advance` has stopped at one of its bounds.
         self.is_cut_short = False
@@ -86,11 +90,11 @@ class Queue(Changes):
         if rate := self.config.rate:
             left = [(until_ms - wall_ms, jobs) for until_ms, jobs in self.state.starts]
             self._limiter.inherit(left, rate.period_ms, now_ms)
+        self._key_limiter.inherit(now_ms, wall_ms)
 
     def configure(self, config: QueueConfig, now_ms: int) -> None:
         before, self.config = self.config, config
-        if config.per_key != before.per_key:
-            self.state.waiting.unpark_all()
+        self._search = KeySearch(self.state.waiting, config)
         if config.rate != before.rate:
             self._limiter.shorten(config.rate.period_ms if config.rate else 0, now_ms)
 
@@ -100,7 +104,7 @@ class Queue(Changes):
     def may_decide_on_arrivals(self) -> bool:
         """Whether new jobs may need a turn at once: to be leased, to expire, or to push out."""
         is_bounded = self.config.max_length >= 0 or self.config.max_length_bytes >= 0
-        expiries = self.state.expiries.offsets
+        expiries = self.state.expiries.chunks
         return bool(self.sessions.with_capacity or self.has_decided or is_bounded or expiries)
 
     @property
@@ -110,9 +114,15 @@ class Queue(Changes):
             self._has_surplus or bool(self.state.dependencies.starting) or bool(self.state.waiting)
         )
 
+    @property
+    def counts_starts(self) -> bool:
+        """Whether `replied` has to be called."""
+        return bool(self.config.rate or self.state.waiting.key_starts)
+
     def replied(self, reply: Reply, now_ms: int) -> None:
         """The turns before a reply with jobs are committed. `wait_ms` may be shorter afterwards."""
         self._limiter.committed(reply.leases[-1], now_ms)
+        self._key_limiter.committed(reply.leases[-1], now_ms)
 
     # --- the log -----------------------------------------------------------------------------
 
@@ -189,6 +199,7 @@ class Queue(Changes):
             self.sessions.used_ms = now_ms
         self.sessions.with_capacity[session] = None
         self._limiter.started(session.id, frame.received, now_ms)
+        self._key_limiter.started(session.id, frame.received, now_ms)
         answers = frame.settled or frame.retried or frame.failed or frame.progress
         if answers:
             self._take_answers(session, frame, wall_ms)
@@ -338,9 +349,8 @@ class Queue(Changes):
         for session in self.sessions.overdue(now_ms):
             returned += self._end(session, now_ms, wall_ms, BULK_MAX - returned)
         if failing := self.state.flows.failing:
-            self._fail(
-                [JobFailure(at, "child", why.decode()) for at, why in failing.items()], wall_ms
-            )
+            some = islice(failing.items(), BULK_MAX)
+            self._fail([JobFailure(at, "child", why.decode()) for at, why in some], wall_ms)
         if starting := self.state.dependencies.starting:
             self._do(open_flows.release(self.state, wall_ms, BULK_MAX))
         if due := self.state.timers.count_due(wall_ms, BULK_MAX):
@@ -350,7 +360,7 @@ class Queue(Changes):
             self.throttle(0, wall_ms)
         judged_ms, self._arrived_ms = self._arrived_ms or wall_ms, None
         self._dispatch(now_ms, wall_ms, max(judged_ms, wall_ms - _TTL_SLACK_MS))
-        if self.state.expiries.offsets and 0 < self._next_expiry_ms() <= wall_ms:
+        if self.state.expiries.chunks and 0 < self._next_expiry_ms() <= wall_ms:
             self._expire_head(wall_ms)
         if excess := overflow(self.state, self.config, _AT_ONCE_MAX):
             self._fail(_too_many(excess), wall_ms)
@@ -424,6 +434,10 @@ class Queue(Changes):
         """How long `advance` has nothing to do, unless `may_decide_again`; None: for ever."""
         state = self.state
         monotonic = [self.sessions.deadline_ms, self._lazy_until_ms]
+        if self._search.is_cut_short or state.flows.failing:
+            return 0
+        if state.waiting.key_starts:
+            monotonic.append(self._key_limiter.next_free_ms(self.config.rate_per_key))
         if self.config.rate:
             monotonic += self._limiter.deadlines_ms()
         wall = [state.timers.next_due_ms, state.throttled_until_ms or None]
@@ -432,7 +446,7 @@ class Queue(Changes):
         # A tick that has come is its forwarder's, which asks for the next turn.
         if state.schedules.names and state.schedules.due_ms > wall_ms:
             wall.append(state.schedules.due_ms)
-        if state.expiries.offsets:
+        if state.expiries.chunks:
             wall.append(self._next_expiry_ms() or None)
         for _, ended, keep in self._kept():
             if keep.age_ms >= 0 and (oldest_ms := ended.oldest_ms) is not None:
@@ -460,6 +474,9 @@ class Queue(Changes):
         return 0 if state.paused or state.throttled_until_ms else room
 
     def _dispatch(self, now_ms: int, wall_ms: int, judged_ms: int) -> None:
+        self._search.begin_turn()
+        if (waiting := self.state.waiting).key_starts:
+            waiting.unblock(self._key_limiter.free(self.config.rate_per_key, now_ms, BULK_MAX))
         room = before = self._room(now_ms)
         for tier in self.sessions.tiers(single=self.config.single_active_consumer) if room else ():
             room = self._share(tier, room, wall_ms, judged_ms)
@@ -502,7 +519,7 @@ class Queue(Changes):
             )
             offsets = self._startable_for(session, count)
         failed_max = state.totals.failed + (_AT_ONCE_MAX if session.pull else EXPIRED_MAX)
-        while state.expiries.offsets and (
+        while state.expiries.chunks and (
             expired := [each for each in offsets or () if 0 < state.expiries.get(each) <= wall_ms]
         ):
             if state.totals.failed >= failed_max:
@@ -514,7 +531,7 @@ class Queue(Changes):
 
     def _startable_for(self, session: Session, count: int) -> list[int] | None:
         state = self.state
-        offsets = state.waiting.startable(count, self.config.per_key)
+        offsets = self._search.startable(count)
         if not offsets:
             return None
         if state.tries and self.config.losses_max > 1:
@@ -529,7 +546,10 @@ class Queue(Changes):
         state = self.state
         period_ms = self.config.rate.period_ms if self.config.rate else 0
         terms = (session.id, session.attempt, session.timeout_ms, period_ms)
-        self._do(steps.Leased(wall_ms, tuple(offsets), *terms))
+        for_keys = bool(self.config.rate_per_key) and any(map(state.waiting.keys.get, offsets))
+        self._do(steps.Leased(wall_ms, tuple(offsets), *terms, for_keys))
+        if for_keys:
+            self._key_limiter.leased(state.lease, session.id)
         if period_ms:
             self._limiter.leased(state.lease, session.id, len(offsets), period_ms)
         session.pull = max(session.pull - len(offsets), 0)

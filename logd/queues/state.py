@@ -24,6 +24,7 @@ from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
 
 #: In `State.work`, where handling one job counts 1.
 _STEP_WORK: Final = 15
+_KEY_WORK: Final = 3
 
 
 class State(Jobs):
@@ -73,6 +74,7 @@ class State(Jobs):
         if ranks:
             self.waiting.ranks.extend(offsets, ranks)
         if keys:
+            self.work += _KEY_WORK * len(keys)
             self.waiting.keys.extend(offsets, keys)
         if sizes:
             self.waiting.sizes.extend(offsets, sizes)
@@ -272,8 +274,11 @@ class State(Jobs):
 
     def _leased(self, step: steps.Leased) -> None:
         offsets = step.offsets
-        self.waiting.remove(offsets)
-        self.waiting.start(offsets)
+        self.waiting.lease(offsets)
+        if self.waiting.by_key:
+            self.work += _KEY_WORK * len(offsets)
+        if step.counts_for_keys:
+            self.waiting.key_starts.add(map(self.waiting.keys.get, offsets), step.at_ms)
         holder = self.holders.get(step.session) or self.holders.setdefault(step.session, Holder())
         holder.attempt, holder.timeout_ms = step.attempt, step.timeout_ms
         self.lease += 1
@@ -378,8 +383,6 @@ class State(Jobs):
     def _rescheduled(self, step: steps.Rescheduled) -> None:
         at_ms, offsets, delay_ms, priority = step
         self.work += 3 * len(offsets)
-        # The job behind which others of its key are parked may not be next any more.
-        self.waiting.unpark_all()
         dues = self.timers.dues_of(offsets)
         moved = [each for each in offsets if delay_ms != UNCHANGED or each not in dues]
         self._withdraw(moved)
@@ -394,7 +397,6 @@ class State(Jobs):
 
     def _dropped(self, step: steps.Dropped) -> None:
         if step.state is JobState.WAITING:
-            self.waiting.unpark_all()
             offsets = chains.first_waiting(self, step.size)
             self.waiting.remove(offsets)
             self.waiting.end(offsets)

@@ -108,6 +108,7 @@ class Leased(NamedTuple):
     attempt: int
     timeout_ms: int
     period_ms: int
+    counts_for_keys: bool = False
 
 
 class Progressed(NamedTuple):

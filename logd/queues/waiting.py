@@ -1,33 +1,34 @@
 """The jobs that wait, and which of them are next: lowest rank first, then lowest offset.
 
 A job may be put at the front or the back of its rank instead. It then has a *position*, on a scale
-on which every other job stands at its offset times `_SPACING`.
+on which every other job stands at its offset times `SPACING`.
 
-A job whose key is busy is parked in a list of that key, so that the next search skips it. Parking
-is not logged and changes no order: each job of the key that ends puts one parked job back.
+Once a job has a key, `key_lines` indexes the waiting jobs by key as well.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain, islice
 from typing import Final
 
+from logd.queues.key_lines import KeyLines, place_of, rank_and_offset
+from logd.queues.key_rate import KeyStarts
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
 from logd.queues.timers import Timers
 
-PARKED_MAX: Final = 100_000
 #: Precedes the rank and offset of every job. Ranks may be negative.
 START: Final = (-(2**63), -1)
 #: So many positions lie between two offsets.
-_SPACING: Final = 2**16
+SPACING: Final = 2**16
 #: A cursor holds an offset, or a position plus this, which is above every offset.
 _POSITIONED: Final = 2**62
 _NO_JOBS: Final = OffsetSet()
+#: An item of a dict, with its two integers.
+_ITEM_BYTES: Final = 110
 
 
 class Waiting:
@@ -36,35 +37,40 @@ class Waiting:
     `ranks`, `keys` and `sizes` cover every job that is not gone.
     """
 
-    def __init__(self, parked_max: int = PARKED_MAX) -> None:
-        self._parked_max = parked_max
+    def __init__(self) -> None:
         self.ranks, self.keys, self.sizes = OffsetMap(), OffsetMap(), OffsetMap()
-        #: Of the jobs that are not parked.
         self.size_bytes = 0
         self.by_rank: dict[int, OffsetSet] = {}
         #: By rank, the jobs that have a position, sorted by it. They are not in `by_rank`.
-        self._lines: dict[int, Timers] = {}
+        self._positioned: dict[int, Timers] = {}
         self.positions: dict[int, int] = {}
-        #: The ranks that have a set or a line.
+        #: The ranks that have jobs.
         self._order: list[int] = []
         self._in_sets = 0
         #: The key of each job that occupies it: from its first lease until it ends.
         self.started: dict[int, int] = {}
-        self._busy: dict[int, int] = {}
-        #: The rank of each parked job.
-        self.parked: dict[int, int] = {}
-        #: By key: rank and offset of its parked jobs, sorted.
-        self._behind: dict[int, list[tuple[int, int]]] = {}
+        #: How many of those jobs each key has.
+        self.busy: dict[int, int] = {}
+        #: None in a queue without keys.
+        self.by_key: KeyLines | None = None
+        self.key_starts = KeyStarts()
 
     def __len__(self) -> int:
-        return self._in_sets + len(self.positions) + len(self.parked)
+        return self._in_sets + len(self.positions)
 
     def __contains__(self, offset: int) -> bool:
         is_in_set = offset in self.by_rank.get(self.ranks.get(offset), ())
-        return is_in_set or offset in self.parked or offset in self.positions
+        return is_in_set or offset in self.positions
+
+    @property
+    def nbytes(self) -> int:
+        """The memory for keys and positions, without `ranks`, `keys`, `sizes` and bitmaps."""
+        items = len(self.started) + len(self.busy) + len(self.positions)
+        index = self.by_key.entries.nbytes if self.by_key else 0
+        return items * _ITEM_BYTES + index + self.key_starts.nbytes
 
     def _by_rank(self, offsets: Sequence[int]) -> Iterable[tuple[int, Sequence[int]]]:
-        if not self.ranks.offsets:
+        if not self.ranks.chunks:
             return [(0, offsets)] if offsets else []
         groups: dict[int, list[int]] = {}
         for offset in offsets:
@@ -75,65 +81,79 @@ class Waiting:
         self._open(rank)
         self.by_rank[rank] = ranked
         self._in_sets += len(ranked)
-        if self.sizes.offsets:
+        if self.sizes.chunks:
             self.size_bytes += self._size_of(ranked)
 
     def _open(self, rank: int) -> None:
-        if rank not in self.by_rank and rank not in self._lines:
+        if rank not in self.by_rank and rank not in self._positioned:
             insort(self._order, rank)
 
     def _close(self, rank: int) -> None:
-        if rank not in self.by_rank and rank not in self._lines:
+        if rank not in self.by_rank and rank not in self._positioned:
             del self._order[bisect_left(self._order, rank)]
 
     def _size_of(self, offsets: Iterable[int]) -> int:
         return sum(map(self.sizes.get, offsets))
 
     def add(self, offsets: Sequence[int]) -> None:
+        by_key = self._index()
         for rank, some in self._by_rank(offsets):
+            if by_key:
+                by_key.add(rank, self._with_lines(some))
             if rank not in self.by_rank:
                 self._open(rank)
                 self.by_rank[rank] = OffsetSet()
             self.by_rank[rank].update(some)
         self._in_sets += len(offsets)
-        if self.sizes.offsets:
+        if self.sizes.chunks:
             self.size_bytes += self._size_of(offsets)
 
     def add_at(self, offset: int, position: int) -> None:
         rank = self.ranks.get(offset)
+        if (by_key := self._index()) and self.keys.get(offset):
+            by_key.add(rank, self._with_lines([offset]))
         self._open(rank)
-        self._lines.setdefault(rank, Timers()).add(position, offset)
+        self._positioned.setdefault(rank, Timers()).add(position, offset)
         self.positions[offset] = position
         self.size_bytes += self.sizes.get(offset)
 
     def add_to_front(self, offset: int) -> None:
-        line = self._lines.get(self.ranks.get(offset))
-        self.add_at(offset, min(line.next_due_ms or 0, 0) - 1 if line else -1)
+        placed = self._positioned.get(self.ranks.get(offset))
+        self.add_at(offset, min(placed.next_due_ms or 0, 0) - 1 if placed else -1)
 
     def add_to_back(self, offset: int, newest: int) -> None:
         """`newest` is the highest offset of any job, so later arrivals come behind this job."""
-        line = self._lines.get(self.ranks.get(offset))
-        self.add_at(offset, max(line.last_due_ms if line else 0, newest * _SPACING) + 1)
+        placed = self._positioned.get(self.ranks.get(offset))
+        self.add_at(offset, max(placed.last_due_ms if placed else 0, newest * SPACING) + 1)
 
     def _remove_positioned(self, offset: int) -> None:
         rank = self.ranks.get(offset)
-        self._lines[rank].remove(self.positions.pop(offset), offset)
+        self._positioned[rank].remove(self.positions.pop(offset), offset)
         self.size_bytes -= self.sizes.get(offset)
-        if not self._lines[rank]:
-            del self._lines[rank]
+        if not self._positioned[rank]:
+            del self._positioned[rank]
             self._close(rank)
 
     def remove(self, offsets: Sequence[int]) -> None:
         """Raises KeyError for a job that does not wait."""
+        self._remove_from_ranks(offsets)
+        if self.by_key:
+            for rank, some in self._by_rank(offsets):
+                self.by_key.remove(rank, self._with_lines(some))
+
+    def lease(self, offsets: Sequence[int]) -> None:
+        """Remove jobs that start in this order. Raises KeyError for a job that does not wait."""
+        self._remove_from_ranks(offsets)
+        if self.by_key:
+            for rank, some in self._by_rank(offsets):
+                self.by_key.serve(rank, zip(some, self.start(some), strict=True))
+
+    def _remove_from_ranks(self, offsets: Sequence[int]) -> None:
         if self.positions:
             positioned = [offset for offset in offsets if offset in self.positions]
             offsets = [offset for offset in offsets if offset not in self.positions]
             for offset in positioned:
                 self._remove_positioned(offset)
-        if self.parked:
-            for offset in offsets:
-                if offset in self.parked:
-                    self._unpark(self.keys.get(offset), offset)
         for rank, some in self._by_rank(offsets):
             ranked = self.by_rank[rank]
             ranked.remove(some)
@@ -141,37 +161,33 @@ class Waiting:
                 del self.by_rank[rank]
                 self._close(rank)
         self._in_sets -= len(offsets)
-        if self.sizes.offsets:
+        if self.sizes.chunks:
             self.size_bytes -= self._size_of(offsets)
 
-    def _unparked(self) -> Iterator[int]:
-        if not self._lines:
+    def _in_order(self) -> Iterator[int]:
+        if not self._positioned:
             return chain.from_iterable(map(self.by_rank.__getitem__, self._order))
         return (offset for rank in self._order for _, offset in self._of_rank(rank, START[0]))
 
     def _of_rank(self, rank: int, behind: int) -> Iterator[tuple[int, int]]:
         """Position and offset of the jobs of a rank that stand behind a position, in order."""
-        ranked = self.by_rank.get(rank, _NO_JOBS).starting_at(max(behind // _SPACING + 1, 0))
-        in_set = ((offset * _SPACING, offset) for offset in ranked)
-        line = self._lines.get(rank)
-        return iter(merge(in_set, line.after((behind + 1, -1)))) if line else in_set
+        ranked = self.by_rank.get(rank, _NO_JOBS).starting_at(max(behind // SPACING + 1, 0))
+        in_set = ((offset * SPACING, offset) for offset in ranked)
+        placed = self._positioned.get(rank)
+        return iter(merge(in_set, placed.after((behind + 1, -1)))) if placed else in_set
 
     def first(self, count: int) -> list[int]:
-        """The first jobs that are not parked."""
-        return list(islice(self._unparked(), count))
+        return list(islice(self._in_order(), count))
 
     def after(self, cursor: tuple[int, int]) -> Iterator[tuple[int, int]]:
         """Rank and offset of all jobs behind a cursor, in order."""
         first, place = cursor
-        start = first, place - _POSITIONED if place > _POSITIONED // 2 else place * _SPACING
-        unparked = (
-            (rank, *each)
+        position = place - _POSITIONED if place > _POSITIONED // 2 else place * SPACING
+        return (
+            (rank, offset)
             for rank in self._order[bisect_left(self._order, first) :]
-            for each in self._of_rank(rank, start[1] if rank == first else START[0])
+            for _, offset in self._of_rank(rank, position if rank == first else START[0])
         )
-        parked = ((rank, at * _SPACING, at) for each in self._behind.values() for rank, at in each)
-        found = merge(unparked, sorted(each for each in parked if each[:2] > start))
-        return ((rank, offset) for rank, _, offset in found)
 
     def cursor_of(self, rank: int, offset: int) -> tuple[int, int]:
         position = self.positions.get(offset)
@@ -179,77 +195,89 @@ class Waiting:
 
     def count_by_priority(self, priorities: Iterable[int]) -> list[int]:
         """Negative ranks, which AMQP's priorities have, count as 0."""
-        others = Counter(max(rank, 0) for rank in self.parked.values())
-        ahead = self._order[: bisect_left(self._order, 0)]
-        others[0] += sum(map(self._count, ahead))
-        return [self._count(each) + others[each] for each in priorities]
+        ahead = sum(map(self._count, self._order[: bisect_left(self._order, 0)]))
+        return [self._count(each) + (0 if each else ahead) for each in priorities]
 
     def _count(self, rank: int) -> int:
-        return len(self.by_rank.get(rank, ())) + len(self._lines.get(rank, ()))
+        return len(self.by_rank.get(rank, ())) + len(self._positioned.get(rank, ()))
 
     def oldest(self) -> int | None:
         heads = (next(iter(ranked)) for ranked in self.by_rank.values())
         # Of the jobs with a position, the next of each rank stands for all.
-        firsts = (line.first()[1] for line in self._lines.values())
-        return min(chain(heads, firsts, self.parked), default=None)
+        firsts = (placed.first()[1] for placed in self._positioned.values())
+        return min(chain(heads, firsts), default=None)
 
     # --- keys --------------------------------------------------------------------------------
 
-    def startable(self, count: int, per_key: int) -> list[int]:
-        """The first jobs that may start together."""
-        if per_key < 0 or not self.keys:
-            return self.first(count)
-        chosen: list[int] = []
-        blocked: list[int] = []
-        added: Counter[int] = Counter()
-        for offset in self._unparked():
-            key = self.keys.get(offset)
-            if not key or offset in self.started:
-                chosen.append(offset)
-            elif self._busy.get(key, 0) + added[key] < per_key:
-                chosen.append(offset)
-                added[key] += 1
-            elif len(self.parked) + len(blocked) < self._parked_max:
-                blocked.append(offset)
-            else:
-                # The jobs that the others wait for may be further back.
-                chosen = chosen or [each for each in self.started if each in self][:count]
-                break
-            if len(chosen) == count:
-                break
-        self._park(blocked)
-        return chosen
+    def _index(self) -> KeyLines | None:
+        """The index for jobs that are about to wait. It begins with the first key."""
+        if self.by_key is None:
+            if self.keys.chunks:
+                self.by_key = KeyLines()
+                for rank, ranked in self.by_rank.items():
+                    self.by_key.keyless.extend_shifted(ranked, place_of(rank, 0))
+        elif not (self.keys or self):
+            self.by_key = None
+        return self.by_key
 
-    def start(self, offsets: Iterable[int]) -> None:
-        for offset in offsets if self.keys.offsets else ():
-            if offset not in self.started and (key := self.keys.get(offset)):
-                self.started[offset] = key
-                self._busy[key] = self._busy.get(key, 0) + 1
+    def rebuild_index(self) -> None:
+        """For a checkpoint that has keys and no index. It looks at every job."""
+        self.by_key = KeyLines()
+        for rank, ranked in self.by_rank.items():
+            self.by_key.add(rank, self._with_lines(ranked))
+        for offset in filter(self.keys.get, self.positions):
+            self.by_key.add(self.ranks.get(offset), self._with_lines([offset]))
+
+    def line_of(self, offset: int) -> int:
+        """The job's line in `by_key`; 0 without a key."""
+        return 2 * self.keys.get(offset) + (offset in self.started)
+
+    def _with_lines(self, offsets: Iterable[int]) -> Iterator[tuple[int, int]]:
+        return ((offset, self.line_of(offset)) for offset in offsets)
+
+    def keyless(self, by_key: KeyLines) -> Iterator[tuple[int, int, int]]:
+        """Rank, position and offset of the jobs without a key, in order."""
+        in_sets = ((rank, at * SPACING, at) for rank, at in map(rank_and_offset, by_key.keyless))
+        positioned = (
+            (rank, position, offset)
+            for rank in sorted(self._positioned)
+            for position, offset in self._positioned[rank].after(START)
+            if not self.keys.get(offset)
+        )
+        return iter(merge(in_sets, positioned)) if self._positioned else in_sets
+
+    def busiest_keys(self, count: int) -> list[tuple[int, int]]:
+        """For the keys with the most waiting jobs: their number, and the offset of one.
+
+        The numbers are exact. In a deep queue, the keys are chosen from a sample of the jobs.
+        """
+        return self.by_key.busiest(count) if self.by_key else []
+
+    def start(self, offsets: Iterable[int]) -> list[int]:
+        """Let the jobs occupy their keys. Returns the lines in which they have waited."""
+        started, busy, key_of, lines = self.started, self.busy, self.keys.get, []
+        for offset in offsets:
+            key, is_retry = key_of(offset), offset in started
+            lines.append(2 * key + is_retry)
+            if key and not is_retry:
+                started[offset] = key
+                busy[key] = busy.get(key, 0) + 1
+        return lines
 
     def end(self, offsets: Iterable[int]) -> None:
-        """These jobs do not wait, and will not again."""
-        for offset in offsets if self.keys.offsets else ():
-            key = self.keys.get(offset)
-            if self.started.pop(offset, 0):
-                self._busy[key] -= 1
-                if not self._busy[key]:
-                    del self._busy[key]
-            if behind := self._behind.get(key):
-                self._unpark(key, behind[0][1])
+        """These jobs do not wait, and occupy their keys no longer."""
+        started, busy = self.started, self.busy
+        blocking = self.by_key if self.by_key and self.by_key.blocked else None
+        for offset in offsets if started else ():
+            if key := started.pop(offset, 0):
+                if left := busy.pop(key) - 1:
+                    busy[key] = left
+                if blocking:
+                    blocking.unblock(2 * key)
 
-    def _park(self, offsets: Sequence[int]) -> None:
-        self.remove(offsets)
-        for offset in offsets:
-            rank = self.parked[offset] = self.ranks.get(offset)
-            insort(self._behind.setdefault(self.keys.get(offset), []), (rank, offset))
-
-    def _unpark(self, key: int, offset: int) -> None:
-        behind = self._behind[key]
-        del behind[bisect_left(behind, (self.parked.pop(offset), offset))]
-        if not behind:
-            del self._behind[key]
-        self.add([offset])
-
-    def unpark_all(self) -> None:
-        parked, self.parked, self._behind = self.parked, {}, {}
-        self.add(sorted(parked))
+    def unblock(self, keys: Iterable[int]) -> None:
+        """The rate lets these keys start a job again."""
+        if self.by_key and self.by_key.blocked:
+            for key in keys:
+                self.by_key.unblock(2 * key)
+                self.by_key.unblock(2 * key + 1)

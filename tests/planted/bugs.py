@@ -268,9 +268,9 @@ BUGS = (
     # Queues
     Bug(
         "jobs-of-one-key-start-together",
-        "logd/queues/waiting.py",
-        "added[key] += 1",
-        "pass",
+        "logd/queues/key_search.py",
+        "self._per_key - self._waiting.busy.get(key, 0)",
+        "self._per_key",
         simulation("queues.run", "0:50"),
         r"\bout-of-order: ",
     ),

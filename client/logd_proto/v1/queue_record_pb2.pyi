@@ -88,20 +88,22 @@ class QueueStep(_message.Message):
         size: int
         def __init__(self, size: _Optional[int] = ...) -> None: ...
     class Leased(_message.Message):
-        __slots__ = ("at_ms", "offsets", "session", "attempt", "timeout_ms", "period_ms")
+        __slots__ = ("at_ms", "offsets", "session", "attempt", "timeout_ms", "period_ms", "counts_for_keys")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
         SESSION_FIELD_NUMBER: _ClassVar[int]
         ATTEMPT_FIELD_NUMBER: _ClassVar[int]
         TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
         PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
+        COUNTS_FOR_KEYS_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
         session: int
         attempt: int
         timeout_ms: int
         period_ms: int
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., period_ms: _Optional[int] = ...) -> None: ...
+        counts_for_keys: bool
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., period_ms: _Optional[int] = ..., counts_for_keys: bool = ...) -> None: ...
     class Progressed(_message.Message):
         __slots__ = ("at_ms", "jobs")
         AT_MS_FIELD_NUMBER: _ClassVar[int]

@@ -254,7 +254,7 @@ class Dispatcher:
             self._answer_committed()
 
     def _let_linger(self, replies: dict[Session, Reply], now_ms: int) -> None:
-        if self._watchers or now_ms < self._watched_until_ms or self.queue.config.per_key > 0:
+        if self._watchers or now_ms < self._watched_until_ms or self.queue.config.limits_keys:
             return
         for reply in replies.values():
             if not (reply.waiting or reply.limited):
@@ -287,7 +287,7 @@ class Dispatcher:
         while self._uncommitted and self._uncommitted[0][0] <= self._committed:
             _, replies, callers = self._uncommitted.popleft()
             for session, reply in replies.items():
-                if reply.leases and self.queue.config.rate:
+                if reply.leases and self.queue.counts_starts:
                     self.queue.replied(reply, self.clock.monotonic_ms())
                     self.wake()
                 if link := self._links.get(session):

@@ -73,7 +73,7 @@ def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = 
     is_quorum = config.type == QUORUM
     has_options = _OPTION.search(area) or (is_quorum and _QUORUM_OPTION.search(area))
     options = _from_headers(batch, size, is_quorum) if has_options else Options(size)
-    if config.per_key > 0:
+    if config.uses_keys:
         options.keys = [_hashed(key) for _, key, _ in iter_keys(batch)]
     if config.max_length_bytes >= 0:
         options.sizes = [len(each.value or b"") for each in iter_records(batch)]

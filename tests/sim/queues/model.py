@@ -20,7 +20,7 @@ from logd_wire.errors import LogdError
 from logd.metadata.records import CONTROLS_VERSION
 from logd.model.node_config import load_node_config
 from logd.model.queue_config import parse_queue_config
-from logd.queues import decisions, jobs, offsets
+from logd.queues import decisions, jobs, key_search, offsets, wide_set
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
 from logd.runtime.machines.driver import LeaderContext
@@ -39,7 +39,7 @@ from tests.sim.queues.model_workers import Worker
 from tests.sim.queues.verdict import JOB_STATES, Verdict
 from tests.sim.queues.workload import draw_options, draw_settings, record_of
 from tests.sim.seeds import FEW_FROM, draw_few
-from tests.unit.queues.twin import check_rate
+from tests.unit.queues.key_twin import check_rate
 
 PHASE_S = 4.0
 CALM_S = 90.0
@@ -84,6 +84,8 @@ def small_limits(rng):
     parts = partial(driver.encode_checkpoint, part_bytes=rng.choice((300, 10_000)))
     with (
         patch.object(jobs, "Timers", partial(jobs.Timers, rng.choice((2, 3)))),
+        patch.object(wide_set, "CHUNK_MAX", 3),
+        patch.object(key_search, "HEADS_MAX", rng.choice((1, 100))),
         patch.multiple(offsets, PAGE_BITS=4, PAGE=16, _PAGE_BYTES=2),
         patch.object(decisions, "TURN_BYTES", rng.choice((decisions.TURN_BYTES, 500))),
         patch.object(link, "FRAME_JOBS_MAX", rng.choice((2, 100))),
@@ -140,13 +142,17 @@ class World:
     def started(self, ran, dispatcher):
         self.trace(f"worker {ran.session} starts {ran.offset}")
         self.verdict.runs.append(ran)
-        lease, rate = self.verdict.lease_of(ran), self._log.config.queue.rate
-        # The rate holds for handlers too, if a lease is one frame and does not travel for long.
+        lease, config = self.verdict.lease_of(ran), self._log.config.queue
+        rates = {None: config.rate}
+        # The rates hold for handlers too, if a lease is one frame and does not travel for long.
+        if key := self.verdict.twin.jobs[ran.offset].sent.key:
+            rates[key] = config.rate_per_key if link.FRAME_JOBS_MAX > 2 else None
         is_prompt = ran.start_ms < self._committed_ms[lease.turn] + START_MS
-        if rate and is_prompt and rate.starts <= link.FRAME_JOBS_MAX:
-            starts = self._starts.setdefault(dispatcher, [])
-            starts.append(ran.start_ms)
-            check_rate(starts[-rate.starts - 1 :], rate)
+        for scope, rate in rates.items():
+            if rate and is_prompt and rate.starts <= link.FRAME_JOBS_MAX:
+                starts = self._starts.setdefault((dispatcher, scope), [])
+                starts.append(ran.start_ms)
+                check_rate(starts[-rate.starts - 1 :], rate)
 
     async def main(self):
         rng, twin = self.rng, self.verdict.twin

@@ -19,7 +19,7 @@ GRACE_MS = 5_000
 #: What the twin counts, and the seeds of both simulations must reach.
 JOB_STATES = (
     *("job done", "job retried", "job failed", "job given back", "job missed", "job lost"),
-    *("job expired", "id taken", "key busy", "lost too often"),
+    *("job expired", "id taken", "key busy", "key limited", "key's turn", "lost too often"),
 )
 
 

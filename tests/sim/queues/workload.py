@@ -9,6 +9,8 @@ _SETTINGS = {
     "queue.rate": (0.3, ("3/200ms", "5/s")),
     "queue.concurrency": (0.25, ("2", "4")),
     "queue.per_key": (0.4, ("1", "1", "2")),
+    "queue.fair": (0.35, ("true",)),
+    "queue.rate_per_key": (0.25, ("1/200ms", "2/s")),
     "queue.losses.max": (0.6, ("1", "2", "-1")),
     "queue.ttl.ms": (0.15, ("300", "3000")),
     "queue.keep_done": (0.7, ("0", "3", "700ms")),

@@ -8,6 +8,7 @@ from logd.model.queue_config import QueueConfig
 from logd.model.work import WorkAttach, WorkRequest
 from logd.queues import checkpoint
 from logd.queues.queue import Queue
+from logd.queues.rate import START_MS
 from logd.queues.state import State
 from logd.runtime.queues import codec, loading
 from logd.runtime.queues.options import options_of
@@ -18,7 +19,7 @@ from tests.unit.queues.twin import Sent, Twin
 
 
 def essence(state):
-    """All that a state says. Parking and the borders of chunks are not logged, so they differ."""
+    """All that a state says. Blocking and the borders of chunks are not logged, so they differ."""
     waiting, everything = state.waiting, (-1, state.seen_end)
     facts = (waiting.ranks, waiting.keys, state.expiries, state.duplicates)
     plain = ("turn", "lease", "paused", "holders", "leased", "tries", "progress", "ids", "id_of")
@@ -32,6 +33,7 @@ def essence(state):
         "dependencies": vars(state.dependencies),
         "forwards": (state.forwards.owed, state.forwards.moves),
         "waiting": (len(waiting), list(waiting.after((-1, -1))), waiting.started),
+        "by_key": list(waiting.by_key.entries.sample(10**9)) if waiting.by_key else [],
         "timers": (len(state.timers), list(state.timers.after((-1, -1)))),
         "ended": (state.done.columns(), state.failed.columns()),
         "facts": [each.between(*everything) for each in facts],
@@ -53,6 +55,7 @@ class Rig:
     def __init__(self, **config):
         self.queue = Queue(QueueConfig(**config))
         self.twin = Twin(self.queue.config)
+        self.twin.keys.slack_ms = START_MS
         self.view = View()
         self.now_ms = 1
         #: One from the start of the log, and one from each checkpoint.

@@ -6,7 +6,9 @@ from itertools import product
 
 import pytest
 
+from logd.model.queue_config import QueueConfig
 from logd.queues.ended import Ended, Ending
+from logd.queues.key_search import KeySearch
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import PAGE, OffsetSet
 from logd.queues.timers import Timers
@@ -129,11 +131,9 @@ def naive_startable(waiting, keys, started, per_key):
     return found
 
 
-@pytest.mark.parametrize("parked_max", [0, 3, 999])
 @pytest.mark.parametrize("per_key", [1, 2])
-def test_waiting(rng, parked_max, per_key):
-    """When parking is full, the queue may wait, but only for a job that runs."""
-    real, waiting, running, started = Waiting(parked_max), set(), [], set()
+def test_waiting(rng, per_key):
+    real, waiting, running, started = Waiting(), set(), [], set()
     ranks, keys = rng.choices((0, 0, 1, 5), k=250), rng.choices((0, 1, 1, 2, 3), k=250)
     real.ranks.extend(range(250), ranks)
     real.keys.extend(range(250), keys)
@@ -148,17 +148,13 @@ def test_waiting(rng, parked_max, per_key):
         running = [offset for offset in running if offset not in back + gone]
         waiting, started = {each for each in waiting if each[1] not in gone}, started - set(gone)
         count, expected = rng.randint(1, 4), naive_startable(waiting, keys, started, per_key)
-        found = real.startable(count, per_key)
-        if found != expected[:count]:
-            assert len(real.parked) == parked_max and (found or running)
-            assert found == expected[: len(found)] or set(found) <= started & set(expected)
+        found = KeySearch(real, QueueConfig(per_key=per_key)).startable(count)
+        assert found == expected[:count]
         del found[rng.randint(0, 4) :]
-        real.remove(found)
-        real.start(found)
+        real.lease(found)
         running, started = running + found, started | set(found)
         waiting = {each for each in waiting if each[1] not in found}
         cursor = (ranks[new], new)
         assert (len(real), new in real) == (len(waiting), cursor in waiting)
         assert list(real.after(cursor)) == sorted(each for each in waiting if each > cursor)
         assert real.oldest() == min((offset for _, offset in waiting), default=None)
-        assert len(real.parked) <= parked_max

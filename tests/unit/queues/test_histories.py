@@ -57,7 +57,9 @@ class History:
         assert twin.surplus("done", wall_ms) == twin.surplus("failed", wall_ms) == 0
         assert listing.counts(self.rig.queue)[:5] == tuple(len(twin.of(s)) for s in LISTED)
         startable = twin.startable()
-        assert self.has_keys or not startable or startable[0].expiry_ms >= wall_ms
+        assert all(job.expiry_ms >= wall_ms for job in twin.of("waiting")[:1])
+        first = startable if config.fair or config.rate_per_key else startable[:1]
+        startable = twin.keys.unlimited(startable, config, wall_ms)
         assert not 0 < twin.throttled_until_ms <= wall_ms
         is_paused = twin.paused or twin.throttled_until_ms
         if not startable or is_paused or 0 <= config.concurrency <= len(twin.of("leased")):
@@ -68,7 +70,7 @@ class History:
                 return
         for session in self.sessions():
             held = twin.held_by(session.id)
-            is_risky = twin.is_last_try(startable[0]) and any(map(twin.is_last_try, held))
+            is_risky = any(map(twin.is_last_try, first)) and any(map(twin.is_last_try, held))
             assert len(held) >= session.window or (is_risky and config.losses_max > 1)
 
     # --- acts --------------------------------------------------------------------------------
@@ -190,7 +192,10 @@ class History:
 
     def configure(self):
         config = parse_queue_config(draw_settings(self.rng))
-        config = replace(config, per_key=self.rng.randint(1, 3) if self.has_keys else -1)
+        if not self.has_keys:
+            config = replace(config, per_key=-1, fair=False, rate_per_key=None)
+        elif not config.uses_keys:
+            config = replace(config, per_key=self.rng.randint(1, 3))
         if config.rate != self.twin.config.rate:
             self.twin.starts, self.unsure_ms = [], self.rig.wall_ms + 1_000
         self.rig.queue.configure(config, self.rig.now_ms)

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from logd.queues import listing
 from logd.queues.steps import JobState
+from tests.unit.queues.key_twin import KeyTwin, check_rate, rank_of
 
 #: A job may start this long after its ttl, because a ttl of 0 has to survive one slow write.
 TTL_SLACK_MS = 1_000
@@ -69,10 +70,7 @@ _FACTS = attrgetter(
     "offset", "failures", "losses", "due_ms", "ended_ms", "progress", "priority", "cancelled"
 )
 _ORDER = {
-    "waiting": lambda job: (
-        job.sent.priority if job.priority is None else job.priority,
-        job.offset,
-    ),
+    "waiting": lambda job: (rank_of(job), job.offset),
     "leased": lambda job: job.offset,
     "held": lambda job: job.offset,
     "delayed": lambda job: (job.due_ms, job.offset),
@@ -95,6 +93,7 @@ class Twin:
         #: What an operator may drop beyond the `keep_*` limits.
         self.purged = set()
         self.seen = Counter()
+        self.keys = KeyTwin(self.seen)
         #: The longest that a due job has waited for a turn.
         self.lateness_ms = 0
         self._leases = self._serial = self._now_ms = 0
@@ -113,6 +112,8 @@ class Twin:
         for step in turn.steps:
             if apply := getattr(self, f"_{type(step).__name__.lower()}", None):
                 apply(step)
+            if self.config.fair:
+                self.keys.forget_absent(self.startable())
         assert not self.unseen or self.unseen[0] >= turn.seen_end, f"record-skipped: {turn}"
 
     # --- questions ---------------------------------------------------------------------------
@@ -215,14 +216,13 @@ class Twin:
 
     def _leased(self, step):
         jobs = [self._job(offset, "waiting") for offset in step.offsets]
-        first = [job.offset for job in self.startable()[: len(jobs)]]
-        assert list(step.offsets) == first, f"out-of-order: {step}, and {first} are next"
         assert not (self.paused or self.throttled_until_ms), f"paused: {step}"
         self.check_on_time(step.at_ms)
         self._leases += 1
         terms = (self._leases, step.session, step.timeout_ms, step.at_ms, self.turn)
         for job in jobs:
             assert step.at_ms <= job.expiry_ms + TTL_SLACK_MS, f"past-ttl: {job.offset} in {step}"
+            self.keys.leased(job, self.startable(), self.config, step.at_ms)
             job.state, job.holds_key = "leased", True
             job.leases.append(Lease(*terms, (job.failures, job.losses)))
         assert not 0 <= self.config.concurrency < len(self.of("leased")), f"concurrency: {step}"
@@ -307,8 +307,3 @@ class Twin:
             if step.delay_ms >= 0:
                 job.expiry_ms += step.at_ms + step.delay_ms - max(job.due_ms, step.at_ms)
                 self._wait(job, step.at_ms, step.delay_ms)
-
-
-def check_rate(times, rate):
-    for first, last in zip(times, times[rate.starts :], strict=False):
-        assert last - first >= rate.period_ms, f"rate: more than {rate} from {first} to {last}"
