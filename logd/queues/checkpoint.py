@@ -75,7 +75,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     """The columns that cost most to pack are only copied here, and packed when they are taken."""
     waiting = state.waiting
     yield "numbers", packed([state.turn, state.lease, state.seen_end, state.paused])
-    yield from dump_keys(waiting)
+    yield from dump_keys(waiting, compact)
     yield from _dump_indexes(state, compact)
     yield from dump_set("alive", state.alive)
     for name, total in asdict(state.totals).items():

@@ -55,7 +55,7 @@ class Rig:
     def __init__(self, **config):
         self.queue = Queue(QueueConfig(**config))
         self.twin = Twin(self.queue.config)
-        self.twin.keys.slack_ms = START_MS
+        self.twin.key_rules.slack_ms = START_MS
         self.view = View()
         self.now_ms = 1
         #: One from the start of the log, and one from each checkpoint.

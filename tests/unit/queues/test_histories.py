@@ -59,7 +59,7 @@ class History:
         startable = twin.startable()
         assert all(job.expiry_ms >= wall_ms for job in twin.of("waiting")[:1])
         first = startable if config.fair or config.rate_per_key else startable[:1]
-        startable = twin.keys.unlimited(startable, config, wall_ms)
+        startable = twin.key_rules.unlimited(startable, config, wall_ms)
         assert not 0 < twin.throttled_until_ms <= wall_ms
         is_paused = twin.paused or twin.throttled_until_ms
         if not startable or is_paused or 0 <= config.concurrency <= len(twin.of("leased")):

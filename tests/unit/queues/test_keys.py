@@ -45,7 +45,7 @@ class Deep:
 
     def fail_over(self, *, with_index=True):
         state, pieces = State(), checkpoint.dump(self.queue.state, compact=with_index)
-        checkpoint.restore(state, (it for it in pieces if with_index or "by_key" not in it[0]))
+        checkpoint.restore(state, pieces)
         self.queue = Queue(self.queue.config, state)
         self.queue.lead(1, 1)
 

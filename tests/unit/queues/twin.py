@@ -93,7 +93,7 @@ class Twin:
         #: What an operator may drop beyond the `keep_*` limits.
         self.purged = set()
         self.seen = Counter()
-        self.keys = KeyTwin(self.seen)
+        self.key_rules = KeyTwin(self.seen)
         #: The longest that a due job has waited for a turn.
         self.lateness_ms = 0
         self._leases = self._serial = self._now_ms = 0
@@ -113,7 +113,7 @@ class Twin:
             if apply := getattr(self, f"_{type(step).__name__.lower()}", None):
                 apply(step)
             if self.config.fair:
-                self.keys.forget_absent(self.startable())
+                self.key_rules.forget_absent(self.startable())
         assert not self.unseen or self.unseen[0] >= turn.seen_end, f"record-skipped: {turn}"
 
     # --- questions ---------------------------------------------------------------------------
@@ -222,7 +222,7 @@ class Twin:
         terms = (self._leases, step.session, step.timeout_ms, step.at_ms, self.turn)
         for job in jobs:
             assert step.at_ms <= job.expiry_ms + TTL_SLACK_MS, f"past-ttl: {job.offset} in {step}"
-            self.keys.leased(job, self.startable(), self.config, step.at_ms)
+            self.key_rules.leased(job, self.startable(), self.config, step.at_ms)
             job.state, job.holds_key = "leased", True
             job.leases.append(Lease(*terms, (job.failures, job.losses)))
         assert not 0 <= self.config.concurrency < len(self.of("leased")), f"concurrency: {step}"
