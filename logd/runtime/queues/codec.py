@@ -9,7 +9,7 @@ from typing import Any, Final, get_args
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import queue_record_pb2
-from logd_wire import Buffer, Compression, WireRecord, decode_batch, encode_batch
+from logd_wire import Buffer, Compression, WireRecord, decode_batch, encode_batch, read_header
 from logd_wire.batch import as_control
 from logd_wire.compression import compress, decompress
 from logd_wire.limits import KIB
@@ -22,6 +22,8 @@ from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, Con
 
 #: A part ends with the piece that takes it beyond this size, and no piece is larger.
 PART_BYTES: Final = 256 * KIB
+#: The name of the first piece of a numbered part. It holds the number, in decimal digits.
+_PART: Final = "part"
 
 _STEP_NAMES: Final = snake_case_names(get_args(Step))
 #: The fields of steps that hold messages, if they are tuples.
@@ -77,14 +79,21 @@ def decode_turn(batches: Buffer, position: int = 0) -> Turn | None:
 
 
 def encode_checkpoint(
-    pieces: Iterable[Piece], now_ms: int, part_bytes: int = PART_BYTES
+    pieces: Iterable[Piece], now_ms: int, part_bytes: int = PART_BYTES, *, numbered: bool = False
 ) -> Iterator[bytes]:
-    part, size = queue_record_pb2.QueueCheckpointPart(), 0
+    """Other batches may lie between `numbered` parts, which need level 18."""
+    parts = (
+        queue_record_pb2.QueueCheckpointPart(names=[_PART], pieces=[b"%d" % number])
+        if numbered
+        else queue_record_pb2.QueueCheckpointPart()
+        for number in itertools.count()
+    )
+    part, size = next(parts), 0
     for name, data in pieces:
         for start in range(0, len(data), part_bytes):
             if size > part_bytes:
                 yield _control(QUEUE_CHECKPOINT, part.SerializeToString(), now_ms)
-                part, size = queue_record_pb2.QueueCheckpointPart(), 0
+                part, size = next(parts), 0
             packed = compress(data[start : start + part_bytes], Compression.ZSTD, 1)
             part.names.append(name)
             part.pieces.append(packed)
@@ -95,12 +104,21 @@ def encode_checkpoint(
 
 def decode_checkpoint(batches: Iterable[tuple[Buffer, int]]) -> Iterator[Piece]:
     """The pieces of the checkpoint that begins with the first batch, a buffer and a position."""
+    numbered_parts = 0
     for buffer, position in batches:
-        value = _value(buffer, position, QUEUE_CHECKPOINT)
+        is_control = read_header(buffer, position).is_control
+        value = _value(buffer, position, QUEUE_CHECKPOINT) if is_control else None
         if value is None:
+            if numbered_parts:
+                continue
             break
         part = queue_record_pb2.QueueCheckpointPart.FromString(value)
-        for name, packed in zip(part.names, part.pieces, strict=True):
+        pieces = zip(part.names, part.pieces, strict=True)
+        if numbered_parts or _PART in part.names:
+            if next(pieces) != (_PART, b"%d" % numbered_parts):
+                break
+            numbered_parts += 1
+        for name, packed in pieces:
             yield name, decompress(packed, Compression.ZSTD)
         if part.last:
             return

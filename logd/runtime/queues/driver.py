@@ -15,20 +15,22 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from logd_wire import Buffer, read_header
 from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.limits import MIB
 
 from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
-from logd.queues.columns import Piece
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
+from logd.queues.state import State
 from logd.queues.steps import Turn
 from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.queues import loading
@@ -47,10 +49,16 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import too_few_in_sync
 from logd.storage import Appended, LogView
 
+#: From this level on, checkpoints are compact, and are appended a few parts at a time.
+COMPACT_CHECKPOINTS_VERSION: Final = 18
 #: A checkpoint is due after this much work, which is roughly the microseconds of a replay; after
-#: more if the last one is large.
+#: more if the state is large. A plain checkpoint costs more to write, so it is written less often.
 CHECKPOINT_WORK: Final = 400_000
-_CHECKPOINT_BYTES_PER_WORK: Final = 32
+_COMPACT_BYTES_PER_WORK: Final = 48
+_PLAIN_BYTES_PER_WORK: Final = 8
+#: A compact checkpoint has one part in flight, and one more for so many bytes of state.
+_STATE_BYTES_PER_PART: Final = 12 * MIB
+_PARTS_IN_FLIGHT_MAX: Final = 16
 _LOG_BYTES_PER_WORK: Final = 256
 #: A queue that has changed makes a checkpoint at least this often, so that retention can go on.
 CHECKPOINT_MS_MAX: Final = 600_000
@@ -64,8 +72,6 @@ _AFTER_PURGE_MS: Final = 2_000
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
 _Written = tuple[Buffer, Appended, Options | None]
-#: The parts of a checkpoint, and its size before compression.
-_Encoded = tuple[list[bytes], int]
 
 
 @dataclass(slots=True)
@@ -76,10 +82,26 @@ class _SinceCheckpoint:
     #: `State.work` at that time.
     work: int = 0
     log_bytes: int = 0
-    #: Of the checkpoint, before compression.
-    size_bytes: int = 0
     under_way: bool = False
     follows_purge: bool = False
+
+
+@dataclass(slots=True)
+class _Writing:
+    """A checkpoint that is being written."""
+
+    dispatcher: Dispatcher
+    #: Encodes each part when it is taken.
+    parts: Iterator[bytes]
+    #: How many parts are appended together; None: all.
+    at_once: int | None
+    #: Holds again if the checkpoint is given up.
+    before: _SinceCheckpoint
+    #: Of the parts that are committed.
+    offsets: list[int] = field(default_factory=list)
+
+    def next_parts(self) -> list[bytes]:
+        return list(islice(self.parts, self.at_once))
 
 
 class QueueDriver(Leadership[Dispatcher]):
@@ -108,7 +130,7 @@ class QueueDriver(Leadership[Dispatcher]):
         self._early: list[_Written] | None = None
         self._turn_batches: deque[bytes] = deque()
         self._since = _SinceCheckpoint(0)
-        self._encoding: asyncio.Future[_Encoded] | None = None
+        self._encoding: asyncio.Future[list[bytes]] | None = None
         #: The queue that is loaded, or has been until a moment ago.
         self._open: Dispatcher | None = None
         #: Stirs this driver when a checkpoint is due by its age, and that time.
@@ -343,7 +365,7 @@ class QueueDriver(Leadership[Dispatcher]):
         if machine.queue.state.flows.queues or machine.queue.state.dependencies.queues:
             self._notice_deleted_queues(machine)
         self._watch.changed(machine.queue)
-        due_ms = self._checkpoint_due_ms(machine.queue.state.work)
+        due_ms = self._checkpoint_due_ms(machine.queue.state)
         if machine.purged_ms is not None and not self._since.under_way:
             due_ms = machine.purged_ms + _AFTER_PURGE_MS
         is_due = due_ms is not None and due_ms <= now_ms
@@ -382,12 +404,17 @@ class QueueDriver(Leadership[Dispatcher]):
         self._alarm = None
         self.stir()
 
-    def _checkpoint_due_ms(self, work: int) -> int | None:
+    @property
+    def _is_compact(self) -> bool:
+        return self._image().level >= COMPACT_CHECKPOINTS_VERSION
+
+    def _checkpoint_due_ms(self, state: State) -> int | None:
         since = self._since
-        if work == since.work or since.under_way:
+        if state.work == since.work or since.under_way:
             return None
-        work += since.log_bytes // _LOG_BYTES_PER_WORK - since.work
-        if work >= max(CHECKPOINT_WORK, since.size_bytes // _CHECKPOINT_BYTES_PER_WORK):
+        work = state.work - since.work + since.log_bytes // _LOG_BYTES_PER_WORK
+        bytes_per_work = _COMPACT_BYTES_PER_WORK if self._is_compact else _PLAIN_BYTES_PER_WORK
+        if work >= CHECKPOINT_WORK and work >= state.nbytes // bytes_per_work:
             return since.at_ms
         return since.at_ms + self._checkpoint_interval_ms()
 
@@ -397,53 +424,49 @@ class QueueDriver(Leadership[Dispatcher]):
         return min(age_ms, CHECKPOINT_MS_MAX)
 
     def _checkpoint(self, dispatcher: Dispatcher, now_ms: int) -> None:
-        """Copy the state at once, and compress it on a thread while the queue goes on."""
+        """Take a snapshot at once, and encode it on a thread while the queue goes on."""
         dispatcher.turn(everything=True)
         state, before = dispatcher.queue.state, self._since
         self._since = _SinceCheckpoint(now_ms, state.work, under_way=True)
         self._since.follows_purge, dispatcher.purged_ms = dispatcher.purged_ms is not None, None
-        encode = partial(_encoded, checkpoint.dump(state), self._context.clock.wall_ms())
-        encoding = self._encoding = asyncio.ensure_future(self._context.disk.read(encode))
-        encoding.add_done_callback(partial(self._on_encoded, dispatcher, before))
+        compact = self._is_compact
+        pieces = checkpoint.dump(state, compact=compact)
+        parts = encode_checkpoint(pieces, self._context.clock.wall_ms(), numbered=compact)
+        at_once = min(1 + state.nbytes // _STATE_BYTES_PER_PART, _PARTS_IN_FLIGHT_MAX)
+        self._encode(_Writing(dispatcher, parts, at_once if compact else None, before))
 
-    def _on_encoded(
-        self, dispatcher: Dispatcher, before: _SinceCheckpoint, encoding: asyncio.Future[_Encoded]
-    ) -> None:
-        if encoding.cancelled() or self._machine is not dispatcher:
+    def _encode(self, writing: _Writing) -> None:
+        self._encoding = asyncio.ensure_future(self._context.disk.read(writing.next_parts))
+        self._encoding.add_done_callback(partial(self._on_encoded, writing))
+
+    def _on_encoded(self, writing: _Writing, encoding: asyncio.Future[list[bytes]]) -> None:
+        if encoding.cancelled() or self._machine is not writing.dispatcher:
             return
         self._encoding = None
         try:
-            parts, self._since.size_bytes = encoding.result()
-            if self.write_error() is None:
-                self._append_checkpoint(dispatcher, parts)
+            if not (parts := encoding.result()):
+                self._finish_checkpoint(writing)
+            elif self.write_error() is None:
+                self._append_parts(writing, parts)
             else:
-                self._since = before
+                self._since = writing.before
         except Exception as error:
             self.on_failure(error)
 
-    def _append_checkpoint(self, dispatcher: Dispatcher, parts: list[bytes]) -> None:
-        count, offsets = len(parts), list[int]()
+    def _append_parts(self, writing: _Writing, parts: list[bytes]) -> None:
+        count = len(writing.offsets) + len(parts)
 
         def committed(offset: int) -> None:
-            offsets.append(offset)
-            if len(offsets) == count:
-                self._since.under_way = False
-                if self._since.follows_purge:
-                    self.partition.is_purged = True
-                dispatcher.queue.checkpointed(min(offsets))
-                dispatcher.wake()
+            writing.offsets.append(offset)
+            if len(writing.offsets) == count:
+                self._encode(writing)
 
         for part in parts:
-            self._append_then(dispatcher, QUEUE_CHECKPOINT, part, committed)
+            self._append_then(writing.dispatcher, QUEUE_CHECKPOINT, part, committed)
 
-
-def _encoded(pieces: Iterator[Piece], wall_ms: int) -> _Encoded:
-    size = 0
-
-    def counted(piece: Piece) -> Piece:
-        nonlocal size
-        size += len(piece[1])
-        return piece
-
-    parts = list(encode_checkpoint(map(counted, pieces), wall_ms))
-    return parts, size
+    def _finish_checkpoint(self, writing: _Writing) -> None:
+        self._since.under_way = False
+        if self._since.follows_purge:
+            self.partition.is_purged = True
+        writing.dispatcher.queue.checkpointed(min(writing.offsets))
+        writing.dispatcher.wake()
