@@ -77,8 +77,7 @@ class Inspection:
 
         The state has only hashes, so each key is read from the record of one of its jobs.
         """
-        config = self._dispatcher.queue.config
-        if not (config.fair or config.rate_per_key or config.per_key > 0):
+        if not self._dispatcher.queue.config.uses_keys:
             return None
         waiting = {offset: jobs for jobs, offset in self._state.waiting.busiest_keys(count)}
         offsets, found = list(waiting), {}

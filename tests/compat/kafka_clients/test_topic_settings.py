@@ -169,3 +169,13 @@ def test_logd_s_own_client_sets_and_reads_the_same(node):
     with Admin(node.address) as own:
         assert own.create_topic("every-setting", config=config).config.items() >= config.items()
         own.delete_topic("every-setting")
+
+
+def test_kafka_s_client_configures_a_fair_queue(node):
+    admin = AdminClient({"bootstrap.servers": node.kafka})
+    topic = NewTopic("fair", 1, 1, config={"queue": "true", "queue.fair": "true"})
+    assert outcome(admin.create_topics([topic])) == "OK"
+    assert edit(admin, "fair", SET={"queue.rate_per_key": "2"}) == "INVALID_CONFIG"
+    assert edit(admin, "fair", SET={"queue.rate_per_key": "2/1s"}) == "OK"
+    listed = settings(admin, "fair")
+    assert (listed["queue.fair"][0], listed["queue.rate_per_key"][0]) == ("true", "2/s")

@@ -28,4 +28,4 @@ def test_the_examples_of_the_guide_run(node):
     program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
     subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)
     shown = [node.out(*shlex.split(line, True)) for line in re.findall(r"(?m)^logd (.*)", page)]
-    assert "megacorp" in shown[0]
+    assert b"megacorp" in shown[0]
