@@ -12,7 +12,7 @@ from logd_client.queue_values import KeyCount
 
 
 async def busiest_keys_of(calls: QueueCalls, limit: int) -> list[KeyCount]:
-    """A key chooses its partition, so the first `limit` of each partition are enough."""
+    """Merges the first `limit` of each partition, since a key's jobs are normally all in one."""
     waiting: Counter[bytes] = Counter()
     for partition, answer in enumerate(await calls.everywhere(partial(calls.describe, keys=limit))):
         if not answer.HasField("keys"):
