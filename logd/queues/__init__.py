@@ -25,8 +25,9 @@ listing     counts and pages of jobs
 history     what steps say about a job
 events      what steps say to a reader of events
 workers     who holds which jobs
-checkpoint  the state as named columns, and back
+checkpoint  the state as named columns, and back; `columns` has their encodings
 
 `waiting`, `timers`, `ended`, `totals`, `minutes`, `revisions`, `deduplication`, `offset_map` and
-`offsets` are the containers of the state.
+`offsets` are the containers of the state, with `job_ids` and `offset_texts`. The large ones are
+built on `sorted_pairs`, `text_block` and `packing`.
 """

@@ -97,7 +97,8 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield dump_map("expiries", state.expiries, compact)
     yield dump_map("duplicates", state.duplicates, compact)
     yield _tries(list(state.tries), list(state.tries.values()))
-    yield dump_texts("ids", state.id_of, compact)
+    yield dump_dict("ids", state.ids.loose)
+    yield dump_texts("ids", state.ids.packed.by_offset, compact)
     yield dump_dict("progress", state.progress)
     yield "starts", packed(chain.from_iterable(state.starts))
     yield dump_map("sizes", waiting.sizes, compact)
@@ -126,7 +127,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
 def _dump_indexes(state: State, compact: bool) -> Iterator[Iterator[Piece]]:
     """These come first: new jobs change them all over, which copies the chunks not yet written."""
     if compact:
-        yield framed("ids.by_hash", state.ids.by_hash.dump())
+        yield framed("ids.by_hash", state.ids.packed.by_hash.dump())
         yield framed("timers.by_due", state.timers.by_due.dump())
         yield framed("timers.by_offset", state.timers.by_offset.dump())
     else:
@@ -335,11 +336,11 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
 
 
 def _restore_ids_and_timers(state: State, columns: Columns) -> None:
-    """A checkpoint has either the frames or the rows."""
-    state.ids.by_hash.load(columns.frames("ids.by_hash"))
+    """A plain checkpoint has only rows. A compact one has frames, and rows for the loose ids."""
     state.timers.by_due.load(columns.frames("timers.by_due"))
     state.timers.by_offset.load(columns.frames("timers.by_offset"))
-    state.id_of.load(columns.frames("ids"))
+    state.ids.packed.by_hash.load(columns.frames("ids.by_hash"))
+    state.ids.packed.by_offset.load(columns.frames("ids"))
     for offset, job_id in columns.text_rows("ids"):
         state.ids.claim(job_id, offset)
     for dues, offsets in columns.side_by_side("timers.dues", "timers.offsets"):

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections import ChainMap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2s
+from itertools import chain
 from typing import Final
 
 from logd.queues.offset_texts import OffsetTexts
 from logd.queues.sorted_pairs import SortedPairs
 
+#: So many ids are kept in dicts, which are several times as quick and as large as packed ids.
+LOOSE_MAX: Final = 16_384
+_LOOSE_BYTES: Final = 220
 _EMPTY_HASH: Final = blake2s(digest_size=4)
 
 
@@ -38,16 +43,21 @@ class JobIds(Mapping[bytes, int]):
         return iter(self.by_offset.values())
 
     def __getitem__(self, job_id: bytes) -> int:
+        if (offset := self.holder_of(job_id)) is None:
+            raise KeyError(job_id)
+        return offset
+
+    def holder_of(self, job_id: bytes) -> int | None:
         for offset in self.by_hash.seconds_of(hash_of(job_id)):
             if self.by_offset.get(offset) == job_id:
                 return offset
-        raise KeyError(job_id)
+        return None
 
     def claim(self, job_id: bytes, offset: int) -> int:
         """Give the id to a job that has none, unless it is taken. Returns the job that has it."""
         hashed = hash_of(job_id)
         # Most ids are new, and adding first spares them a second search.
-        if self.by_hash.add(hashed, offset) and (holder := self.get(job_id)) is not None:
+        if self.by_hash.add(hashed, offset) and (holder := self.holder_of(job_id)) is not None:
             self.by_hash.remove(hashed, offset)
             return holder
         self.by_offset[offset] = job_id
@@ -57,3 +67,48 @@ class JobIds(Mapping[bytes, int]):
         for offset in offsets if self.by_hash.chunks else ():
             if (job_id := self.by_offset.pop(offset, None)) is not None:
                 self.by_hash.remove(hash_of(job_id), offset)
+
+
+class TieredIds(Mapping[bytes, int]):
+    """The ids of a queue: in dicts while there is room, and packed beyond that.
+
+    An id stays where it was put, so a queue whose workers keep up never pays for packing.
+    """
+
+    def __init__(self, loose_max: int = LOOSE_MAX) -> None:
+        self._loose_max = loose_max
+        self.packed = JobIds()
+        self.loose: dict[int, bytes] = {}
+        self._holders: dict[bytes, int] = {}
+        self.by_offset: Mapping[int, bytes] = ChainMap(self.loose, self.packed.by_offset)
+
+    def __len__(self) -> int:
+        return len(self.loose) + len(self.packed)
+
+    @property
+    def nbytes(self) -> int:
+        return len(self.loose) * _LOOSE_BYTES + self.packed.nbytes
+
+    def __iter__(self) -> Iterator[bytes]:
+        return chain(self._holders, self.packed)
+
+    def __getitem__(self, job_id: bytes) -> int:
+        holder = self._holders.get(job_id)
+        return self.packed[job_id] if holder is None else holder
+
+    def claim(self, job_id: bytes, offset: int) -> int:
+        """As `JobIds.claim`."""
+        if job_id in self._holders:
+            return self._holders[job_id]
+        if len(self.loose) >= self._loose_max:
+            return self.packed.claim(job_id, offset)
+        if self.packed.by_hash.chunks and (holder := self.packed.holder_of(job_id)) is not None:
+            return holder
+        self._holders[job_id], self.loose[offset] = offset, job_id
+        return offset
+
+    def discard(self, offsets: Sequence[int]) -> None:
+        for offset in offsets if self.loose else ():
+            if job_id := self.loose.pop(offset, b""):
+                del self._holders[job_id]
+        self.packed.discard(offsets)

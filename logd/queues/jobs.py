@@ -23,7 +23,7 @@ from logd.queues.dependencies import Dependencies
 from logd.queues.ended import Ended, Ending
 from logd.queues.flows import Flows
 from logd.queues.forwards import Forwards
-from logd.queues.job_ids import JobIds
+from logd.queues.job_ids import TieredIds
 from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offsets import OffsetSet
@@ -86,7 +86,7 @@ class Jobs:
         self.expiries = OffsetMap()
         self.tries: dict[int, Tries] = {}
         self.progress: dict[int, bytes] = {}
-        self.ids = JobIds()
+        self.ids = TieredIds()
         self.id_of = self.ids.by_offset
         #: For each dropped record, how far before it the job with its id lies.
         self.duplicates = OffsetMap()

@@ -14,11 +14,11 @@ _TYPECODES: Final = {1: "b", 2: "h", 4: "i", 8: "q"}
 
 
 def narrowed(numbers: Sequence[int]) -> tuple[int, array[int]]:
-    """A base, and each number's distance from it, in a type with room for twice their range."""
+    """A base, and each number's distance from it, in a type with some room on both sides."""
     low, high = min(numbers), max(numbers)
-    bits, base = (high - low).bit_length(), (low + high) // 2
+    base = (low + high) // 2
     for width in (1, 2, 4):
-        if bits < 8 * width:
+        if high - low < 3 * 256**width // 4:
             return base, array(_TYPECODES[width], [number - base for number in numbers])
     return 0, array("q", numbers)
 

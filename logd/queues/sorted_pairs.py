@@ -118,13 +118,8 @@ class SortedPairs:
         end = bisect_right(chunk.firsts, distance, row)
         return index, bisect_left(chunk.seconds, second - chunk.second_base, row, end), True
 
-    def _is_at(self, index: int, row: int, pair: Pair) -> bool:
-        chunk = self.chunks[index]
-        return row < len(chunk.firsts) and chunk.pair(row) == pair
-
     def __contains__(self, pair: Pair) -> bool:
-        index, row, is_known = self._find(*pair)
-        return is_known and self._is_at(index, row, pair)
+        return next(self.after((pair[0], pair[1] - 1)), None) == pair
 
     def first(self) -> Pair:
         """Raises IndexError if the set is empty, as `last` does."""
@@ -141,6 +136,8 @@ class SortedPairs:
             row = 0
 
     def seconds_of(self, first: int) -> Iterator[int]:
+        if not self._find(first, BELOW_ALL)[2]:
+            return
         for found, second in self.after((first, BELOW_ALL)):
             if found != first:
                 return
@@ -180,7 +177,8 @@ class SortedPairs:
     def remove(self, first: int, second: int) -> None:
         """Raises KeyError for a pair that is not in the set."""
         index, row, is_known = self._find(first, second)
-        if not (is_known and self._is_at(index, row, (first, second))):
+        chunk = self.chunks[index] if is_known else None
+        if chunk is None or row == len(chunk.firsts) or chunk.pair(row) != (first, second):
             raise KeyError((first, second))
         self._delete(index, row, 1)
 
@@ -255,9 +253,12 @@ class SortedPairs:
             self._split(index)
 
     def _split(self, index: int) -> None:
-        firsts, seconds = self.chunks[index].columns()
-        halves = slice(len(firsts) // 2), slice(len(firsts) // 2, None)
-        self._splice(index, 1, *(Chunk.of(firsts[half], seconds[half]) for half in halves))
+        whole = self.chunks[index]
+        halves = [whole.copy(0, len(whole) // 2), whole.copy(len(whole) // 2)]
+        # Narrowing takes time, so it is tried only where it can save most.
+        if whole.firsts.typecode == "q":
+            halves = [Chunk.of(*half.columns()) for half in halves]
+        self._splice(index, 1, *halves)
 
     def _delete(self, index: int, row: int, count: int) -> None:
         left = len(self.chunks[index].firsts) - count

@@ -435,9 +435,9 @@ class State(Jobs):
         discard_keys(self.deduplication.id_of, offsets)
         if self.on_gone is not None:
             self.on_gone(offsets)
-        if self.ids:
-            self.work += INDEX_WORK * len(offsets)
-            self.ids.discard(offsets)
+        if self.ids.packed.by_hash.chunks:
+            self.work += 2 * INDEX_WORK * len(offsets)
+        self.ids.discard(offsets)
 
 
 _APPLY: Final[dict[type, Callable[[State, Any], None]]] = {

@@ -28,6 +28,7 @@ from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
+from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
 from logd.queues.state import State
@@ -414,7 +415,7 @@ class QueueDriver(Leadership[Dispatcher]):
             return None
         work = state.work - since.work + since.log_bytes // _LOG_BYTES_PER_WORK
         bytes_per_work = _COMPACT_BYTES_PER_WORK if self._is_compact else _PLAIN_BYTES_PER_WORK
-        if work >= CHECKPOINT_WORK and work >= state.nbytes // bytes_per_work:
+        if work >= CHECKPOINT_WORK and work >= state_bytes(state) // bytes_per_work:
             return since.at_ms
         return since.at_ms + self._checkpoint_interval_ms()
 
@@ -432,7 +433,7 @@ class QueueDriver(Leadership[Dispatcher]):
         compact = self._is_compact
         pieces = checkpoint.dump(state, compact=compact)
         parts = encode_checkpoint(pieces, self._context.clock.wall_ms(), numbered=compact)
-        at_once = min(1 + state.nbytes // _STATE_BYTES_PER_PART, _PARTS_IN_FLIGHT_MAX)
+        at_once = min(1 + state_bytes(state) // _STATE_BYTES_PER_PART, _PARTS_IN_FLIGHT_MAX)
         self._encode(_Writing(dispatcher, parts, at_once if compact else None, before))
 
     def _encode(self, writing: _Writing) -> None:
