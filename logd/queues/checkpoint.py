@@ -12,9 +12,8 @@ from dataclasses import asdict
 from itertools import chain, count, islice, product
 from typing import Final, NamedTuple
 
-from logd.model.work import Placement
+from logd.queues import job_columns
 from logd.queues.columns import (
-    ITEMS_PER_PIECE,
     Columns,
     Piece,
     dump_dict,
@@ -29,9 +28,8 @@ from logd.queues.columns import (
     text_pieces,
     two_columns,
 )
-from logd.queues.deduplication import Deduplication, Holding
+from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies, Dependency, Family, Start, Terms, Tie
-from logd.queues.ended import Ended
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, PendingForward
 from logd.queues.jobs import Holder
@@ -52,10 +50,8 @@ from logd.queues.steps import (
     Outcome,
 )
 from logd.queues.totals import Totals
-from logd.queues.work import Tries
 
 _OUTCOMES: Final = tuple(Outcome)
-_PLACES: Final = tuple(Placement)
 
 
 class Needed(NamedTuple):
@@ -80,9 +76,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield from dump_set("alive", state.alive)
     for name, total in asdict(state.totals).items():
         yield f"totals.{name}", packed([total])
-    for name, ended in (("done", state.done), ("failed", state.failed)):
-        for part, column in zip(Ended.COLUMNS, ended.snapshot(), strict=True):
-            yield packed_later(f"{name}.{part}", column)
+    yield from job_columns.dump(state, compact)
     # The stored name of `by_rank` is "lanes".
     for rank, ranked in waiting.by_rank.items():
         pieces = dump_set("lanes", ranked)
@@ -96,13 +90,11 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield dump_map("keys", waiting.keys, compact)
     yield dump_map("expiries", state.expiries, compact)
     yield dump_map("duplicates", state.duplicates, compact)
-    yield _tries(list(state.tries), list(state.tries.values()))
     yield dump_dict("ids", state.ids.loose)
     yield dump_texts("ids", state.ids.packed.by_offset, compact)
     yield dump_dict("progress", state.progress)
     yield "starts", packed(chain.from_iterable(state.starts))
     yield dump_map("sizes", waiting.sizes, compact)
-    yield dump_dict("owed", state.pending_dead_letters)
     yield "mover", packed(state.mover)
     if state.move is not None:
         yield "move", packed([state.move.at_ms, *state.move.offsets])
@@ -112,14 +104,12 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     # An empty column is not stored, so these appear only once a step of level 12 has filled them.
     yield "throttled", packed(filter(None, [state.throttled_until_ms]))
     yield "cancelled", packed(sorted(state.cancelled))
-    yield dump_pairs("priorities", state.priorities)
     yield from _dump_schedules(state.schedules)
     yield from _dump_flows(state.flows)
     yield from _dump_forwards(state.forwards)
     yield from _dump_dependencies(state.dependencies)
     yield packed_later("needed", list(state.schedules.by_offset))
-    yield dump_dict("removals", state.removals)
-    yield from _dump_deduplication(state.deduplication)
+    yield from _dump_successors(state.deduplication)
     yield from _dump_revisions(state)
     yield from _dump_minutes(state)
 
@@ -143,16 +133,8 @@ def _dump_minutes(state: State) -> Iterator[Piece]:
 
 
 def _dump_revisions(state: State) -> Iterator[Iterator[Piece]]:
-    revisions = state.revisions
-    yield dump_pairs("amendments", revisions.amendments)
-    yield dump_pairs("notes", revisions.notes)
-    yield dump_pairs("notes.unwritten", revisions.unwritten)
-    yield packed_later("needed", [*revisions.amendments.values(), *revisions.notes.values()])
+    yield dump_pairs("notes.unwritten", state.revisions.unwritten)
     yield dump_pairs("positions", state.waiting.positions)
-    placements = zip(list(state.placements), list(state.placements.values()), strict=True)
-    yield packed_later(
-        "placements", chain.from_iterable((at, _PLACES.index(to)) for at, to in placements)
-    )
 
 
 def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
@@ -169,15 +151,11 @@ def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
     yield packed_later("schedules.extra", chain.from_iterable(chain.from_iterable(extra)))
 
 
-def _dump_deduplication(known: Deduplication) -> Iterator[Iterator[Piece]]:
-    holdings, successors = list(known.claims.values()), list(known.successors.values())
-    yield dump_dict("dedup.ids", known.id_of)
-    yield text_pieces("claims", (each.offset for each in holdings), iter(list(known.claims)))
-    yield packed_later("claims", chain.from_iterable(each[1:] for each in holdings))
+def _dump_successors(known: Deduplication) -> Iterator[Iterator[Piece]]:
+    successors = list(known.successors.values())
     offsets = [each.jobs[0].first for each in successors]
     yield text_pieces("successors", iter(offsets), map(_successor_json, successors))
-    # The record of a holder that is gone tells its job id.
-    yield packed_later("needed", chain(offsets, (each.offset for each in holdings)))
+    yield packed_later("needed", offsets)
 
 
 def _successor_json(step: Deferred) -> bytes:
@@ -273,12 +251,6 @@ def _entry_pieces(name: str, offsets: list[int], entries: list[PendingForward]) 
     )
 
 
-def _tries(offsets: list[int], tries: list[Tries]) -> Iterator[Piece]:
-    for start in range(0, len(offsets), ITEMS_PER_PIECE):
-        yield "tries.offsets", packed(offsets[start : start + ITEMS_PER_PIECE])
-        yield "tries", packed_rows(tries[start : start + ITEMS_PER_PIECE])
-
-
 def restore(state: State, pieces: Iterable[Piece]) -> None:
     """Fill a new state. Its log is replayed from `state.seen_end` on afterwards."""
     columns, waiting = Columns(pieces), state.waiting
@@ -286,7 +258,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     state.paused = bool(paused)
     state.alive = columns.offset_set("alive")
     state.totals = Totals(*[sum(columns.numbers(f"totals.{name}")) for name in asdict(Totals())])
-    state.done, state.failed = columns.ended("done"), columns.ended("failed")
+    job_columns.restore(state, columns)
     waiting.ranks, waiting.keys = columns.offset_map("ranks"), columns.offset_map("keys")
     state.expiries, state.duplicates = (
         columns.offset_map("expiries"),
@@ -305,14 +277,11 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     for session, attempt, timeout_ms, size in columns.rows("holders", 4):
         state.holders[session] = Holder(attempt, timeout_ms, dict(islice(held, size)))
         state.leased += size
-    tries = map(Tries._make, columns.rows("tries", 3))
-    state.tries = dict(zip(columns.numbers("tries.offsets"), tries, strict=True))
     state.progress = columns.texts("progress")
     state.starts.extend((row[0], row[1]) for row in columns.rows("starts", 2))
     _restore_moves(state, columns)
     state.throttled_until_ms = sum(columns.numbers("throttled"))
     state.cancelled = set(columns.numbers("cancelled"))
-    state.priorities = columns.pairs("priorities")
     names, rows = columns.texts("schedules.names").items(), columns.rows("schedules", 4)
     for (offset, name), (digest, next_ms, ticks, last_ms) in zip(names, rows, strict=True):
         state.schedules.add(offset, Schedule(name, digest, next_ms, ticks, last_ms))
@@ -323,8 +292,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     _restore_flows(state.flows, columns)
     _restore_forwards(state.forwards, columns)
     _restore_dependencies(state.dependencies, columns)
-    state.removals = columns.texts("removals")
-    _restore_deduplication(state.deduplication, columns)
+    _restore_successors(state.deduplication, columns)
     _restore_revisions(state, columns)
     restore_keys(waiting, columns)
     if kept := columns.numbers("minutes"):
@@ -348,19 +316,12 @@ def _restore_ids_and_timers(state: State, columns: Columns) -> None:
 
 
 def _restore_revisions(state: State, columns: Columns) -> None:
-    revisions = state.revisions
-    revisions.amendments, revisions.notes = columns.pairs("amendments"), columns.pairs("notes")
-    revisions.unwritten = columns.pairs("notes.unwritten")
+    state.revisions.unwritten = columns.pairs("notes.unwritten")
     for offset, position in columns.pairs("positions").items():
         state.waiting.add_at(offset, position)
-    state.placements = {at: _PLACES[to] for at, to in columns.pairs("placements").items()}
 
 
-def _restore_deduplication(known: Deduplication, columns: Columns) -> None:
-    known.id_of = columns.texts("dedup.ids")
-    claims = zip(columns.texts("claims").items(), columns.rows("claims", 2), strict=True)
-    for (offset, dedup_id), times in claims:
-        known.hold(dedup_id, Holding(offset, *times))
+def _restore_successors(known: Deduplication, columns: Columns) -> None:
     successors = map(_successor_of, columns.texts("successors").values())
     known.successors = {each.id: each for each in successors}
 
@@ -419,7 +380,6 @@ def _restore_forwards(forwards: Forwards, columns: Columns) -> None:
 
 
 def _restore_moves(state: State, columns: Columns) -> None:
-    state.pending_dead_letters.update(columns.texts("owed"))
     if mover := columns.numbers("mover"):
         state.mover = mover[0], mover[1]
     if move := columns.numbers("move"):
@@ -432,9 +392,11 @@ def needed_by(pieces: Iterable[Piece]) -> Needed:
     """The jobs that are not gone, the turns with their results and errors, schedules, reports, and
     the sources of what is owed."""
     names = {"numbers", "alive.pages", "alive.bitmaps", "done.turns", "failed.turns", "needed"}
+    names.update(f"{name}.frames" for name in job_columns.NEEDED_FRAMES)
     columns = Columns(piece for piece in pieces if piece[0] in names)
     offsets = columns.offset_set("alive")
-    for some in chain.from_iterable(map(columns.slices, ("done.turns", "failed.turns", "needed"))):
+    plain = map(columns.slices, ("done.turns", "failed.turns", "needed"))
+    for some in chain(*plain, job_columns.needed_offsets(columns)):
         # A turn without an offset yet is negative, and lies above `seen_end`.
         offsets.update(sorted(offset for offset in set(some) if offset >= 0))
     return Needed(columns.numbers("numbers")[2], offsets)

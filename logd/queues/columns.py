@@ -19,7 +19,6 @@ from logd_wire.limits import KIB
 
 from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
-from logd.queues.ended import Ended
 from logd.queues.forwards import PendingForward
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offset_texts import OffsetTexts
@@ -168,9 +167,6 @@ class Columns:
         found.load(self.frames(name))
         found.update(self.text_rows(name))
         return found
-
-    def ended(self, name: str) -> Ended:
-        return Ended(self.numbers(f"{name}.{part}") for part in Ended.COLUMNS)
 
     def ids(self, name: str) -> Iterator[bytes]:
         data = self.raw(name)

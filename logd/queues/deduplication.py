@@ -7,10 +7,14 @@ the holder ends, and until then only this module knows of it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from heapq import heapify, heappop, heappush
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from logd.queues.job_ids import JobIds
+from logd.queues.offset_rows import OffsetRows
+from logd.queues.offset_texts import OffsetTexts
+from logd.queues.sorted_pairs import SortedPairs
 from logd.queues.steps import Deferred
 
 ID_BYTES_MAX: Final = 1_024
@@ -32,76 +36,110 @@ class Holding(NamedTuple):
     due_ms: int
 
 
+class Claims(Mapping[bytes, Holding]):
+    """A map from deduplication ids to their holders, which are also found by offset and expiry."""
+
+    def __init__(self) -> None:
+        self.ids = JobIds()
+        self.by_offset: OffsetRows[Holding] = OffsetRows(3, Holding, tuple)
+        #: The expiry and the holder of each claim that expires.
+        self.expiries = SortedPairs()
+
+    def __len__(self) -> int:
+        return len(self.by_offset)
+
+    @property
+    def nbytes(self) -> int:
+        return self.ids.nbytes + self.by_offset.nbytes + self.expiries.nbytes
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.ids)
+
+    def __getitem__(self, dedup_id: bytes) -> Holding:
+        return self.by_offset[self.ids[dedup_id]]
+
+    def add(self, dedup_id: bytes, holding: Holding) -> None:
+        """Give the id to a job that holds none, in place of any earlier holder."""
+        if (earlier := self.ids.claim(dedup_id, holding.offset)) != holding.offset:
+            self.remove([self.by_offset[earlier]])
+            self.ids.claim(dedup_id, holding.offset)
+        self._note(holding)
+
+    def set_expiry(self, holding: Holding, until_ms: int) -> None:
+        if holding.until_ms:
+            self.expiries.remove(holding.until_ms, holding.offset)
+        self._note(holding._replace(until_ms=until_ms))
+
+    def _note(self, holding: Holding) -> None:
+        self.by_offset[holding.offset] = holding
+        if holding.until_ms:
+            self.expiries.add(holding.until_ms, holding.offset)
+
+    def held_by(self, offsets: Iterable[int]) -> list[Holding]:
+        return list(filter(None, map(self.by_offset.get, offsets)))
+
+    def remove(self, holdings: Sequence[Holding]) -> None:
+        offsets = [holding.offset for holding in holdings]
+        self.ids.discard(offsets)
+        self.by_offset.discard(offsets)
+        for holding in holdings:
+            if holding.until_ms:
+                self.expiries.remove(holding.until_ms, holding.offset)
+
+
 class Deduplication:
     """The claims and successors of one partition, by deduplication id."""
 
     def __init__(self) -> None:
-        self.claims: dict[bytes, Holding] = {}
+        self.claims = Claims()
         self.successors: dict[bytes, Deferred] = {}
         #: Of each job that is not gone, whether or not it still holds its id.
-        self.id_of: dict[int, bytes] = {}
+        self.id_of = OffsetTexts()
         #: By offset, the successors whose predecessors have ended. The same turn admits them.
         self.ready: dict[int, Deferred] = {}
-        #: A heap of expiries and ids. An entry stays behind when its claim changes.
-        self._expiries: list[tuple[int, bytes]] = []
+
+    @property
+    def nbytes(self) -> int:
+        return self.claims.nbytes + self.id_of.nbytes
 
     def holding(self, dedup_id: bytes, at_ms: int) -> Holding | None:
         found = self.claims.get(dedup_id)
         return None if found is None or 0 < found.until_ms <= at_ms else found
 
     def hold(self, dedup_id: bytes, holding: Holding) -> None:
-        self.claims[dedup_id] = holding
-        if holding.until_ms:
-            heappush(self._expiries, (holding.until_ms, dedup_id))
-        if len(self._expiries) > 2 * len(self.claims) + IDS_PER_STEP:
-            self._expiries = [(it.until_ms, key) for key, it in self.claims.items() if it.until_ms]
-            heapify(self._expiries)
+        self.claims.add(dedup_id, holding)
 
     def extend(self, dedup_id: bytes, until_ms: int) -> None:
         if (holding := self.claims[dedup_id]).until_ms != until_ms:
-            self.hold(dedup_id, holding._replace(until_ms=until_ms))
+            self.claims.set_expiry(holding, until_ms)
 
     def release(self, dedup_ids: Iterable[bytes]) -> None:
-        for dedup_id in dedup_ids:
-            del self.claims[dedup_id]
+        self.claims.remove([self.claims[dedup_id] for dedup_id in dedup_ids])
 
-    def end(self, offsets: Iterable[int]) -> None:
+    def end(self, offsets: Sequence[int]) -> None:
         """These jobs are done or have failed."""
-        for offset in offsets if self.id_of else ():
-            dedup_id = self.id_of.get(offset, b"")
-            holding = self.claims.get(dedup_id)
-            if holding and holding.offset == offset and not holding.until_ms:
-                del self.claims[dedup_id]
-            if successor := self.successors.pop(dedup_id, None):
+        if self.claims:
+            self.claims.remove([it for it in self.claims.held_by(offsets) if not it.until_ms])
+        for offset in offsets if self.successors else ():
+            if successor := self.successors.pop(self.id_of.get(offset, b""), None):
                 self.ready[successor.jobs[0].first] = successor
 
-    def withdraw(self, offsets: Iterable[int]) -> None:
+    def withdraw(self, offsets: Sequence[int]) -> None:
         """A caller removes these jobs, and with them their claims and successors."""
-        for offset in offsets if self.id_of else ():
-            dedup_id = self.id_of.get(offset, b"")
-            holding, successor = self.claims.get(dedup_id), self.successors.get(dedup_id)
-            if holding and holding.offset == offset:
-                del self.claims[dedup_id]
+        if self.claims:
+            self.claims.remove(self.claims.held_by(offsets))
+        for offset in offsets if self.successors else ():
+            successor = self.successors.get(self.id_of.get(offset, b""))
             if successor and successor.holder == offset:
-                del self.successors[dedup_id]
+                del self.successors[successor.id]
 
     @property
     def release_ms(self) -> int | None:
         """When expired claims are to be released."""
-        expiry_ms = self._first_expiry_ms()
-        return expiry_ms + _RELEASE_DELAY_MS if expiry_ms else None
+        expiries = self.claims.expiries
+        return expiries.first()[0] + _RELEASE_DELAY_MS if expiries.chunks else None
 
-    def take_expired(self, at_ms: int) -> tuple[bytes, ...]:
+    def expired(self, at_ms: int) -> tuple[bytes, ...]:
         """The first of the expired claims, for a step that releases them."""
-        expired: dict[bytes, None] = {}
-        while len(expired) < IDS_PER_STEP and 0 < self._first_expiry_ms() <= at_ms:
-            expired[heappop(self._expiries)[1]] = None
-        return tuple(expired)
-
-    def _first_expiry_ms(self) -> int:
-        while self._expiries:
-            until_ms, dedup_id = self._expiries[0]
-            if (holding := self.claims.get(dedup_id)) and holding.until_ms == until_ms:
-                return until_ms
-            heappop(self._expiries)
-        return 0
+        found = takewhile(lambda pair: pair[0] <= at_ms, self.claims.expiries.after((0, 0)))
+        return tuple([self.claims.ids.by_offset[at] for _, at in islice(found, IDS_PER_STEP)])

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from array import array
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import compress, islice, repeat, takewhile
+from dataclasses import dataclass
+from itertools import chain, islice, takewhile
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from logd.model.queue_config import Keep
+from logd.queues.offset_rows import RECENT_BYTES, Column, joined
 
-_REMOVED: Final = -1
+#: So many jobs stay Python objects, so that a queue that keeps few never packs any.
+UNPACKED_MAX: Final = 4_096
 
 
 class Ending(NamedTuple):
@@ -21,80 +25,123 @@ class Ending(NamedTuple):
     turn: int
 
 
+@dataclass(slots=True)
+class _SharedEnding:
+    """The `Ending` of all jobs of one step, which changes when its turn is written."""
+
+    at_ms: int
+    turn: int
+
+
 class Ended:
     """The done or the failed jobs, as rows of serial number, offset, time and turn.
 
-    A removed row stays until half of them are.
+    The latest rows are in a dict. Older ones are packed into columns once their turn is written.
     """
 
     COLUMNS: Final = ("serials", "offsets", "times", "turns")
 
-    def __init__(self, columns: Iterable[Iterable[int]] = ((), (), (), ())) -> None:
-        self._take(columns)
-        self._serial_of = dict(zip(self._offsets, self._serials, strict=True))
-
-    def _take(self, columns: Iterable[Iterable[int]]) -> None:
-        self._serials, self._offsets, self._times, self._turns = (array("q", c) for c in columns)
-        #: The rows below are removed.
-        self._head = 0
+    def __init__(self, unpacked_max: int = UNPACKED_MAX) -> None:
+        self._unpacked_max = unpacked_max
+        #: By offset: the serial number and the ending.
+        self._recent: OrderedDict[int, tuple[int, _SharedEnding]] = OrderedDict()
+        self._unwritten: list[_SharedEnding] = []
+        #: In the order of `COLUMNS`. The first is by offset, and the others are by serial number.
+        self.packed = Column(), Column(), Column(), Column()
+        self._serials, self._offsets, self._times, self._turns = self.packed
 
     def __len__(self) -> int:
-        return len(self._serial_of)
+        return len(self._recent) + (len(self._serials) if self._serials.chunks else 0)
 
     def __contains__(self, offset: int) -> bool:
-        return offset in self._serial_of
+        return offset in self._recent or bool(self._serials.chunks and self._serials.has(offset))
 
-    def columns(self) -> list[array[int]]:
-        """Without removed rows."""
-        return [array("q", column) for column in self.snapshot()]
+    @property
+    def nbytes(self) -> int:
+        return len(self._recent) * RECENT_BYTES + sum(each.nbytes for each in self.packed)
 
-    def snapshot(self) -> Sequence[Iterable[int]]:
-        """Copies of the columns, which leave out removed rows while they are read."""
-        columns = self._serials, self._offsets, self._times, self._turns
-        copies = [column[self._head :] for column in columns]
-        if len(offsets := copies[1]) == len(self):
-            return copies
-        return [compress(each, (offset != _REMOVED for offset in offsets)) for each in copies]
+    # --- changing ----------------------------------------------------------------------------
 
     def extend(self, offsets: Sequence[int], first_serial: int, ending: Ending) -> None:
-        serials = range(first_serial, first_serial + len(offsets))
-        self._serial_of.update(zip(offsets, serials, strict=True))
-        self._serials.extend(serials)
-        self._offsets.extend(offsets)
-        self._times.extend(repeat(ending.at_ms, len(offsets)))
-        self._turns.extend(repeat(ending.turn, len(offsets)))
+        """These jobs end in a turn that is not written yet."""
+        shared, recent = _SharedEnding(*ending), self._recent
+        self._unwritten.append(shared)
+        for serial, offset in enumerate(offsets, first_serial):
+            recent[offset] = serial, shared
 
     def placed(self, number: int, offset: int) -> None:
         """The turn with this number lies at this offset. Turns are placed in their order."""
-        turns = self._turns
-        if not turns or turns[-1] >= 0:
+        if not self._unwritten:
             return
-        if turns[-1] == -number and len(turns) > 1 and turns[-2] >= 0:
-            turns[-1] = offset
-        else:
-            start = bisect_left(turns, True, key=lambda turn: turn <= -number)
-            size = turns[start:].count(-number)
-            turns[start : start + size] = array("q", [offset]) * size
+        for ending in self._unwritten:
+            if ending.turn == -number:
+                ending.turn = offset
+        self._unwritten = [each for each in self._unwritten if each.turn < -number]
+        if len(self._recent) > self._unpacked_max:
+            oldest = islice(self._recent_rows(), len(self._recent) - self._unpacked_max * 7 // 8)
+            self._pack_recent(list(takewhile(lambda row: row[3] >= -number, oldest)))
+
+    def _pack_recent(self, rows: Sequence[tuple[int, ...]]) -> None:
+        for row in rows:
+            del self._recent[row[1]]
+        if rows:
+            self._pack(*zip(*rows, strict=True))
+
+    def _pack(self, serials: Sequence[int], *others: Sequence[int]) -> None:
+        self._serials.extend(*zip(*sorted(zip(others[0], serials, strict=True)), strict=True))
+        for column, values in zip(self.packed[1:], others, strict=True):
+            column.extend(serials, values)
+
+    def pop(self, count: int) -> list[int]:
+        """Remove the oldest jobs."""
+        oldest = list(islice(self.oldest_first(), count))
+        self.remove(oldest)
+        return oldest
+
+    def remove(self, offsets: Iterable[int]) -> None:
+        """Raises KeyError for a job that is not kept, as `ending` does."""
+        if packed := [offset for offset in offsets if not self._recent.pop(offset, None)]:
+            serials = list(map(self._packed_serial, packed))
+            self._serials.discard(packed)
+            for column in self.packed[1:]:
+                column.discard(serials)
+
+    # --- reading -----------------------------------------------------------------------------
+
+    def _packed_serial(self, offset: int) -> int:
+        if (serial := self._serials.get(offset)) or self._serials.has(offset):
+            return serial
+        raise KeyError(offset)
 
     def ending(self, offset: int) -> Ending:
-        row = bisect_left(self._serials, self._serial_of[offset])
-        return Ending(self._times[row], self._turns[row])
+        if found := self._recent.get(offset):
+            return Ending(found[1].at_ms, found[1].turn)
+        serial = self._packed_serial(offset)
+        return Ending(self._times.get(serial), self._turns.get(serial))
+
+    def _all_times(self) -> Iterator[int]:
+        if self._times.chunks:
+            yield from map(itemgetter(1), self._times.starting_at(0))
+        for _, ending in self._recent.values():
+            yield ending.at_ms
 
     @property
     def oldest_ms(self) -> int | None:
-        return self._times[self._head] if self._serial_of else None
-
-    def _rows(self) -> Iterator[int]:
-        offsets = self._offsets
-        return (row for row in range(self._head, len(offsets)) if offsets[row] != _REMOVED)
+        return next(self._all_times(), None)
 
     def oldest_first(self) -> Iterator[int]:
-        return map(self._offsets.__getitem__, self._rows())
+        if not self._offsets.chunks:
+            return iter(self._recent)
+        return chain(map(itemgetter(1), self._offsets.starting_at(0)), self._recent)
 
     def latest_until(self, until_ms: int) -> Iterator[int]:
         """The jobs that had ended by that time, latest first."""
-        rows = range(self._head, bisect_right(self._times, until_ms, self._head))
-        return filter(_REMOVED.__ne__, map(self._offsets.__getitem__, reversed(rows)))
+        recent, times = takewhile(lambda row: row[2] <= until_ms, self._recent_rows()), self._times
+        yield from reversed([row[1] for row in recent])
+        if times.chunks and times.first()[1] <= until_ms:
+            serials = range(times.last()[0] + 1)
+            end = bisect_right(serials, until_ms, key=lambda at: next(times.starting_at(at))[1])
+            yield from map(itemgetter(1), self._offsets.before(end))
 
     def surplus(self, keep: Keep, wall_ms: int, at_most: int) -> int:
         """How many of the oldest jobs exceed `keep`. Those too old are counted up to `at_most`."""
@@ -102,43 +149,28 @@ class Ended:
         return max(too_old, len(self) - keep.jobs if keep.jobs >= 0 else 0)
 
     def count_until(self, until_ms: int, at_most: int) -> int:
-        rows = takewhile(lambda row: self._times[row] <= until_ms, self._rows())
-        return len(list(islice(rows, at_most)))
-
-    def pop(self, count: int) -> list[int]:
-        """Remove the oldest jobs."""
-        rows = slice(self._head, self._head + count)
-        oldest = self._offsets[rows].tolist()
-        if _REMOVED in oldest:
-            return self._remove_rows(list(islice(self._rows(), count)))
-        for offset in oldest:
-            del self._serial_of[offset]
-        self._offsets[rows] = array("q", [_REMOVED]) * len(oldest)
-        self._move_head(self._head + len(oldest))
-        return oldest
-
-    def remove(self, offsets: Iterable[int]) -> None:
-        self._remove_rows([bisect_left(self._serials, self._serial_of[each]) for each in offsets])
-
-    def _remove_rows(self, rows: list[int]) -> list[int]:
-        offsets = self._offsets
-        removed = [offsets[row] for row in rows]
-        for row in rows:
-            del self._serial_of[offsets[row]]
-            offsets[row] = _REMOVED
-        self._move_head(self._head)
-        return removed
-
-    def _move_head(self, head: int) -> None:
-        offsets = self._offsets
-        while head < len(offsets) and offsets[head] == _REMOVED:
-            head += 1
-        self._head = head
-        if 2 * len(self) < len(offsets):
-            self._take(self.columns())
+        return len(list(islice(takewhile(until_ms.__ge__, self._all_times()), at_most)))
 
     def before(self, serial: int) -> Iterator[tuple[int, int]]:
         """Serial numbers and offsets, latest first."""
-        for row in reversed(range(self._head, bisect_left(self._serials, serial))):
-            if self._offsets[row] != _REMOVED:
-                yield self._serials[row], self._offsets[row]
+        recent = ((n, offset) for offset, (n, _) in reversed(self._recent.items()) if n < serial)
+        return chain(recent, self._offsets.before(serial))
+
+    # --- checkpoints -------------------------------------------------------------------------
+
+    def _recent_rows(self) -> Iterator[tuple[int, ...]]:
+        return ((n, offset, it.at_ms, it.turn) for offset, (n, it) in self._recent.items())
+
+    def rows(self, *, with_packed: bool = True) -> Iterator[tuple[int, ...]]:
+        """A snapshot, which any thread may read later."""
+        return chain(joined(self.packed[1:]) if with_packed else (), list(self._recent_rows()))
+
+    def load(self, columns: Sequence[Sequence[int]]) -> None:
+        """Append some thousands of stored rows, given as `COLUMNS`."""
+        turns = columns[3]
+        written = len(turns) - len(list(takewhile(lambda turn: turn < 0, reversed(turns))))
+        if written:
+            self._pack_recent(list(self._recent_rows()))
+            self._pack(*(column[:written] for column in columns))
+        for serial, offset, at_ms, turn in zip(*(it[written:] for it in columns), strict=True):
+            self.extend([offset], serial, Ending(at_ms, turn))

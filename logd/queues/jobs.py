@@ -10,8 +10,8 @@ It holds offsets, never records. Each job that is not gone lies in exactly one o
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from typing import Any, Final
@@ -26,7 +26,10 @@ from logd.queues.forwards import Forwards
 from logd.queues.job_ids import TieredIds
 from logd.queues.minutes import Minutes
 from logd.queues.offset_map import OffsetMap
+from logd.queues.offset_rows import OffsetRows, offset_numbers
+from logd.queues.offset_texts import OffsetTexts
 from logd.queues.offsets import OffsetSet
+from logd.queues.pending_dead_letters import PendingDeadLetters
 from logd.queues.revisions import Revision, Revisions
 from logd.queues.schedules import Schedules
 from logd.queues.steps import JobState
@@ -41,6 +44,8 @@ DUPLICATES_KEPT: Final = 100_000
 _ENTRY_BYTES: Final = 150
 #: What a replay spends on a job's id or timer, in the unit of `Jobs.work`.
 INDEX_WORK: Final = 4
+#: A checkpoint stores the index of a placement.
+_PLACEMENTS: Final = tuple(Placement)
 
 
 @dataclass(slots=True)
@@ -73,10 +78,12 @@ class Jobs:
         #: The leased jobs that are to stop.
         self.cancelled: set[int] = set()
         #: The priorities that replace those of the jobs' records.
-        self.priorities: dict[int, int] = {}
+        self.priorities = offset_numbers()
         self.revisions = Revisions()
         #: Where jobs that do not wait at present are put when they next do.
-        self.placements: dict[int, Placement] = {}
+        self.placements: OffsetRows[Placement] = OffsetRows(
+            1, _PLACEMENTS.__getitem__, _row_of_placement
+        )
         #: The jobs that the last step has placed as `LATER`; the step `Woken` follows for them.
         self.woken: list[int] = []
         #: How many minutes `done_minutes` and `failed_minutes` keep; 0: they count nothing.
@@ -84,7 +91,7 @@ class Jobs:
         self.done_minutes, self.failed_minutes = Minutes(), Minutes()
         self.done, self.failed = Ended(), Ended()
         self.expiries = OffsetMap()
-        self.tries: dict[int, Tries] = {}
+        self.tries: OffsetRows[Tries] = OffsetRows(3, Tries, tuple)
         self.progress: dict[int, bytes] = {}
         self.ids = TieredIds()
         self.id_of = self.ids.by_offset
@@ -92,11 +99,11 @@ class Jobs:
         self.duplicates = OffsetMap()
         self.deduplication = Deduplication()
         #: The rules of removal, as in `Arrived`, of the jobs that have any.
-        self.removals: dict[int, bytes] = {}
+        self.removals = OffsetTexts()
         #: Until when how many leases count against the rate.
         self.starts: deque[tuple[int, int]] = deque()
         #: The reasons of the failed jobs that are to go to the dead letter exchange, oldest first.
-        self.pending_dead_letters: OrderedDict[int, bytes] = OrderedDict()
+        self.pending_dead_letters = PendingDeadLetters()
         #: The move that is under way, and producer id and epoch of the latest one.
         self.move: steps.Moving | None = None
         self.mover = (-1, -1)
@@ -118,15 +125,14 @@ class Jobs:
             self.timers.nbytes,
             self.expiries.nbytes,
             self.duplicates.nbytes,
+            self.done.nbytes + self.failed.nbytes + self.pending_dead_letters.nbytes,
+            self.tries.nbytes + self.removals.nbytes + self.deduplication.nbytes,
+            self.priorities.nbytes + self.placements.nbytes,
+            self.revisions.amendments.nbytes + self.revisions.notes.nbytes,
             waiting.ranks.nbytes + waiting.keys.nbytes + waiting.sizes.nbytes,
         )
         entries = (
             self.leased,
-            len(self.done) + len(self.failed),
-            len(self.tries) + len(self.removals),
-            len(self.deduplication.id_of) + len(self.deduplication.claims),
-            len(self.priorities) + len(self.placements) + len(self.pending_dead_letters),
-            len(self.revisions.amendments) + len(self.revisions.notes),
             len(self.flows.children) + 4 * len(self.flows.parents),
             3 * len(self.dependencies.ties) + 4 * len(self.dependencies.families),
         )
@@ -195,7 +201,7 @@ class Jobs:
         """Let those of the jobs wait that have a placement, in this order; returns the others."""
         others, newest = [], self.alive.last() if offsets else 0
         for offset in offsets:
-            placement = self.placements.pop(offset, None)
+            placement = self.placements.get(offset)
             if placement is None:
                 others.append(offset)
             elif placement is Placement.FRONT:
@@ -204,6 +210,7 @@ class Jobs:
                 self.waiting.add_to_back(offset, newest)
             if placement is Placement.LATER:
                 self.woken.append(offset)
+        self.placements.discard(offsets)
         self.work += 5 * (len(offsets) - len(others))
         return others
 
@@ -240,6 +247,10 @@ class Jobs:
                 raise ValueError("a job is leased, has ended or is gone")
 
 
-def discard_keys(by_offset: dict[int, Any], offsets: Sequence[int]) -> None:
+def _row_of_placement(placement: Placement) -> tuple[int]:
+    return (_PLACEMENTS.index(placement),)
+
+
+def discard_keys(by_offset: MutableMapping[int, Any], offsets: Sequence[int]) -> None:
     for offset in offsets if by_offset else ():
         by_offset.pop(offset, None)

@@ -375,7 +375,7 @@ class Queue(Changes):
         known = self.state.deduplication
         if known.release_ms is not None and known.release_ms <= wall_ms:
             for _ in range(BULK_MAX // IDS_PER_STEP):
-                if expired := known.take_expired(wall_ms):
+                if expired := known.expired(wall_ms):
                     self._do(steps.Freed(expired))
 
     def _drop_surplus(self, wall_ms: int) -> None:

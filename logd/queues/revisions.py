@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from logd.queues.offset_rows import offset_numbers
+
 
 class Revision(NamedTuple):
     """Where the changes to one job are in the log; 0: it has no such change."""
@@ -23,9 +25,9 @@ class Revisions:
     """The latest amendment and the latest note of each job that has one."""
 
     def __init__(self) -> None:
-        self.amendments: dict[int, int] = {}
+        self.amendments = offset_numbers()
         #: The offset of the turn that holds each job's note.
-        self.notes: dict[int, int] = {}
+        self.notes = offset_numbers()
         #: The number of each turn with a newer note, until that turn is written and has an offset.
         self.unwritten: dict[int, int] = {}
 
@@ -36,6 +38,7 @@ class Revisions:
             self.notes[job] = offset
 
     def forget(self, offsets: Sequence[int]) -> None:
-        for by_job in filter(None, (self.amendments, self.notes, self.unwritten)):
-            for offset in offsets:
-                by_job.pop(offset, None)
+        self.amendments.discard(offsets)
+        self.notes.discard(offsets)
+        for offset in offsets if self.unwritten else ():
+            self.unwritten.pop(offset, None)

@@ -337,8 +337,8 @@ class State(Jobs):
             self.failed_minutes.add(len(offsets), step.at_ms, self.minutes_kept)
         self.work += 2 * len(offsets)
         self._owe_reports(offsets, is_done=False)
-        if step.owed:
-            self.pending_dead_letters.update((job.offset, job.reason.encode()) for job in step.jobs)
+        for job in step.jobs if step.owed else ():
+            self.pending_dead_letters.add(job.offset, job.reason.encode())
 
     def _moving(self, step: steps.Moving) -> None:
         self.move, self.mover = step, (step.producer_id, step.producer_epoch)
@@ -346,7 +346,7 @@ class State(Jobs):
     def _moved(self, step: steps.Moved) -> None:
         if self.move is None:
             raise ValueError("no move is under way")
-        discard_keys(self.pending_dead_letters, self.move.offsets)
+        self.pending_dead_letters.discard(self.move.offsets)
         self.move = None
         self.failed.remove(step.offsets)
         self._forget(step.offsets)
@@ -357,8 +357,8 @@ class State(Jobs):
     def _revived(self, step: steps.Revived) -> None:
         self.done.remove([offset for offset in step.offsets if offset not in self.failed])
         self.failed.remove([offset for offset in step.offsets if offset in self.failed])
-        discard_keys(self.tries, step.offsets)
-        discard_keys(self.pending_dead_letters, step.offsets)
+        self.tries.discard(step.offsets)
+        self.pending_dead_letters.discard(step.offsets)
         open_flows.revive(self, step.offsets)
         self.schedules.note_retries(step.offsets, self.id_of.get)
         self.expiries.discard(step.offsets)
@@ -425,10 +425,9 @@ class State(Jobs):
         for column in (self.waiting.ranks, self.waiting.keys, self.waiting.sizes, self.expiries):
             if column.chunks:
                 column.discard(offsets)
-        for by_offset in (self.tries, self.priorities, self.progress, self.pending_dead_letters):
-            if by_offset:
-                discard_keys(by_offset, offsets)
-        discard_keys(self.placements, offsets)
+        for by_offset in (self.tries, self.priorities, self.placements, self.pending_dead_letters):
+            by_offset.discard(offsets)
+        discard_keys(self.progress, offsets)
         self.revisions.forget(offsets)
         self._leave_flows(offsets)
         discard_keys(self.removals, offsets)

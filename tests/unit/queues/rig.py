@@ -35,7 +35,7 @@ def essence(state):
         "waiting": (len(waiting), list(waiting.after((-1, -1))), waiting.started),
         "by_key": list(waiting.by_key.entries.sample(10**9)) if waiting.by_key else [],
         "timers": (len(state.timers), list(state.timers.after((-1, -1)))),
-        "ended": (state.done.columns(), state.failed.columns()),
+        "ended": (list(state.done.rows()), list(state.failed.rows())),
         "facts": [each.between(*everything) for each in facts],
     }
 

@@ -63,8 +63,9 @@ def test_offset_map(rng):
         assert real.between(near.start, near.stop) == {at: model[at] for at in near if at in model}
 
 
-def test_ended(rng):
-    real, model, unplaced = Ended(), {}, []
+@pytest.mark.parametrize("unpacked_max", [0, 5, 999])
+def test_ended(rng, unpacked_max):
+    real, model, unplaced = Ended(unpacked_max), {}, []
     for turn in range(1, 150):
         new = [offset for offset in rng.sample(range(60), rng.randrange(5)) if offset not in model]
         real.extend(new, 10 * turn, Ending(turn // 2, -turn))
@@ -77,10 +78,15 @@ def test_ended(rng):
         assert real.pop(count) == left[:count]
         model = {offset: model[offset] for offset in left[count:]}
         if rng.chance(0.1):
-            real = Ended(real.columns())
+            rows, real = list(real.rows()), Ended(unpacked_max)
+            for start in range(0, len(rows), 4):
+                real.load(list(zip(*rows[start : start + 4], strict=True)))
         endings = [(n // 2, -n if n in unplaced else 7 * n) for _, n in model.values()]
         times, cursor = [ms for ms, _ in endings], 10 * (turn - 1) + 1
         assert (len(real), list(map(real.ending, model))) == (len(model), endings)
+        assert set(filter(real.__contains__, range(60))) == set(model)
+        old = [at for at, ms in zip(model, times, strict=True) if ms <= turn // 2 - 2]
+        assert list(real.latest_until(turn // 2 - 2)) == old[::-1]
         assert real.oldest_ms == min(times, default=None)
         assert real.count_until(turn // 2 - 2, 3) == min(sum(t <= turn // 2 - 2 for t in times), 3)
         assert [*real.before(cursor)][::-1] == [
