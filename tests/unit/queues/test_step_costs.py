@@ -84,8 +84,6 @@ def costs(which, depth):
     state = copy_of(filled(which, depth))
     queue, job = Queue(QueueConfig(keep_done=KEEP_ALL), state), depth - 9
     operations = {
-        "checkpoint": lambda: checkpoint.dump(state, compact=True),
-        "plain checkpoint": lambda: checkpoint.dump(state),
         "counts": lambda: (listing.counts(queue), state.waiting.oldest(), state.nbytes),
         "get": lambda: listing.describe(state, job),
         "page": lambda: listing.page(state, which, None, 10),
@@ -96,6 +94,9 @@ def costs(which, depth):
         "purge": lambda: queue.drop(which, 100),
         "deadline": lambda: queue.wait_ms(1, NOW),
         "all are due": lambda: queue.advance(1, NOW + 5),
+        # These are last, because the next change of each chunk copies it.
+        "checkpoint": lambda: checkpoint.dump(state, compact=True),
+        "plain checkpoint": lambda: checkpoint.dump(state),
     }
     return {name: cost(operation) for name, operation in operations.items()}
 
