@@ -59,18 +59,12 @@ class Claims(Mapping[bytes, Holding]):
         return self.by_offset[self.ids[dedup_id]]
 
     def add(self, dedup_id: bytes, holding: Holding) -> None:
-        """Give the id to a job that holds none, in place of any earlier holder."""
-        if (earlier := self.ids.claim(dedup_id, holding.offset)) != holding.offset:
+        """Give a job its id, in place of any earlier claim to it."""
+        if own := self.by_offset.get(holding.offset):
+            self._remove_expiry(own)
+        elif (earlier := self.ids.claim(dedup_id, holding.offset)) != holding.offset:
             self.remove([self.by_offset[earlier]])
             self.ids.claim(dedup_id, holding.offset)
-        self._note(holding)
-
-    def set_expiry(self, holding: Holding, until_ms: int) -> None:
-        if holding.until_ms:
-            self.expiries.remove(holding.until_ms, holding.offset)
-        self._note(holding._replace(until_ms=until_ms))
-
-    def _note(self, holding: Holding) -> None:
         self.by_offset[holding.offset] = holding
         if holding.until_ms:
             self.expiries.add(holding.until_ms, holding.offset)
@@ -83,8 +77,11 @@ class Claims(Mapping[bytes, Holding]):
         self.ids.discard(offsets)
         self.by_offset.discard(offsets)
         for holding in holdings:
-            if holding.until_ms:
-                self.expiries.remove(holding.until_ms, holding.offset)
+            self._remove_expiry(holding)
+
+    def _remove_expiry(self, holding: Holding) -> None:
+        if holding.until_ms:
+            self.expiries.remove(holding.until_ms, holding.offset)
 
 
 class Deduplication:
@@ -111,7 +108,7 @@ class Deduplication:
 
     def extend(self, dedup_id: bytes, until_ms: int) -> None:
         if (holding := self.claims[dedup_id]).until_ms != until_ms:
-            self.claims.set_expiry(holding, until_ms)
+            self.hold(dedup_id, holding._replace(until_ms=until_ms))
 
     def release(self, dedup_ids: Iterable[bytes]) -> None:
         self.claims.remove([self.claims[dedup_id] for dedup_id in dedup_ids])

@@ -91,10 +91,11 @@ class State(Jobs):
         for offset in offsets if step.removals else ():
             if rules := step.removals[offset - step.first]:
                 self.removals[offset] = rules
+        self.work += 3 * INDEX_WORK * len(step.claims)
         for offset, dedup_id, until_ms in step.claims:
             if offset in self.alive:
                 due_ms = step.at_ms + (step.delays[offset - step.first] if step.delays else 0)
-                self.deduplication.id_of[offset] = dedup_id
+                self.deduplication.id_of.setdefault(offset, dedup_id)
                 self.deduplication.hold(dedup_id, Holding(offset, until_ms, due_ms))
 
     def _due(self, step: steps.Due) -> None:

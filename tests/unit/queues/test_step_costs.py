@@ -151,6 +151,14 @@ def test_the_log_keeps_the_record_of_a_gone_job_that_holds_an_id(compact):
     assert list(checkpoint.needed_by(checkpoint.dump(state, compact=compact)).offsets) == [8]
 
 
+def test_a_retried_job_replaces_its_own_expired_claim():
+    queue = Queue(QueueConfig())
+    queue.state.apply(steps.Arrived(NOW, 0, 1, claims=(steps.Claim(0, b"id", NOW + 9),)))
+    assert queue.cancel([0], NOW) == queue.retry([0], [JobState.FAILED], NOW + 9) == 1
+    queue.advance(1, NOW + 9_000)
+    assert queue.state.deduplication.claims[b"id"][:2] == (0, 0)
+
+
 def test_offset_rows_beside_a_dict():
     rng, real, model = SimRng(1), OffsetRows(3, Tries, tuple), {}
     offsets = range(4 * RECENT_MAX)
