@@ -98,3 +98,17 @@ test("a processor may change its job's removal", async (t) => {
     [1],
   );
 });
+
+test("a waiting holder is not replaced, and a retry ignores the deduplication id", async (t) => {
+  const { queue, worker } = scene(t);
+  const deduplication = { id: "a", replace: true };
+  const first = await queue.add("job", 1, { deduplication });
+  assert.equal((await queue.add("job", 2, { deduplication })).id, first.id);
+  let failures = 0;
+  worker(() => Promise.reject(new Error("down"))).on("failed", () => failures++);
+  await until(() => failures === 1);
+  const holder = await queue.add("job", 3, { deduplication, delay: 600_000 });
+  await first.retry();
+  await until(() => failures === 2);
+  assert.equal(await queue.getDeduplicationJobId("a"), holder.id);
+});

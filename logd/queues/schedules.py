@@ -13,6 +13,8 @@ from logd.queues.steps import Ticked
 
 _SET_BACK_MS: Final = 1_000
 _LEADERS_APART_MS: Final = 3_600_000
+#: Bounds the work of a tick. Earlier jobs start before these, so the latest ones suffice.
+_EXTRA_JOBS_MAX: Final = 1_000
 #: The digest of a chain. That of a declaration is never negative.
 CHAIN: Final = -1
 
@@ -96,6 +98,7 @@ class Schedules:
         schedule = self.by_offset.get(self.names.get(job_id.rpartition(b"@")[0], -1))
         if schedule and schedule.next_ms and not schedule.is_chain:
             schedule.extra_jobs.append(offset)
+            del schedule.extra_jobs[:-_EXTRA_JOBS_MAX]
 
     def advance(self, step: Ticked, has_ended: Callable[[int], bool]) -> None:
         for offset, tick_ms, next_ms in step.ticks:

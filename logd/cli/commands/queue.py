@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import (
+    AuthError,
     InvalidRequestError,
     InvalidTopicNameError,
     LogdError,
@@ -215,8 +217,13 @@ def describe(ctx: typer.Context, name: Name) -> None:
 
     invocation = invocation_of(ctx)
     with admin_for(invocation, name) as admin:
-        counts = admin.queue(name).counts()
-        queue_view.emit_description(invocation, admin.describe_topic(name), counts)
+        queue = admin.queue(name)
+        counts, skipped = queue.counts(), {}
+        if counts.schedules:
+            # Listing them needs READ, which a description does not.
+            with contextlib.suppress(AuthError):
+                skipped = {each.name: each.skipped for each in queue.schedules() if each.skipped}
+        queue_view.emit_description(invocation, admin.describe_topic(name), counts, skipped)
 
 
 STATS_HELP = """Show counts, rates and the age of the oldest waiting job.

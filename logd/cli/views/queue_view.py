@@ -87,8 +87,10 @@ def emit_memory_queues(invocation: Invocation, queues: Sequence[MemoryQueueInfo]
     emit(invocation, document=documents, tables=[_table("queues", columns, documents)], names=names)
 
 
-def emit_description(invocation: Invocation, info: TopicInfo, counts: QueueCounts) -> None:
-    """Counts, totals, leaders and the settings that concern a queue."""
+def emit_description(
+    invocation: Invocation, info: TopicInfo, counts: QueueCounts, skipped: dict[str, int]
+) -> None:
+    """Counts, totals, leaders, the settings that concern a queue, and skipped ticks by schedule."""
     document = queue_document(info, counts)
     tables = [
         _table("jobs", ("name", *COUNTED, *COUNTED_LAST), [document]),
@@ -96,6 +98,10 @@ def emit_description(invocation: Invocation, info: TopicInfo, counts: QueueCount
         _table("partitions", PARTITION_KEYS, document["partitions"]),
         ("settings (-1: no limit)", ["SETTING", "VALUE"], list(document["config"].items())),
     ]
+    if skipped:
+        document["skipped_ticks"] = skipped
+        rows = [{"schedule": name, "skipped": count} for name, count in skipped.items()]
+        tables.append(_table("ticks that would have overlapped", ("schedule", "skipped"), rows))
     emit(invocation, document=document, tables=tables, names=[info.name])
 
 

@@ -27,3 +27,9 @@ def test_the_examples_of_the_page_run(node):
     page = (ROOT / "docs/jobs/deduplication.md").read_text()
     program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
     subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)
+
+
+def test_a_retry_tells_of_the_jobs_whose_id_is_held(queue, cli):
+    for _ in range(3):
+        queue.add("sync", deduplication="d").cancel()
+    assert cli("retry Q --limit 3 -F json", 0, "2 jobs not retried")["retried"] == 1

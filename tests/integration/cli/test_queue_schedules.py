@@ -1,6 +1,7 @@
 """The commands for schedules, held jobs and cancel, on a real node."""
 
 from tests.integration.cli.test_queues import app, cli, fail, queue
+from tests.support.quorum import wait_for
 
 __all__ = ["app", "cli", "queue"]
 
@@ -49,3 +50,11 @@ def test_a_message_is_routed_and_published(node, queue):
     assert node.run("exchange", "publish", "amq.topic", "nowhere", "x").returncode == 1
     node.run("exchange", "publish", "amq.default", queue.name, "-", stdin=b"\xff")
     assert [job.record.value for job in queue.jobs("waiting")] == [b"\xff"]
+
+
+def test_skipped_ticks_are_shown(queue, cli):
+    queue.schedule("s", "export", every=1, overlap="skip")
+    wait_for("a tick is skipped", lambda: queue.schedules()[0].skipped)
+    assert cli("schedules Q").splitlines()[0].lower().endswith("skipped")
+    assert cli("describe Q -F json")["skipped_ticks"]["s"] >= 1
+    queue.unschedule("s")
