@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sized
+from collections.abc import Callable
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from logd.queues.jobs import Jobs
 
@@ -13,29 +13,37 @@ V = TypeVar("V")
 #: A dict's entry with its key and a number; one with a small object.
 _ENTRY_BYTES: Final = 110
 _OBJECT_BYTES: Final = 250
+_RANK_BYTES: Final = 400
 _PARENT_BYTES: Final = 650
 _CHILD_BYTES: Final = 18
 _SAMPLES: Final = 16
 
 
+class _Packed(Protocol):
+    """A container that knows its size."""
+
+    @property
+    def nbytes(self) -> int: ...
+
+
 def state_bytes(state: Jobs) -> int:
-    """0 for a queue without jobs and schedules."""
-    waiting = state.waiting
-    columns = (state.timers, state.expiries, waiting.ranks, waiting.keys, waiting.sizes)
-    maps = (state.ids, state.done, state.failed, state.tries, state.removals)
+    """It leaves out `duplicates`, which has a bound of its own, and which no purge empties."""
+    waiting, revisions = state.waiting, state.revisions
+    packed: tuple[_Packed, ...] = (
+        *(state.ids, state.timers, state.expiries, state.deduplication, state.removals),
+        *(waiting, waiting.ranks, waiting.keys, waiting.sizes),
+        *(state.done, state.failed, state.tries, state.pending_dead_letters),
+        *(state.priorities, state.placements, revisions.amendments, revisions.notes),
+    )
     return (
-        len(state.alive) // 2
-        + sum(_size(each, 16) for each in columns)
-        + sum(_size(each, _OBJECT_BYTES) for each in maps)
-        + _of_flows(state)
+        sum(each.nbytes for each in packed)
+        + state.alive.nbytes
+        + _sampled(waiting.by_rank, lambda ranked: _RANK_BYTES + ranked.nbytes)
         + _ENTRY_BYTES * state.leased
         + _sampled(state.progress, lambda value: _OBJECT_BYTES + len(value))
         + 2 * _OBJECT_BYTES * len(state.schedules.by_offset)
+        + _of_flows(state)
     )
-
-
-def _size(container: Sized, entry_bytes: int) -> int:
-    return getattr(container, "nbytes", entry_bytes * len(container))
 
 
 def _of_flows(state: Jobs) -> int:
@@ -49,6 +57,6 @@ def _of_flows(state: Jobs) -> int:
 
 
 def _sampled(entries: dict[int, V], size_of: Callable[[V], int]) -> int:
-    """The size of all entries, judged by the oldest ones."""
-    sizes = [size_of(value) for value in islice(entries.values(), _SAMPLES)]
-    return sum(sizes) * len(entries) // len(sizes) if sizes else 0
+    """The newest entries are measured. Each other one counts as their median."""
+    sizes = sorted(map(size_of, islice(reversed(entries.values()), _SAMPLES)))
+    return sum(sizes) + (len(entries) - len(sizes)) * sizes[len(sizes) // 2] if sizes else 0

@@ -40,8 +40,6 @@ from logd.queues.work import NO_TRIES, Tries
 
 #: Duplicates that are remembered at least, for a producer that repeats its batch.
 DUPLICATES_KEPT: Final = 100_000
-#: Roughly the memory of an entry in a dict, with its objects.
-_ENTRY_BYTES: Final = 150
 #: What a replay spends on a job's id or timer, in the unit of `Jobs.work`.
 INDEX_WORK: Final = 4
 #: A checkpoint stores the index of a placement.
@@ -114,29 +112,6 @@ class Jobs:
         self.totals = Totals()
         #: Roughly the microseconds that replaying the applied steps takes.
         self.work = 0
-
-    @property
-    def nbytes(self) -> int:
-        """Roughly the memory of all that grows with the number of jobs."""
-        waiting = self.waiting
-        packed = (
-            self.alive.nbytes,
-            self.ids.nbytes,
-            self.timers.nbytes,
-            self.expiries.nbytes,
-            self.duplicates.nbytes,
-            self.done.nbytes + self.failed.nbytes + self.pending_dead_letters.nbytes,
-            self.tries.nbytes + self.removals.nbytes + self.deduplication.nbytes,
-            self.priorities.nbytes + self.placements.nbytes,
-            self.revisions.amendments.nbytes + self.revisions.notes.nbytes,
-            waiting.ranks.nbytes + waiting.keys.nbytes + waiting.sizes.nbytes,
-        )
-        entries = (
-            self.leased,
-            len(self.flows.children) + 4 * len(self.flows.parents),
-            3 * len(self.dependencies.ties) + 4 * len(self.dependencies.families),
-        )
-        return sum(packed) + _ENTRY_BYTES * sum(entries)
 
     def state_of(self, offset: int) -> JobState:
         if offset not in self.alive:
