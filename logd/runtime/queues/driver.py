@@ -29,7 +29,6 @@ from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
 from logd.queues.footprint import state_bytes
-from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
 from logd.queues.state import State

@@ -12,6 +12,7 @@ import pytest
 from logd.model.queue_config import KEEP_ALL, QueueConfig
 from logd.model.work import JobFailure, JobNote
 from logd.queues import checkpoint, listing, steps
+from logd.queues.footprint import state_bytes
 from logd.queues.offset_rows import RECENT_MAX, OffsetRows
 from logd.queues.queue import BULK_MAX, Queue
 from logd.queues.state import State
@@ -84,7 +85,7 @@ def costs(which, depth):
     state = copy_of(filled(which, depth))
     queue, job = Queue(QueueConfig(keep_done=KEEP_ALL), state), depth - 9
     operations = {
-        "counts": lambda: (listing.counts(queue), state.waiting.oldest(), state.nbytes),
+        "counts": lambda: (listing.counts(queue), state.waiting.oldest(), state_bytes(state)),
         "get": lambda: listing.describe(state, job),
         "page": lambda: listing.page(state, which, None, 10),
         "promote": lambda: queue.reschedule([job], NOW, 0),
@@ -128,7 +129,7 @@ def test_a_checkpoint_holds_the_backlog_that_is_purged_while_it_is_packed(which,
     queue = Queue(QueueConfig(), copy_of(state, compact=compact))
     snapshot = checkpoint.dump(queue.state, compact=compact)
     assert [queue.drop(which, SHALLOW) for _ in range(4)] == [BULK_MAX] * 3 + [SHALLOW % BULK_MAX]
-    assert queue.state.nbytes == State().nbytes
+    assert state_bytes(queue.state) == 0
     checkpoint.restore(restored, pieces := list(snapshot))
     assert essence(restored) == essence(state)
     assert (restored.placements, vars(restored.revisions)) == (
