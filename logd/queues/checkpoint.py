@@ -110,7 +110,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield from _dump_dependencies(state.dependencies)
     yield packed_later("needed", list(state.schedules.by_offset))
     yield from _dump_successors(state.deduplication)
-    yield from _dump_revisions(state)
+    yield dump_pairs("notes.unwritten", state.revisions.unwritten)
     yield from _dump_minutes(state)
 
 
@@ -130,11 +130,6 @@ def _dump_minutes(state: State) -> Iterator[Piece]:
         for name, each in (("done", state.done_minutes), ("failed", state.failed_minutes)):
             yield f"{name}.minutes", packed([each.total, each.opened_ms, each.total_before])
             yield f"{name}.minutes", packed(each.counts)
-
-
-def _dump_revisions(state: State) -> Iterator[Iterator[Piece]]:
-    yield dump_pairs("notes.unwritten", state.revisions.unwritten)
-    yield dump_pairs("positions", state.waiting.positions)
 
 
 def _dump_schedules(schedules: Schedules) -> Iterator[Iterator[Piece]]:
@@ -179,7 +174,6 @@ def _successor_of(text: bytes) -> Deferred:
 
 
 def _dump_flows(flows: Flows) -> Iterator[Piece | Iterator[Piece]]:
-    yield dump_pairs("children", flows.children)
     yield from dump_set("parents.held", flows.held)
     yield dump_dict("parents.failing", flows.failing)
     yield _parents(flows.snapshot())
@@ -258,7 +252,6 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     state.paused = bool(paused)
     state.alive = columns.offset_set("alive")
     state.totals = Totals(*[sum(columns.numbers(f"totals.{name}")) for name in asdict(Totals())])
-    job_columns.restore(state, columns)
     waiting.ranks, waiting.keys = columns.offset_map("ranks"), columns.offset_map("keys")
     state.expiries, state.duplicates = (
         columns.offset_map("expiries"),
@@ -293,7 +286,8 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     _restore_forwards(state.forwards, columns)
     _restore_dependencies(state.dependencies, columns)
     _restore_successors(state.deduplication, columns)
-    _restore_revisions(state, columns)
+    state.revisions.unwritten = columns.pairs("notes.unwritten")
+    job_columns.restore(state, columns)
     restore_keys(waiting, columns)
     if kept := columns.numbers("minutes"):
         state.minutes_kept = kept[0]
@@ -315,19 +309,12 @@ def _restore_ids_and_timers(state: State, columns: Columns) -> None:
         state.timers.extend(dues, offsets)
 
 
-def _restore_revisions(state: State, columns: Columns) -> None:
-    state.revisions.unwritten = columns.pairs("notes.unwritten")
-    for offset, position in columns.pairs("positions").items():
-        state.waiting.add_at(offset, position)
-
-
 def _restore_successors(known: Deduplication, columns: Columns) -> None:
     successors = map(_successor_of, columns.texts("successors").values())
     known.successors = {each.id: each for each in successors}
 
 
 def _restore_flows(flows: Flows, columns: Columns) -> None:
-    flows.children = columns.pairs("children")
     flows.held, flows.failing = columns.offset_set("parents.held"), columns.texts("parents.failing")
     places, queues = iter(columns.raw("parents.places")), columns.ids("parents.queues")
     outcomes = map(_OUTCOMES.__getitem__, columns.raw("parents.outcomes"))

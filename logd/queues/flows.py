@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from logd.model.ids import ID_BYTES
+from logd.queues.offset_rows import offset_numbers
 from logd.queues.offsets import OffsetSet
 from logd.queues.steps import Member, Outcome, Report
 
@@ -81,7 +82,7 @@ class Flows:
         #: The held parents that are to fail, each with its error.
         self.failing: dict[int, bytes] = {}
         #: The flow of each child that is not done.
-        self.children: dict[int, int] = {}
+        self.children = offset_numbers()
         #: How often parents name each queue.
         self.queues: Counter[bytes] = Counter()
 
@@ -171,4 +172,6 @@ class Flows:
                 self.queues[queue_id] -= 1
                 if self.queues[queue_id] <= 0:
                     del self.queues[queue_id]
-        return [offset for offset in offsets if self.children.pop(offset, None) is not None]
+        children = [offset for offset in offsets if offset in self.children]
+        self.children.discard(children)
+        return children

@@ -44,13 +44,18 @@ def _single_numbers(state: Jobs) -> dict[str, OffsetRows[Any]]:
         "priorities": state.priorities,
         "placements": state.placements,
         "amendments": state.revisions.amendments,
+        "children": state.flows.children,
         "notes": state.revisions.notes,
     }
 
 
 def _row_maps(state: Jobs) -> dict[str, OffsetRows[Any]]:
     claims = state.deduplication.claims
-    return _single_numbers(state) | {"tries": state.tries, "claims": claims.by_offset}
+    return _single_numbers(state) | {
+        "tries": state.tries,
+        "claims": claims.by_offset,
+        "positions": state.waiting.positions,
+    }
 
 
 def _framed(state: Jobs) -> dict[str, SortedPairs | OffsetTexts]:
@@ -86,6 +91,9 @@ def _dump_compact(state: Jobs) -> Iterator[Iterator[Piece]]:
     for name, by_offset in _row_maps(state).items():
         for index, frames in enumerate(by_offset.dump()):
             yield framed(f"{name}.{index}", frames)
+    for rank, placed in state.waiting.positioned.items():
+        yield packed_later("positioned", [rank, len(placed.chunks)])
+        yield framed("positioned", placed.dump())
 
 
 def _dump_plain(state: Jobs) -> Iterator[Iterator[Piece]]:
@@ -93,6 +101,7 @@ def _dump_plain(state: Jobs) -> Iterator[Iterator[Piece]]:
         yield packed_later(name, chain.from_iterable(by_offset.rows()))
     for by_offset in (state.revisions.amendments, state.revisions.notes):
         yield packed_later("needed", map(itemgetter(1), by_offset.rows()))
+    yield packed_later("positions", chain.from_iterable(state.waiting.positions.rows()))
     yield _tries_pieces(state.tries.rows())
     claims, owed = state.deduplication.claims, state.pending_dead_letters
     yield _claim_pieces(claims.ids.by_offset.snapshot(), claims.by_offset.dump())
@@ -124,10 +133,16 @@ def _claim_pieces(
 
 
 def restore(state: Jobs, columns: Columns) -> None:
+    """The state has the ranks and sizes of its jobs already."""
     for name, container in _framed(state).items():
         container.load(columns.frames(name))
     for name, by_offset in _row_maps(state).items():
         by_offset.load([columns.frames(f"{name}.{index}") for index in range(by_offset.width)])
+    frames = columns.frames("positioned")
+    for rank, size in columns.rows("positioned", 2):
+        placed = SortedPairs()
+        placed.load(islice(frames, size))
+        state.waiting.add_positioned(rank, placed)
     state.removals = columns.offset_texts("removals")
     state.deduplication.id_of = columns.offset_texts("dedup.ids")
     _restore_plain(state, columns)
@@ -139,6 +154,8 @@ def _restore_plain(state: Jobs, columns: Columns) -> None:
             ended.load(some)
     for name, by_offset in _single_numbers(state).items():
         by_offset.add_rows(columns.rows(name, 2))
+    for offset, position in columns.rows("positions", 2):
+        state.waiting.add_at(offset, position)
     tries = zip(columns.rows("tries.offsets", 1), columns.rows("tries", 3), strict=True)
     state.tries.add_rows(offset + counts for offset, counts in tries)
     for offset, reason in columns.text_rows("owed"):

@@ -78,6 +78,9 @@ class OffsetRows(MutableMapping[int, V]):
     def __contains__(self, offset: Any) -> bool:
         return offset in self._recent or bool(self._columns and self._columns[0].has(offset))
 
+    def has_any(self, offsets: Iterable[int]) -> bool:
+        return bool(self) and any(map(self.__contains__, offsets))
+
     def get(self, offset: int, default: Any = None) -> Any:
         if self._columns and self._columns[0].has(offset):
             return self._make(*[each.get(offset) for each in self._columns])

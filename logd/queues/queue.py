@@ -240,8 +240,8 @@ class Queue(Changes):
             results = _for_jobs(done, frame.settled, frame.results)
             started_ms = _for_jobs(done, frame.settled, frame.started_ms)
             # A child is kept until its report has moved.
-            children = self.state.flows.children.keys()
-            kept = self.config.keep_done.jobs != 0 or not children.isdisjoint(done)
+            children = self.state.flows.children
+            kept = self.config.keep_done.jobs != 0 or children.has_any(done)
             self._do(steps.Settled(wall_ms, done, session.id, results, kept, started_ms))
         if frame.retried:
             self._fail_cancelled((job.offset for job in own(frame.retried)), session, wall_ms)

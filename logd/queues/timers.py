@@ -29,13 +29,6 @@ class Timers:
     def next_due_ms(self) -> int | None:
         return self.by_due.first()[0] if self.by_due.chunks else None
 
-    @property
-    def last_due_ms(self) -> int:
-        return self.by_due.last()[0]
-
-    def first(self) -> Pair:
-        return self.by_due.first()
-
     def add(self, due_ms: int, offset: int) -> None:
         self.by_due.add(due_ms, offset)
         self.by_offset.add(offset, due_ms)

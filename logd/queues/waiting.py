@@ -17,8 +17,9 @@ from typing import Final
 from logd.queues.key_lines import KeyLines, place_of, rank_and_offset
 from logd.queues.key_rate import KeyStarts
 from logd.queues.offset_map import OffsetMap
+from logd.queues.offset_rows import offset_numbers
 from logd.queues.offsets import OffsetSet
-from logd.queues.timers import Timers
+from logd.queues.sorted_pairs import SortedPairs
 
 #: Precedes the rank and offset of every job. Ranks may be negative.
 START: Final = (-(2**63), -1)
@@ -42,8 +43,8 @@ class Waiting:
         self.size_bytes = 0
         self.by_rank: dict[int, OffsetSet] = {}
         #: By rank, the jobs that have a position, sorted by it. They are not in `by_rank`.
-        self._positioned: dict[int, Timers] = {}
-        self.positions: dict[int, int] = {}
+        self.positioned: dict[int, SortedPairs] = {}
+        self.positions = offset_numbers()
         #: The ranks that have jobs.
         self._order: list[int] = []
         self._in_sets = 0
@@ -56,7 +57,7 @@ class Waiting:
         self.key_starts = KeyStarts()
 
     def __len__(self) -> int:
-        return self._in_sets + len(self.positions)
+        return self._in_sets + (len(self.positions) if self.positioned else 0)
 
     def __contains__(self, offset: int) -> bool:
         is_in_set = offset in self.by_rank.get(self.ranks.get(offset), ())
@@ -65,9 +66,10 @@ class Waiting:
     @property
     def nbytes(self) -> int:
         """The memory for keys and positions, without `ranks`, `keys`, `sizes` and bitmaps."""
-        items = len(self.started) + len(self.busy) + len(self.positions)
+        items = len(self.started) + len(self.busy)
         index = self.by_key.entries.nbytes if self.by_key else 0
-        return items * _ITEM_BYTES + index + self.key_starts.nbytes
+        # `positioned` holds the same pairs again.
+        return items * _ITEM_BYTES + 2 * self.positions.nbytes + index + self.key_starts.nbytes
 
     def _by_rank(self, offsets: Sequence[int]) -> Iterable[tuple[int, Sequence[int]]]:
         if not self.ranks.chunks:
@@ -84,12 +86,19 @@ class Waiting:
         if self.sizes.chunks:
             self.size_bytes += self._size_of(ranked)
 
+    def add_positioned(self, rank: int, placed: SortedPairs) -> None:
+        """Begin a rank's jobs with positions. `positions` has them already."""
+        self._open(rank)
+        self.positioned[rank] = placed
+        if self.sizes.chunks:
+            self.size_bytes += self._size_of(offset for _, offset in placed.after(START))
+
     def _open(self, rank: int) -> None:
-        if rank not in self.by_rank and rank not in self._positioned:
+        if rank not in self.by_rank and rank not in self.positioned:
             insort(self._order, rank)
 
     def _close(self, rank: int) -> None:
-        if rank not in self.by_rank and rank not in self._positioned:
+        if rank not in self.by_rank and rank not in self.positioned:
             del self._order[bisect_left(self._order, rank)]
 
     def _size_of(self, offsets: Iterable[int]) -> int:
@@ -112,26 +121,27 @@ class Waiting:
         rank = self.ranks.get(offset)
         if (by_key := self._index()) and self.keys.get(offset):
             by_key.add(rank, self._with_lines([offset]))
-        self._open(rank)
-        self._positioned.setdefault(rank, Timers()).add(position, offset)
+        if rank not in self.positioned:
+            self.add_positioned(rank, SortedPairs())
+        self.positioned[rank].add(position, offset)
         self.positions[offset] = position
         self.size_bytes += self.sizes.get(offset)
 
     def add_to_front(self, offset: int) -> None:
-        placed = self._positioned.get(self.ranks.get(offset))
-        self.add_at(offset, min(placed.next_due_ms or 0, 0) - 1 if placed else -1)
+        placed = self.positioned.get(self.ranks.get(offset))
+        self.add_at(offset, min(placed.first()[0], 0) - 1 if placed else -1)
 
     def add_to_back(self, offset: int, newest: int) -> None:
         """`newest` is the highest offset of any job, so later arrivals come behind this job."""
-        placed = self._positioned.get(self.ranks.get(offset))
-        self.add_at(offset, max(placed.last_due_ms if placed else 0, newest * SPACING) + 1)
+        placed = self.positioned.get(self.ranks.get(offset))
+        self.add_at(offset, max(placed.last()[0] if placed else 0, newest * SPACING) + 1)
 
-    def _remove_positioned(self, offset: int) -> None:
+    def _remove_positioned(self, offset: int, position: int) -> None:
         rank = self.ranks.get(offset)
-        self._positioned[rank].remove(self.positions.pop(offset), offset)
+        self.positioned[rank].remove(position, offset)
         self.size_bytes -= self.sizes.get(offset)
-        if not self._positioned[rank]:
-            del self._positioned[rank]
+        if not self.positioned[rank]:
+            del self.positioned[rank]
             self._close(rank)
 
     def remove(self, offsets: Sequence[int]) -> None:
@@ -149,11 +159,13 @@ class Waiting:
                 self.by_key.serve(rank, zip(some, self.start(some), strict=True))
 
     def _remove_from_ranks(self, offsets: Sequence[int]) -> None:
-        if self.positions:
-            positioned = [offset for offset in offsets if offset in self.positions]
-            offsets = [offset for offset in offsets if offset not in self.positions]
-            for offset in positioned:
-                self._remove_positioned(offset)
+        if self.positioned:
+            positions = {offset: self.positions.get(offset) for offset in offsets}
+            self.positions.discard(offsets)
+            offsets = [offset for offset in offsets if positions[offset] is None]
+            for offset, position in positions.items():
+                if position is not None:
+                    self._remove_positioned(offset, position)
         for rank, some in self._by_rank(offsets):
             ranked = self.by_rank[rank]
             ranked.remove(some)
@@ -165,7 +177,7 @@ class Waiting:
             self.size_bytes -= self._size_of(offsets)
 
     def _in_order(self) -> Iterator[int]:
-        if not self._positioned:
+        if not self.positioned:
             return chain.from_iterable(map(self.by_rank.__getitem__, self._order))
         return (offset for rank in self._order for _, offset in self._of_rank(rank, START[0]))
 
@@ -173,7 +185,7 @@ class Waiting:
         """Position and offset of the jobs of a rank that stand behind a position, in order."""
         ranked = self.by_rank.get(rank, _NO_JOBS).starting_at(max(behind // SPACING + 1, 0))
         in_set = ((offset * SPACING, offset) for offset in ranked)
-        placed = self._positioned.get(rank)
+        placed = self.positioned.get(rank)
         return iter(merge(in_set, placed.after((behind + 1, -1)))) if placed else in_set
 
     def first(self, count: int) -> list[int]:
@@ -199,12 +211,12 @@ class Waiting:
         return [self._count(each) + (0 if each else ahead) for each in priorities]
 
     def _count(self, rank: int) -> int:
-        return len(self.by_rank.get(rank, ())) + len(self._positioned.get(rank, ()))
+        return len(self.by_rank.get(rank, ())) + len(self.positioned.get(rank, ()))
 
     def oldest(self) -> int | None:
         heads = (next(iter(ranked)) for ranked in self.by_rank.values())
         # Of the jobs with a position, the next of each rank stands for all.
-        firsts = (placed.first()[1] for placed in self._positioned.values())
+        firsts = (placed.first()[1] for placed in self.positioned.values())
         return min(chain(heads, firsts), default=None)
 
     # --- keys --------------------------------------------------------------------------------
@@ -240,11 +252,11 @@ class Waiting:
         in_sets = ((rank, at * SPACING, at) for rank, at in map(rank_and_offset, by_key.keyless))
         positioned = (
             (rank, position, offset)
-            for rank in sorted(self._positioned)
-            for position, offset in self._positioned[rank].after(START)
+            for rank in sorted(self.positioned)
+            for position, offset in self.positioned[rank].after(START)
             if not self.keys.get(offset)
         )
-        return iter(merge(in_sets, positioned)) if self._positioned else in_sets
+        return iter(merge(in_sets, positioned)) if self.positioned else in_sets
 
     def busiest_keys(self, count: int) -> list[tuple[int, int]]:
         """For the keys with the most waiting jobs: their number, and the offset of one.

@@ -35,7 +35,8 @@ def steps_to(which, first):
         yield steps.Noted(NOW, tuple(JobNote(at, b"note", "later") for at in offsets))
     elif which is JobState.WAITING:
         yield arrived
-        yield steps.Rescheduled(NOW, offsets, steps.UNCHANGED, 0)
+        yield steps.Rescheduled(NOW, offsets, steps.UNCHANGED, first // BATCH % 2)
+        yield steps.Noted(NOW, tuple(JobNote(at, b"", ("front", "back")[at % 2]) for at in offsets))
     else:
         yield arrived
         yield steps.Leased(NOW, offsets, 1, 1, 1_000, 0)
@@ -119,7 +120,7 @@ def test_a_job_has_no_object_and_is_loaded_without_a_call(which):
         found.append(cost(lambda pieces=pieces: checkpoint.restore(State(), pieces)))
     assert found[1][0] - found[0][0] < more_jobs
     assert found[1][1] - found[0][1] < 100 * more_jobs
-    assert more_jobs < deep.nbytes - shallow.nbytes < 100 * more_jobs
+    assert more_jobs < state_bytes(deep) - state_bytes(shallow) < 100 * more_jobs
 
 
 @pytest.mark.parametrize("compact", [False, True])
