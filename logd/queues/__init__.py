@@ -26,8 +26,9 @@ history     what steps say about a job
 events      what steps say to a reader of events
 workers     who holds which jobs
 checkpoint  the state as named columns, and back; `columns` has their encodings
+job_columns its part for ended jobs, tries, revisions, positions and deduplication ids
 
 `waiting`, `timers`, `ended`, `totals`, `minutes`, `revisions`, `deduplication`, `offset_map` and
-`offsets` are the containers of the state, with `job_ids` and `offset_texts`. The large ones are
-built on `sorted_pairs`, `text_block` and `packing`.
+`offsets` are the containers of the state, with `job_ids`, `offset_texts`, `offset_rows` and
+`pending_dead_letters`. The large ones are built on `sorted_pairs`, `text_block` and `packing`.
 """
