@@ -6,17 +6,13 @@ from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from itertools import compress, takewhile
 
-from logd.queues.sorted_pairs import BELOW_ALL, Chunk, SortedPairs
+from logd.queues.sorted_pairs import BELOW_ALL, SortedPairs
 
 
 class OffsetMap(SortedPairs):
     """A map from offsets to integers. The value 0 stands for no entry."""
 
     __slots__ = ()
-
-    @property
-    def offsets(self) -> list[Chunk]:
-        return self.chunks
 
     def extend(self, offsets: Sequence[int], values: Sequence[int]) -> None:
         """Set ascending offsets, but for values of 0. It is quick if they follow all others."""

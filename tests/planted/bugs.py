@@ -276,9 +276,9 @@ BUGS = (
     ),
     Bug(
         "a-chunk-of-timers-becomes-due-with-its-first-job",
-        "logd/queues/timers.py",
-        "bisect_right(dues, until_ms)",
-        "len(dues) * (dues[0] <= until_ms)",
+        "logd/queues/sorted_pairs.py",
+        "bisect_right(chunk.firsts, first - chunk.first_base)",
+        "len(chunk) * (chunk.pair(0)[0] <= first)",
         simulation("queues.run", "0:50"),
         r"\bearly: ",
     ),

@@ -86,6 +86,7 @@ def small_limits(rng):
         patch.object(jobs, "Timers", partial(jobs.Timers, rng.choice((2, 3)))),
         patch.object(wide_set, "CHUNK_MAX", 3),
         patch.object(key_search, "HEADS_MAX", rng.choice((1, 100))),
+        patch.object(jobs, "TieredIds", partial(jobs.TieredIds, 2)),
         patch.multiple(offsets, PAGE_BITS=4, PAGE=16, _PAGE_BYTES=2),
         patch.object(decisions, "TURN_BYTES", rng.choice((decisions.TURN_BYTES, 500))),
         patch.object(link, "FRAME_JOBS_MAX", rng.choice((2, 100))),
@@ -120,9 +121,8 @@ class World:
             self, SimpleNamespace(uses_append_time=False, queue=config, retention_ms=-1)
         )
         context = LeaderContext("queue", lambda: True, log, self.clock, self.clock)
-        image = SimpleNamespace(
-            topics={log.id.topic_id}, topic_ids={log.topic}, level=CONTROLS_VERSION
-        )
+        level = CONTROLS_VERSION if seed % 3 == 0 else driver.COMPACT_CHECKPOINTS_VERSION
+        image = SimpleNamespace(topics={log.id.topic_id}, topic_ids={log.topic}, level=level)
         self._queues = coordinator.QueueCoordinator(context, lambda: image, self.spawn, _METRICS)
         self._workers, self._led_ms, self._pending = [], [], []
         #: By turn; and by dispatcher, when handlers started.

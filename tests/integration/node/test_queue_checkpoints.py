@@ -1,0 +1,47 @@
+"""How a leader appends a checkpoint while jobs arrive, on both sides of level 18."""
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from logd.metadata.records import METADATA_VERSION
+from logd.runtime.queues import driver, loading
+from logd.testing import run
+from tests.integration.node.test_queue_load import drivers_of, leader_process
+from tests.integration.node.test_queue_service import Raw
+
+
+@pytest.mark.parametrize("is_compact", [True, False])
+def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_compact):
+    on_encoded, writings = driver.QueueDriver._on_encoded, []
+
+    def later(owner, writing, encoding):
+        writings.append(writing)
+        asyncio.get_running_loop().call_later(0.2, on_encoded, owner, writing, encoding)
+
+    monkeypatch.setattr(driver.QueueDriver, "_on_encoded", later)
+    monkeypatch.setattr(
+        driver, "encode_checkpoint", partial(driver.encode_checkpoint, part_bytes=200)
+    )
+    if not is_compact:
+        monkeypatch.setattr(driver, "COMPACT_CHECKPOINTS_VERSION", METADATA_VERSION + 1)
+
+    async def scenario(cluster):
+        raw = await Raw(cluster).create(retention__ms="1000")
+        (leader,) = drivers_of(await leader_process(cluster))
+        queue, jobs = cluster.app().queue("q"), []
+        async with asyncio.timeout(30):
+            while leader.machine is None or not leader.machine.queue.state.checkpoint:
+                jobs.append(queue.job("task", id=f"job-{len(jobs)}", delay=3_600))
+                await queue.add_many(jobs[-1:])
+                await asyncio.sleep(0.1)
+        first, *between, last = writings[0].offsets
+        assert (last - first > len(between) + 1) == is_compact
+        names = {name for name, _ in loading._pieces(leader.partition.view, first, last + 1)}
+        assert any(name.endswith(".frames") for name in names) == is_compact
+        await raw.fail_over()
+        assert all(added.deduplicated for added in await queue.add_many(jobs))
+        assert sum(await raw.counts()) == len(jobs)
+
+    run(scenario, nodes=3)
