@@ -9,6 +9,7 @@ export const Code = {
   OutOfOrderSequence: 14,
   InvalidRequest: 20,
   Unsupported: 21,
+  Overloaded: 26,
   NotAuthorized: 31,
   OutcomeUnknown: 32,
   Config: -1,

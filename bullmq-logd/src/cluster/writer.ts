@@ -44,6 +44,9 @@ export class Writer {
   private producer?: Producer;
   private link?: { channel: Channel; stream: Stream; answer?: Deferred<ProduceResult> };
   private idleTimer?: NodeJS.Timeout;
+  /** The last refusal of the current batch for lack of room, and the attempts that had none. */
+  private refusal?: LogdError;
+  private unrefused = 0;
 
   constructor(
     private readonly topic: Topic,
@@ -137,6 +140,8 @@ export class Writer {
     }, deadlineMs);
     const producer = this.producer;
     const data = encodeBatch(records, bytes, producer);
+    this.unrefused = 0;
+    this.refusal = undefined;
     try {
       const begin = (leader: Leader) => this.write(leader, data);
       const result = await this.topic.atLeader(this.partition, begin, { deadlineMs });
@@ -149,6 +154,7 @@ export class Writer {
         return this.send(batch);
       }
       if (!hasCode(error, Code.Timeout)) throw error;
+      if (this.refusal && !this.unrefused) throw this.refusal;
       const what = `the jobs may or may not be in ${this.topic.name}: ${error.what}`;
       throw new LogdError(Code.OutcomeUnknown, what, "a job with a jobId is safe to add again");
     }
@@ -158,6 +164,7 @@ export class Writer {
     const link = this.link?.channel === channel ? this.link : this.open(channel);
     const { stream } = link;
     link.answer = new Deferred();
+    this.unrefused++;
     const { partition } = this;
     const batch: ProduceBatch = { id: 1, topicId, partition, leaderEpoch: epoch, acks: -1 };
     if (data.length <= PART_BYTES) batch.records = data;
@@ -175,6 +182,10 @@ export class Writer {
     this.link?.stream.cancel(closed());
     const stream = channel.stream("Log.Produce", ({ results }) => {
       for (const result of results) {
+        if (result.error?.code === Code.Overloaded) {
+          this.refusal = errorOf(result.error);
+          this.unrefused--;
+        }
         if (result.error) link.answer?.reject(errorOf(result.error));
         else link.answer?.resolve(result);
       }

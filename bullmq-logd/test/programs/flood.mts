@@ -8,7 +8,7 @@ const job = () => ({ name: "task", data: {}, opts: { jobId: randomUUID().repeat(
 try {
   for (let round = 0; round < 50; round++) await queue.addBulk(Array.from({ length: 100 }, job));
 } catch (error) {
-  console.log(String(error));
+  console.log(JSON.stringify(error));
 }
 await queue.drain();
 await queue.add("task", {});
