@@ -69,6 +69,13 @@ def send_until_refused(node, id_of, accepted):
         assert "queue_memory_full" in dict(admin.describe_quorum().problems)
 
 
+def waiting_once_loaded(node, queue):
+    while True:
+        assert node.alive, node.log_tail()
+        with suppress(LogdError):
+            return queue.counts().waiting
+
+
 @pytest.mark.parametrize("ids", IDS)
 def test_the_sender_is_refused_and_every_accepted_job_runs(tmp_path, cgroup, record_figure, ids):
     enter = "sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs")
@@ -79,7 +86,7 @@ def test_the_sender_is_refused_and_every_accepted_job_runs(tmp_path, cgroup, rec
         record_figure("peak of the filled node, MiB", node.memory_bytes(peak=True) / MIB)
         node.kill()
         node.start()
-        assert queue.counts().waiting == sum(accepted)
+        assert waiting_once_loaded(node, queue) == sum(accepted)
         send_until_refused(node, IDS[ids], accepted)
         total, runs, ran = sum(accepted), bytearray(len(accepted)), count(1)
 
