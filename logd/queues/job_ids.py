@@ -13,7 +13,8 @@ from logd.queues.sorted_pairs import SortedPairs
 
 #: So many ids are kept in dicts, which are several times as quick and as large as packed ids.
 LOOSE_MAX: Final = 16_384
-_LOOSE_BYTES: Final = 220
+#: Without the text of the id.
+_LOOSE_BYTES: Final = 170
 _EMPTY_HASH: Final = blake2s(digest_size=4)
 
 
@@ -87,7 +88,8 @@ class TieredIds(Mapping[bytes, int]):
 
     @property
     def nbytes(self) -> int:
-        return len(self.loose) * _LOOSE_BYTES + self.packed.nbytes
+        newest = next(reversed(self._holders), b"")
+        return len(self.loose) * (_LOOSE_BYTES + len(newest)) + self.packed.nbytes
 
     def __iter__(self) -> Iterator[bytes]:
         return chain(self._holders, self.packed)
