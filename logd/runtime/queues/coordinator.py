@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from logd_wire import BatchHeader, Buffer, verify_produced_batch
@@ -26,7 +27,7 @@ from logd.runtime.queues.driver import LoadListener, QueueDriver
 from logd.runtime.queues.event_reader import EventReader
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.inspection import Inspection
-from logd.runtime.queues.intake import Intake, Unchecked
+from logd.runtime.queues.intake import Intake, Unchecked, is_crowded, is_paced, pauses
 from logd.runtime.queues.job_terms import check_claims
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import (
@@ -196,11 +197,17 @@ class QueueCoordinator:
         if options.placements and self._image().level < CONTROLS_VERSION:
             options.placements = None
         check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
-        if check or partition in self._intake.waiting:
+        ahead = self._incoming(partition) if is_paced(options) else ()
+        if check or partition in self._intake.waiting or (ahead and is_crowded(ahead)):
+            steps = chain(check, pauses(ahead))
             terms = partition, records, header, options, leader_epoch, acks, reply
-            self._intake.add(partition, Unchecked(check, partial(self._append, *terms), reply))
+            self._intake.add(partition, Unchecked(steps, partial(self._append, *terms), reply))
         else:
             self._append(partition, records, header, options, leader_epoch, acks, reply)
+
+    def _incoming(self, partition: Partition) -> dict[Options, None]:
+        driver = self._drivers.running.get((partition.topic, partition.id.partition))
+        return driver.incoming if driver else {}
 
     def _append(  # noqa: PLR0917 (the arguments of `submit`, and what it has read)
         self,

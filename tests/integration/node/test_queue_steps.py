@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from logd_wire import WireRecord, decode_batch
+from logd_wire import WireRecord, decode_batch, encode_batch, job_headers
 from logd_wire.errors import InvalidRecordError
 
 from logd.model.work import JobFailure, JobRetry
@@ -12,6 +12,7 @@ from logd.queues.queue import BULK_MAX, EXPIRED_MAX
 from logd.queues.sessions import EXCUSE_MS
 from logd.runtime.messages.forwarder import TICKS_AT_ONCE
 from logd.runtime.queues import cron, flows, schedules
+from logd.runtime.queues.intake import INCOMING_JOBS_MAX
 from logd.runtime.queues.link import PART_WEIGHT
 from logd.runtime.queues.roles import MOVED_AT_ONCE, SCHEDULES_AT_ONCE
 from tests.integration.jobs.scenes import in_memory
@@ -207,3 +208,26 @@ async def test_a_leader_that_is_late_reads_heartbeats_before_it_ends_a_session(c
         raw.work.submit(raw.frame(window=1, ping=True))
     await stall(2 * EXCUSE_MS)
     assert totals.lost == (not is_alive)
+
+
+@in_memory
+async def test_a_flood_of_jobs_with_ids_arrives_in_steps_and_in_order(cluster):
+    await Queues(cluster).create("q")
+    queues, outcomes = cluster.process.node.broker.queues, []
+    (driver,) = drivers_of(cluster.process)
+    state = (await queues.driver_of(driver.partition)).machine.queue.state
+    ids = [b"%d" % n for n in range(3 * INCOMING_JOBS_MAX)]
+    for first in range(0, len(ids), 512):
+        records = [
+            WireRecord(n, 1, None, b"", [(job_headers.ID, ids[first + n])]) for n in range(512)
+        ]
+        queues.submit(
+            driver.partition, encode_batch(records), driver.leader_epoch, -1, outcomes.append
+        )
+    steps = []
+    async with asyncio.timeout(5):
+        while len(outcomes) < len(ids) // 512:
+            steps.append(sum(options.size for options in driver.incoming))
+            await asyncio.sleep(0.0005)
+    assert max(steps) == INCOMING_JOBS_MAX
+    assert sorted(state.ids, key=state.ids.get) == ids
