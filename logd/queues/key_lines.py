@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final
 
 from logd.queues.offsets import OffsetSet
@@ -130,10 +131,28 @@ class KeyLines:
         rounds = self.rounds_of(rank)
         (rounds.current if is_current else rounds.next).add(offset)
 
-    def serve(self, rank: int, jobs: Iterable[tuple[int, int]]) -> None:
+    def serve(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
         """Remove jobs that are leased in this order. Each uses up the turn of its line."""
-        base, remove, rounds = place_of(rank, 0), self.entries.remove, self.rounds_of(rank)
-        for offset, line in jobs:
+        is_in_round = list(offsets) == list(islice(self.rounds_of(rank).current, len(offsets)))
+        (self._serve_heads if is_in_round else self._serve_each)(rank, offsets, lines)
+        self._drop_if_empty(rank)
+
+    def _serve_heads(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
+        """For heads of the current round, whose bitmaps can be changed in bulk."""
+        base, remove, followers = place_of(rank, 0), self.entries.remove, []
+        for offset, line in zip(offsets, lines, strict=True):
+            start = line << _LINE_SHIFT | base
+            _, above = remove(start | offset)
+            if 0 < (follower := above - start) <= _OFFSET_MASK:
+                followers.append(follower)
+            elif above >> _LINE_SHIFT == line:
+                self._add_head(above)
+        self.rounds[rank].current.remove(offsets)
+        self.rounds[rank].next.update(followers)
+
+    def _serve_each(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
+        base, remove, rounds = place_of(rank, 0), self.entries.remove, self.rounds[rank]
+        for offset, line in zip(offsets, lines, strict=True):
             if not line:
                 self.keyless.discard(base | offset)
                 if rounds.served_keyless:
@@ -150,7 +169,6 @@ class KeyLines:
                     self.blocked.discard(base | offset)
             if above >> _LINE_SHIFT == line:
                 self._add_head(above)
-        self._drop_if_empty(rank)
 
     def behind(self, line: int, rank: int, offset: int) -> tuple[int, int] | None:
         """Rank and offset of the job that follows this one in its line."""

@@ -46,11 +46,10 @@ class KeySearch:
             self._unblock_all(lines)
         if self.is_cut_short:
             return []
-        if not (self._per_key or self._starts_max):
-            # Within the current round of the first rank, only heads are next.
-            first = list(islice(self._candidates(lines), count))
-            if len(first) == count and first[-1][:2] == first[0][:2]:
-                return [each[3] for each in first]
+        if not (self._per_key or self._starts_max or self._has_keyless(lines)):
+            current = lines.rounds[lines.ranks[0]].current
+            if len(current) >= count:
+                return list(islice(current, count))
         return self._search(lines, count)
 
     def _unblock_all(self, lines: KeyLines) -> None:
@@ -60,8 +59,11 @@ class KeySearch:
         if not lines.blocked:
             lines.blocked_under = self._per_key, self._starts_max
 
+    def _has_keyless(self, lines: KeyLines) -> bool:
+        return bool(lines.keyless or self._waiting.positions)
+
     def _candidates(self, lines: KeyLines) -> Iterator[_Candidate]:
-        if lines.keyless or self._waiting.positions:
+        if self._has_keyless(lines):
             return iter(merge(self._heads(lines), self._keyless(lines)))
         return self._heads(lines)
 

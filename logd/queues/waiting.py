@@ -156,7 +156,7 @@ class Waiting:
         self._remove_from_ranks(offsets)
         if self.by_key:
             for rank, some in self._by_rank(offsets):
-                self.by_key.serve(rank, zip(some, self.start(some), strict=True))
+                self.by_key.serve(rank, some, self.start(some))
 
     def _remove_from_ranks(self, offsets: Sequence[int]) -> None:
         if self.positioned:

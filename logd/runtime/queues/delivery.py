@@ -116,7 +116,26 @@ class JobReader:
             with contextlib.suppress(LogdError):
                 if len(run := _run_of(view, offsets)) >= RUN_JOBS_MIN:
                     return encode_batch(run, base_offset=offsets[0]), len(run)
+        if len(offsets) > _SCATTERED_INLINE_MAX and list(offsets) != sorted(offsets):
+            with contextlib.suppress(LogdError):
+                if records := self._gathered(view, offsets):
+                    return frame_of(records)
         return frame_of(self.read(view, offsets))
+
+    def _gathered(self, view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
+        """The records of about one frame, read in the order of the log; none if they are too large.
+
+        Keys that take turns alternate between batches, which would each be read again and again.
+        """
+        some = offsets[: FRAME_BYTES // _bytes_of(next(self.read(view, offsets[:1])))]
+        found, room = {}, 2 * FRAME_BYTES
+        for each in self.read(view, sorted(some)):
+            # A copy does not keep its batch alive.
+            record = WireRecord(each.offset, each.timestamp, each.key, each.value, each.headers)
+            found[record.offset], room = record, room - _bytes_of(record)
+            if room < 0:
+                return []
+        return [found[offset] for offset in some]
 
     def read(self, view: LogView, offsets: Sequence[int]) -> Iterator[RecordView]:
         """The records in the given order; on a reader thread. Raises LogdError."""
@@ -142,6 +161,12 @@ class JobReader:
                 if offset not in kept:
                     raise DataLossError(f"{self._partition.name} has no record at offset {offset}")
             yield kept[offset]
+
+
+def _bytes_of(record: RecordView) -> int:
+    """Roughly, and never 0."""
+    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
+    return 8 + len(record.key or b"") + len(record.value or b"") + headers
 
 
 def _run_of(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
