@@ -106,7 +106,10 @@ class Clients:
 
     def _new_job(self, node):
         policy = node.policy if node.parent else None
-        job = self._queues[node.queue].job("work", {"tag": node.tag}, id=node.id, on_failure=policy)
+        # An id has to choose the partition.
+        key = str(node.tag)[-1] if self._simulation.has_keys and not node.id else None
+        queue = self._queues[node.queue]
+        job = queue.job("work", {"tag": node.tag}, id=node.id, key=key, on_failure=policy)
         return job.after(*map(self._new_job, node.children))
 
     async def _send(self, rng):

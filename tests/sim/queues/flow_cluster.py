@@ -76,6 +76,9 @@ class Simulation:
         common = {"queue": "true", "segment.bytes": str(plan.segment_bytes)}
         if not self._is_all_kept:
             common["retention.ms"] = rng.choice(("500", "2000"))
+        self.has_keys = seed % 3 == 2
+        if self.has_keys:
+            common |= {"queue.fair": "true", "queue.rate_per_key": "5/100ms", "queue.per_key": "2"}
         keep_failed = {"queue.keep_failed": rng.choice(("0", "2", "1s", "100"))}
         self._settings = {
             "left": common | {"queue.keep_done": "0"},
