@@ -41,7 +41,7 @@ from logd.runtime.queues.roles import (
     level_of,
     produced_roles,
 )
-from logd.runtime.queues.state_budget import UNLIMITED, StateBudget
+from logd.runtime.queues.state_budget import UNLIMITED, StateBudget, expected_bytes
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
 from logd.runtime.records.outcomes import Duplicates, OnOutcome, ProduceOutcome
@@ -231,10 +231,11 @@ class QueueCoordinator:
             check_claims(driver.machine.queue.state.deduplication, options)
         state = driver.machine.queue.state if driver and driver.machine else None
         self.budget.check(partition, state, options)
+        size_bytes = expected_bytes(options)
 
         def appended(outcome: ProduceOutcome | LogdError) -> None:
             incoming.pop(options, None)
-            self.budget.incoming -= options.size
+            self.budget.incoming_bytes -= size_bytes
             if isinstance(outcome, LogdError) or not (options.may_have_duplicates and acks):
                 reply(outcome)
             else:
@@ -249,7 +250,7 @@ class QueueCoordinator:
         except LogdError:
             del incoming[options]
             raise
-        self.budget.incoming += options.size
+        self.budget.incoming_bytes += size_bytes
 
     def _check_roles(
         self, partition: Partition, records: Buffer, options: Options, admit: Admit | None

@@ -31,10 +31,10 @@ _SENDERS_PERCENT: Final = 90
 _SMALL_PERCENT: Final = 1
 #: Of the senders' limit, as in the alert LogdQueueMemoryRunsOut.
 _LOW_PERCENT: Final = 70
-#: What an accepted job counts until its batch is answered.
 _INCOMING_JOB_BYTES: Final = 64
-#: Between two ticks, a batch has its partition measured again after so much `State.work`.
-_WORK_UNMEASURED_MAX: Final = 1_000
+#: More than a state grows by with one unit of `State.work`. Between two ticks, a partition is
+#: measured again only if it may have used up the room that was left.
+_BYTES_PER_WORK_MAX: Final = 4_096
 _WARNING_INTERVAL_MS: Final = 60_000
 _SETTING: Final = "limits.queue_state_bytes"
 _REMEDY: Final = f"work off or purge jobs, also done and failed ones, or raise {_SETTING}"
@@ -43,6 +43,11 @@ _REMEDY: Final = f"work off or purge jobs, also done and failed ones, or raise {
 def is_over_budget(error: LogdError) -> bool:
     """Whether this is the budget's refusal, which may come from another node."""
     return isinstance(error, OverloadedError) and _SETTING in (error.hint or "")
+
+
+def expected_bytes(batch: Options) -> int:
+    """What a batch counts until its jobs are in a state."""
+    return batch.size * _INCOMING_JOB_BYTES + sum(map(len, batch.ids))
 
 
 class _Measured(NamedTuple):
@@ -60,12 +65,12 @@ class StateBudget:
         self._has_peers = has_peers
         self._clock = clock
         self._measured: dict[State, _Measured] = {}
-        #: The jobs that each partition has taken since its state was last loaded.
+        #: The bytes that each partition has taken since its state was last loaded.
         self._unseen: WeakKeyDictionary[Partition, int] = WeakKeyDictionary()
         self._next_warning_ms = 0
         self.used_bytes = self.refusals = 0
-        #: The jobs of the batches that are accepted and not answered. The caller counts them.
-        self.incoming = 0
+        #: `expected_bytes` of the batches that are accepted and not answered. The caller counts.
+        self.incoming_bytes = 0
 
     @property
     def _share_bytes(self) -> int:
@@ -104,8 +109,8 @@ class StateBudget:
         if state is None or state not in self._measured:
             self._check_unloaded(partition, batch, limit)
             return
-        size = self.measure(state, _WORK_UNMEASURED_MAX)
-        used = self.used_bytes + self.incoming * _INCOMING_JOB_BYTES
+        size = self.measure(state, max(limit - self.used_bytes, 0) // _BYTES_PER_WORK_MAX)
+        used = self.used_bytes + self.incoming_bytes
         if used < limit or (urgency := urgency_of(batch, state)) is Urgency.ESSENTIAL:
             return
         has_reserve = urgency is Urgency.AWAITED or self._is_small(size)
@@ -118,9 +123,9 @@ class StateBudget:
     def _check_unloaded(self, partition: Partition, batch: Options, limit: int) -> None:
         """Its size is unknown, so it takes only as much as a small partition holds."""
         taken = self._unseen.get(partition, 0)
-        if self.used_bytes >= limit or not self._is_small(taken * _INCOMING_JOB_BYTES):
+        if self.used_bytes >= limit or not self._is_small(taken):
             raise not_open_yet(partition.name)
-        self._unseen[partition] = taken + batch.size
+        self._unseen[partition] = taken + expected_bytes(batch)
 
     def _refusal(self, partition: Partition, limit: int) -> OverloadedError:
         error = OverloadedError(

@@ -53,7 +53,7 @@ async def test_health_warns_before_the_refusal_and_a_purge_makes_room(cluster):
     assert await problems(cluster) == ["queue_memory_full"]
     await queue.purge()
     await add_some(queue, rng)
-    assert (await problems(cluster), budget_of(cluster).incoming) == ([], 0)
+    assert (await problems(cluster), budget_of(cluster).incoming_bytes) == ([], 0)
 
 
 @in_memory(config=SMALL)
