@@ -121,7 +121,8 @@ class World:
             self, SimpleNamespace(uses_append_time=False, queue=config, retention_ms=-1)
         )
         context = LeaderContext("queue", lambda: True, log, self.clock, self.clock)
-        level = CONTROLS_VERSION if seed % 3 == 0 else driver.COMPACT_CHECKPOINTS_VERSION
+        is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
+        level = CONTROLS_VERSION if is_old else driver.COMPACT_CHECKPOINTS_VERSION
         image = SimpleNamespace(topics={log.id.topic_id}, topic_ids={log.topic}, level=level)
         self._queues = coordinator.QueueCoordinator(context, lambda: image, self.spawn, _METRICS)
         self._workers, self._led_ms, self._pending = [], [], []
