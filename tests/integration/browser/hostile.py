@@ -52,6 +52,8 @@ async def _add_framed_records(admin, producer):
 
 
 async def _add_jobs(app):
+    fair = app.queue("exports", fair=True)
+    await fair.add_many(fair.job(NAME, key=key) for key in (TEXT, PRINTABLE))
     queue = app.queue("emails")
 
     @queue.task(name=NAME, attempts=1)

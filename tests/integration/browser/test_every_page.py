@@ -34,6 +34,7 @@ PAGES = {
     "/groups/billing": True,
     f"/groups/{QUOTED}/seek?to=end": True,
     "/queues": True,
+    "/queues/exports": True,
     "/queues/emails?state=failed": True,
     "/queues/emails/failures": True,
     f"/queues/emails/jobs/failed%20{QUOTED}": True,
