@@ -15,6 +15,24 @@ from logd.queues.steps import UNCHANGED, JobState
 class Changes(Decisions):
     """The part of `Queue` that operators and movers call."""
 
+    def count(self, which: JobState) -> int:
+        state = self.state
+        match which:
+            case JobState.WAITING:
+                return len(state.waiting)
+            case JobState.LEASED:
+                return state.leased
+            case JobState.DELAYED:
+                return len(state.timers)
+            case JobState.HELD:
+                return len(state.flows.held)
+            case _:
+                return len(state.ended(which))
+
+    def droppable(self, which: JobState) -> int:
+        """How many jobs a purge of this state removes."""
+        return self.count(which) - len(chains.spared(self.state, which))
+
     def move(self, step: steps.Moving | steps.Moved) -> None:
         """Begin or end a move. Nothing else changes its jobs in between."""
         self._do(step)

@@ -110,6 +110,10 @@ class Decisions:
     def _reply(self, session: Session) -> Reply:
         return self._replies.get(session) or self._replies.setdefault(session, Reply())
 
+    def pass_over(self, end_offset: int) -> None:
+        """The next batch holds no jobs, and ends here."""
+        self.state.seen_end = max(self.state.seen_end, end_offset)
+
     def checkpointed(self, offset: int) -> None:
         """All parts of a checkpoint are committed; the next turn points to it."""
         self.state.checkpoint = offset

@@ -30,7 +30,7 @@ from logd.model.work import (
     WorkRequest,
     reports_to_log,
 )
-from logd.queues import chains, open_flows, steps
+from logd.queues import open_flows, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
@@ -144,10 +144,6 @@ class Queue(Changes):
             if options.is_forwarded:
                 refused = without_room(state, self.config, range(first, end))
                 self._fail(_too_many(refused), wall_ms, forwards=False)
-
-    def pass_over(self, end_offset: int) -> None:
-        """The next batch holds no jobs, and ends here."""
-        self.state.seen_end = max(self.state.seen_end, end_offset)
 
     # --- workers -----------------------------------------------------------------------------
 
@@ -313,24 +309,6 @@ class Queue(Changes):
         return 0 <= self.config.losses_max <= self.state.tries.get(offset, NO_TRIES).losses + 1
 
     # --- states ------------------------------------------------------------------------------
-
-    def count(self, which: JobState) -> int:
-        state = self.state
-        match which:
-            case JobState.WAITING:
-                return len(state.waiting)
-            case JobState.LEASED:
-                return state.leased
-            case JobState.DELAYED:
-                return len(state.timers)
-            case JobState.HELD:
-                return len(state.flows.held)
-            case _:
-                return len(state.ended(which))
-
-    def droppable(self, which: JobState) -> int:
-        """How many jobs a purge of this state removes."""
-        return self.count(which) - len(chains.spared(self.state, which))
 
     def drop(self, which: JobState, at_most: int) -> int:
         """Remove the first jobs of a state other than leased, up to `BULK_MAX`."""
