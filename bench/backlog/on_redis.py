@@ -48,7 +48,7 @@ def restart(kind: str, server: Running, jobs: int) -> Figures:
     orders = processes.folder / "orders"
     orders.write_text(f"open backlog\n{kind} backlog {jobs}\nclose\n")
     with orders.open() as lines:
-        command = [npm.NODE, str(SCRIPT), str(npm.PACKAGE), "redis", server.address]
+        command = [str(npm.NODE), str(SCRIPT), str(npm.PACKAGE), "redis", server.address]
         sender = subprocess.Popen(command, stdin=lines, stdout=subprocess.DEVNULL)
     figures |= watch_filling(sender, partial(_ask, port, b"SET neighbour x"))
     return figures | {"filled_bytes": peak(), "full_s": restart_s(jobs), "loaded_bytes": peak()}

@@ -17,7 +17,7 @@ _HOUR_MS, _MONTH_MS = 3_600_000, 30 * 86_400_000
 _PRIME = 1_000_000_007
 
 
-def _job(kind: str, number: int) -> ProducerRecord[bytes, bytes]:
+def _job(kind: str, number: int) -> ProducerRecord[bytes | str, bytes | str]:
     value = b'{"user_id":%d,"email":"alice@example.com"}' % number
     headers = [(job_headers.NAME, b"coroutine")]
     if kind == "keys":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sized
 from itertools import islice
 from typing import Final, Protocol, TypeVar
 
@@ -48,7 +48,8 @@ def state_bytes(state: Jobs) -> int:
 
 def _of_flows(state: Jobs) -> int:
     flows, known = state.flows, state.dependencies
-    objects = (known.families, known.ties, known.terms, known.doomed, *state.forwards.owed.values())
+    objects: list[Sized] = [known.families, known.ties, known.terms, known.doomed]
+    objects += state.forwards.owed.values()
     return (
         _sampled(flows.parents, lambda parent: _PARENT_BYTES + _CHILD_BYTES * len(parent.policies))
         + _ENTRY_BYTES * len(flows.children)
