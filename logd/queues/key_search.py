@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush, merge
 from itertools import groupby, islice
 from operator import itemgetter
@@ -70,7 +70,8 @@ class KeySearch:
     def _heads(self, lines: KeyLines) -> Iterator[_Candidate]:
         for rank in lines.ranks:
             both = lines.rounds[rank].current, lines.rounds[rank].next
-            for number, offsets in enumerate(both if self._fair else [merge(*both)]):
+            rounds: Iterable[Iterable[int]] = both if self._fair else [merge(*both)]
+            for number, offsets in enumerate(rounds):
                 for offset in offsets:
                     yield rank, number, offset * SPACING, offset
 

@@ -275,6 +275,14 @@ BUGS = (
         r"\bout-of-order: ",
     ),
     Bug(
+        "keys-take-no-turns",
+        "logd/queues/key_search.py",
+        "config.uses_keys, config.fair",
+        "config.uses_keys, False",
+        simulation("queues.run", "0:50"),
+        r"\bunfair: ",
+    ),
+    Bug(
         "a-chunk-of-timers-becomes-due-with-its-first-job",
         "logd/queues/sorted_pairs.py",
         "bisect_right(chunk.firsts, first - chunk.first_base)",
