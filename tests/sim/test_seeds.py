@@ -67,7 +67,7 @@ SAMPLE = {
     "groups": (2, 4, 5, 6, 12, 32, FEW_FROM),
     "concurrent": (2, 4, 6),
     "queues": range(30),
-    "queue nodes": (0, 6, 16, 19),
+    "queue nodes": (0, 6, 8, 20),
     "flows": (0, FEW_FROM + 100_319),
     "quorum": (*range(10), FEW_FROM, FEW_FROM + 1),
     "raft": range(130),
