@@ -17,7 +17,7 @@ from logd.queues.state import State
 from logd.queues.steps import JobState
 from logd.queues.totals import Totals
 from logd.queues.waiting import START
-from logd.queues.work import NO_TRIES
+from logd.queues.work import NO_TRIES, Tries
 
 #: A place in the order of a state: the sort key and the offset of a job.
 Cursor = tuple[int, int]
@@ -112,7 +112,8 @@ def describe(state: State, offset: int) -> JobDescription:
 
 
 def _described(state: State, which: JobState, offset: int, due_ms: int) -> JobDescription:
-    job = JobDescription(offset, which, *state.tries.get(offset, NO_TRIES), due_ms)
+    tries: Tries = state.tries.get(offset, NO_TRIES)
+    job = JobDescription(offset, which, *tries, due_ms)
     job.parent_note = open_flows.parent_note(state, offset)
     job.progress = state.progress.get(offset, b"")
     job.priority, job.cancelled = state.priorities.get(offset), offset in state.cancelled
