@@ -15,6 +15,8 @@ from logd.queues.sorted_pairs import SortedPairs
 LOOSE_MAX: Final = 16_384
 #: Without the text of the id.
 _LOOSE_BYTES: Final = 170
+#: Fewer ids are packed more quickly one by one.
+_BULK_MIN: Final = 4
 _EMPTY_HASH: Final = blake2s(digest_size=4)
 
 
@@ -64,10 +66,23 @@ class JobIds(Mapping[bytes, int]):
         self.by_offset[offset] = job_id
         return offset
 
+    def claim_all(self, ids: Sequence[bytes], offsets: Sequence[int]) -> list[int]:
+        """`claim` for many ids that differ from each other."""
+        new, holders = dict(zip(offsets, ids, strict=True)), {}
+        pairs = zip(list(map(hash_of, ids)), offsets, strict=True)
+        for hashed, offset in self.by_hash.add_distinct(pairs):
+            if (holder := self.holder_of(new[offset])) is None:
+                self.by_hash.add(hashed, offset)
+            else:
+                holders[offset] = holder
+                del new[offset]
+        self.by_offset.extend(new.items())
+        return [holders.get(offset, offset) for offset in offsets]
+
     def discard(self, offsets: Iterable[int]) -> None:
-        for offset in offsets if self.by_hash.chunks else ():
-            if (job_id := self.by_offset.pop(offset, None)) is not None:
-                self.by_hash.remove(hash_of(job_id), offset)
+        if self.by_hash.chunks:
+            gone = self.by_offset.pop_all(offsets)
+            self.by_hash.remove_all([(hash_of(job_id), at) for at, job_id in gone.items()])
 
 
 class TieredIds(Mapping[bytes, int]):
@@ -108,6 +123,15 @@ class TieredIds(Mapping[bytes, int]):
             return holder
         self._holders[job_id], self.loose[offset] = offset, job_id
         return offset
+
+    def claim_all(self, ids: Sequence[bytes], offsets: Sequence[int]) -> list[int]:
+        """`claim` for each job in turn. A job with an empty id is its own holder."""
+        if len(ids) >= _BULK_MIN and len(self.loose) >= self._loose_max:
+            are_distinct = all(ids) and len(set(ids)) == len(ids)
+            if are_distinct and self._holders.keys().isdisjoint(ids):
+                return self.packed.claim_all(ids, offsets)
+        claim, jobs = self.claim, zip(ids, offsets, strict=True)
+        return [claim(job_id, offset) if job_id else offset for job_id, offset in jobs]
 
     def discard(self, offsets: Sequence[int]) -> None:
         for offset in offsets if self.loose else ():

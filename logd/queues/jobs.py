@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
+from operator import sub
 from typing import Any, Final
 
 from logd.model.work import Placement
@@ -152,8 +153,7 @@ class Jobs:
 
     def _claim_ids(self, offsets: Sequence[int], ids: Sequence[bytes]) -> list[bool]:
         """Whether each record is a new job."""
-        claim, jobs = self.ids.claim, zip(offsets, ids, strict=True)
-        distances = [offset - claim(job_id, offset) if job_id else 0 for offset, job_id in jobs]
+        distances = list(map(sub, offsets, self.ids.claim_all(ids, offsets)))
         self.work += INDEX_WORK * len(ids)
         self.totals.deduplicated += len(ids) - distances.count(0)
         self._note_duplicates(offsets, distances)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, MutableMapping
 from functools import partial
-from itertools import chain, groupby
+from itertools import chain, groupby, islice
 from typing import Any, Final
 
 from logd.queues.packing import handed_over
@@ -60,10 +60,18 @@ class OffsetTexts(MutableMapping[int, bytes]):
 
     def __setitem__(self, offset: int, text: bytes) -> None:
         if found := self._find(offset):
-            self._remove(*found)
+            self._remove(found[0], 1 << found[1])
         self._recent[offset] = text
         if len(self._recent) >= self._block_max:
             self._pack_recent()
+
+    def extend(self, texts: Iterable[tuple[int, bytes]]) -> None:
+        """Add the texts of offsets that have none."""
+        rest = iter(texts)
+        while some := dict(islice(rest, max(self._block_max - len(self._recent), 1))):
+            self._recent |= some
+            if len(self._recent) >= self._block_max:
+                self._pack_recent()
 
     def __delitem__(self, offset: int) -> None:
         self.pop(offset)
@@ -72,17 +80,35 @@ class OffsetTexts(MutableMapping[int, bytes]):
         """As a dict's. The inherited method would search twice."""
         if found := self._find(offset):
             text = self._blocks[found[0]].text(found[1])
-            self._remove(*found)
+            self._remove(found[0], 1 << found[1])
             return text
         recent = self._recent
         return recent.pop(offset) if default is _REQUIRED else recent.pop(offset, default)
 
+    def pop_all(self, offsets: Iterable[int]) -> dict[int, bytes]:
+        """Remove and return the texts of those offsets that have one, a block at a time."""
+        left, recent = sorted(offsets), self._recent
+        texts = {offset: recent.pop(offset) for offset in left if offset in recent}
+        start = 0
+        while start < len(left) and self._lasts and left[start] <= self._lasts[-1]:
+            index = bisect_left(self._lasts, left[start])
+            end = bisect_right(left, self._lasts[index], start)
+            block, removed, rows = self._blocks[index], self._removed[index], 0
+            for offset in left[start:end]:
+                if (row := block.row_of(offset)) >= 0 and not removed >> row & 1:
+                    texts[offset] = block.text(row)
+                    rows |= 1 << row
+            self._remove(index, rows)
+            start = end
+        return texts
+
     def _rows_left(self, index: int) -> int:
         return len(self._blocks[index].offsets) - self._removed[index].bit_count()
 
-    def _remove(self, index: int, row: int) -> None:
-        self._removed[index] |= 1 << row
-        self._in_blocks -= 1
+    def _remove(self, index: int, rows: int) -> None:
+        """`rows` has a bit for each row that goes."""
+        self._removed[index] |= rows
+        self._in_blocks -= rows.bit_count()
         left = self._rows_left(index)
         # The first block is usually being worked off, so packing it again would be wasted.
         if not left or (index and 4 * left <= len(self._blocks[index].offsets)):

@@ -161,11 +161,40 @@ class SortedPairs:
         self._insert(index, row, first, second)
         return is_known
 
+    def add_distinct(self, pairs: Iterable[Pair]) -> list[Pair]:
+        """Add each pair whose first number is not in the set yet, and return the others.
+
+        The usual case, inside a chunk with room, is inlined: calls would double its time.
+        """
+        chunks, lasts, others = self.chunks, self._lasts, []
+        for first, second in pairs:
+            index = bisect_left(lasts, first)
+            if index == len(lasts):
+                self.add(first, second)
+                continue
+            chunk = chunks[index]
+            firsts, distance = chunk.firsts, first - chunk.first_base
+            row = bisect_left(firsts, distance)
+            if firsts[row] == distance:
+                others.append((first, second))
+            elif row and chunk.snapshots == self._snapshots and len(firsts) < self._chunk_max:
+                try:
+                    chunk.seconds.insert(row, second - chunk.second_base)
+                except OverflowError:
+                    self._repack(index, row, [first], [second])
+                else:
+                    firsts.insert(row, distance)
+                    self._size += 1
+                    self._bytes += firsts.itemsize + chunk.seconds.itemsize
+            else:
+                self._insert(index, row, first, second)
+        return others
+
     def extend(self, firsts: Sequence[int], seconds: Sequence[int]) -> None:
         """Add sorted pairs that are not in the set. It is quick if they follow all others."""
         chunks, most = self.chunks, self._chunk_max
         if firsts and chunks and (firsts[0], seconds[0]) < self.last():
-            for first, second in zip(firsts, seconds, strict=True):
+            for first, second in self.add_distinct(zip(firsts, seconds, strict=True)):
                 self.add(first, second)
             return
         room = max(most - len(chunks[-1]), 0) if chunks else 0
@@ -181,6 +210,23 @@ class SortedPairs:
         if chunk is None or row == len(chunk.firsts) or chunk.pair(row) != (first, second):
             raise KeyError((first, second))
         self._delete(index, row, 1)
+
+    def remove_all(self, pairs: Iterable[Pair]) -> None:
+        """Remove pairs that are in the set. The usual case is inlined, as in `add_distinct`."""
+        chunks, lasts, small = self.chunks, self._lasts, self._chunk_max // 4
+        for first, second in pairs:
+            index = bisect_left(lasts, first)
+            chunk = chunks[index]
+            firsts, seconds = chunk.firsts, chunk.seconds
+            row = bisect_left(firsts, first - chunk.first_base)
+            if chunk.second_base + seconds[row] != second:
+                self.remove(first, second)
+            elif chunk.snapshots == self._snapshots and row < len(firsts) - 1 > small:
+                del firsts[row], seconds[row]
+                self._size -= 1
+                self._bytes -= firsts.itemsize + seconds.itemsize
+            else:
+                self._delete(index, row, 1)
 
     def pop(self, count: int) -> list[int]:
         """Remove the lowest pairs, and return their second numbers. Raises IndexError."""

@@ -99,6 +99,26 @@ def test_ids_are_exact_although_hashes_collide(loose_max):
         assert len(real.packed.by_hash) == len(real.packed)
 
 
+@pytest.mark.parametrize("loose_max", [0, 3])
+def test_ids_that_come_and_go_in_batches_are_exact_and_leave_snapshots_alone(loose_max):
+    rng, real, model = random.Random(1), TieredIds(loose_max), {}
+    index = real.packed.by_hash = SortedPairs(8)
+    real.packed.by_offset = OffsetTexts(8)
+    known = [*TWINS, b"", *(b"%d" % number for number in range(60))]
+    for first in range(0, 60_000, 200):
+        ids = rng.choice((rng.sample, rng.choices))(known, k=rng.randrange(20))
+        jobs = dict(enumerate(ids, first))
+        before, snapshot = list(index.columns()), index.columns()
+        holders = [model.setdefault(text, at) if text else at for at, text in jobs.items()]
+        assert real.claim_all(ids, list(jobs)) == holders
+        real.discard([model.pop(gone, first - 1) for gone in rng.sample(known, 12)])
+        assert real == model and list(snapshot) == before
+        pairs = sorted((hash_of(text), at) for at, text in real.packed.by_offset.items())
+        assert list(index.after((-1, 0))) == pairs and len(index) == len(real.packed)
+    real.discard(list(model.values()))
+    assert real.nbytes == 0
+
+
 def test_scattered_survivors_do_not_keep_the_memory_of_their_neighbours():
     rng, ids = random.Random(1), TieredIds(0)
     for offset in range(20_000):
