@@ -57,8 +57,11 @@ COMPACT_CHECKPOINTS_VERSION: Final = 18
 CHECKPOINT_WORK: Final = 400_000
 _COMPACT_BYTES_PER_WORK: Final = 48
 _PLAIN_BYTES_PER_WORK: Final = 8
+#: A queue that is unchanged for so long has time to spare: less work makes a compact one due.
+_QUIET_MS: Final = 150
+_QUIET_BYTES_PER_WORK: Final = 256
 #: A compact checkpoint has one part in flight, and one more for so many bytes of state.
-_STATE_BYTES_PER_PART: Final = 12 * MIB
+_STATE_BYTES_PER_PART: Final = 6 * MIB
 _PARTS_IN_FLIGHT_MAX: Final = 16
 _LOG_BYTES_PER_WORK: Final = 256
 #: A queue that has changed makes a checkpoint at least this often, so that retention can go on.
@@ -85,6 +88,9 @@ class _SinceCheckpoint:
     log_bytes: int = 0
     under_way: bool = False
     follows_purge: bool = False
+    #: The latest `State.work`, and when a tick first saw it.
+    seen_work: int = 0
+    changed_ms: int = 0
 
 
 @dataclass(slots=True)
@@ -366,6 +372,8 @@ class QueueDriver(Leadership[Dispatcher]):
         if machine.queue.state.flows.queues or machine.queue.state.dependencies.queues:
             self._notice_deleted_queues(machine)
         self._watch.changed(machine.queue)
+        if (work := machine.queue.state.work) != self._since.seen_work:
+            self._since.seen_work, self._since.changed_ms = work, now_ms
         due_ms = self._checkpoint_due_ms(machine.queue.state)
         if machine.purged_ms is not None and not self._since.under_way:
             due_ms = machine.purged_ms + _AFTER_PURGE_MS
@@ -415,9 +423,14 @@ class QueueDriver(Leadership[Dispatcher]):
             return None
         work = state.work - since.work + since.log_bytes // _LOG_BYTES_PER_WORK
         bytes_per_work = _COMPACT_BYTES_PER_WORK if self._is_compact else _PLAIN_BYTES_PER_WORK
-        if work >= CHECKPOINT_WORK and work >= state_bytes(state) // bytes_per_work:
-            return since.at_ms
-        return since.at_ms + self._checkpoint_interval_ms()
+        by_age_ms = since.at_ms + self._checkpoint_interval_ms()
+        if work >= CHECKPOINT_WORK:
+            size = state_bytes(state)
+            if work >= size // bytes_per_work:
+                return since.at_ms
+            if self._is_compact and work >= size // _QUIET_BYTES_PER_WORK:
+                return min(since.changed_ms + _QUIET_MS, by_age_ms)
+        return by_age_ms
 
     def _checkpoint_interval_ms(self) -> int:
         retention_ms = self.partition.config.retention_ms

@@ -45,3 +45,23 @@ def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_c
         assert sum(await raw.counts()) == len(jobs)
 
     run(scenario, nodes=3)
+
+
+def test_a_large_queue_makes_a_checkpoint_when_a_flood_ends(monkeypatch):
+    monkeypatch.setattr(driver, "CHECKPOINT_WORK", 100)
+    monkeypatch.setattr(driver, "state_bytes", lambda state: 200 * state.work)
+
+    async def scenario(cluster):
+        await Raw(cluster).create()
+        (leader,) = drivers_of(await leader_process(cluster))
+        queue = cluster.app().queue("q")
+        for batch in range(30):
+            await queue.add_many([queue.job("task", id=f"{batch}-{n}") for n in range(20)])
+            await asyncio.sleep(0.03)
+        state = leader.machine.queue.state
+        assert not state.checkpoint
+        async with asyncio.timeout(2):
+            while not state.checkpoint:
+                await asyncio.sleep(0.1)
+
+    run(scenario, nodes=3)
