@@ -191,3 +191,15 @@ async def test_listing_keys_needs_a_queue_that_counts_them_a_limit_and_the_right
     assert await reader.busiest_keys() == [KeyCount(b"a", 1)]
     with pytest.raises(AuthError, match="may not READ"):
         await sender.busiest_keys()
+
+
+@pytest.mark.parametrize("option", [{"fair": True}, {"per_key": 1}, {"rate_per_key": "1/s"}])
+@in_memory
+async def test_the_first_option_for_keys_warns_once_of_a_backlog(cluster, caplog, option):
+    await add(cluster.app().queue("q"), a=3)
+    await cluster.app().queue("empty").counts()
+    for name in ("q", "empty"):
+        for options in ({"fair": False, "per_key": -1}, option, option, {"per_key": 2}):
+            await cluster.app().queue(name, **options).counts()
+    (warning,) = (each for each in caplog.messages if "without a key" in each)
+    assert f"queue q applies queue.{next(iter(option))} to" in warning and "(3)" in warning

@@ -51,10 +51,11 @@ from logd_client.values import (
 )
 
 if TYPE_CHECKING:
-    from logd_client._engine.admin import access_admin, group_admin
+    from logd_client._engine.admin import access_admin, group_admin, key_settings
 else:
     access_admin = deferred.module("logd_client._engine.admin.access_admin")
     group_admin = deferred.module("logd_client._engine.admin.group_admin")
+    key_settings = deferred.module("logd_client._engine.admin.key_settings")
 
 logger = logging.getLogger("logd.client.admin")
 
@@ -146,7 +147,7 @@ class AdminEngine:
         if assignment is not None:
             assign_last(request, assignment)
         with explained(request):
-            return topic_info((await self.calls.change_once(methods.ALTER_TOPIC, request)).topic)
+            return await key_settings.alter(self.calls, self.cluster, self.clock, self.rng, request)
 
     async def describe_topics(
         self,

@@ -1,0 +1,73 @@
+"""Warns of the backlog to which a queue's first setting for keys does not apply."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping
+from typing import Final
+
+from logd_proto.v1 import admin_pb2
+from logd_wire.errors import LogdError
+
+from logd_client._engine.admin.descriptions import topic_info
+from logd_client._engine.cluster import Cluster
+from logd_client._engine.jobs.queue_admin import QueueCalls
+from logd_client._engine.ports import Clock, Rng
+from logd_client._engine.retrying_calls import RetryingCalls
+from logd_client._transport import methods
+from logd_client.values import TopicInfo
+
+logger = logging.getLogger("logd.client.admin")
+
+#: A partition without a leader must not hold up the caller.
+_PATIENCE_S: Final = 3
+_KEY_SETTINGS: Final = ("queue.fair", "queue.per_key", "queue.rate_per_key")
+
+
+def _switched_on(settings: Mapping[str, str]) -> list[str]:
+    """Those of the settings that make a queue read the keys of new jobs."""
+    off = ("", "false", "-1")
+    return [name for name in _KEY_SETTINGS if settings.get(name, "").lower() not in off]
+
+
+async def alter(
+    calls: RetryingCalls,
+    cluster: Cluster,
+    clock: Clock,
+    rng: Rng,
+    request: admin_pb2.AlterTopicRequest,
+) -> TopicInfo:
+    """Alter any topic, and warn if that makes a queue with a backlog begin to read keys."""
+    sets_keys = not request.validate_only and _switched_on(request.set_config)
+    is_first = sets_keys and not await _reads_keys(calls, request.name)
+    topic = topic_info((await calls.change_once(methods.ALTER_TOPIC, request)).topic)
+    if is_first and _switched_on(topic.config):
+        await _warn_of_backlog(QueueCalls(cluster, clock, rng, topic.name), topic)
+    return topic
+
+
+async def _reads_keys(calls: RetryingCalls, queue: str) -> bool:
+    """False also for a topic that cannot be described; altering it reports why."""
+    request = admin_pb2.DescribeTopicsRequest(names=[queue], without_partitions=True)
+    try:
+        (topic,) = (await calls.read(methods.DESCRIBE_TOPICS, request)).topics
+        return bool(_switched_on(topic_info(topic).config))
+    except LogdError:
+        return False
+
+
+async def _warn_of_backlog(calls: QueueCalls, queue: TopicInfo) -> None:
+    try:
+        counts = await asyncio.wait_for(calls.counts(), _PATIENCE_S)
+        backlog: int | str = counts.waiting + counts.delayed + counts.held
+    except (TimeoutError, LogdError):
+        backlog = "number unknown"
+    if backlog:
+        logger.warning(
+            "queue %s applies %s to new jobs only: the jobs in its backlog (%s) count as jobs"
+            " without a key; let them finish, or remove them and add them again",
+            queue.name,
+            " and ".join(_switched_on(queue.config)),
+            backlog,
+        )
