@@ -115,7 +115,7 @@ class Deduplication:
 
     def end(self, offsets: Sequence[int]) -> None:
         """These jobs are done or have failed."""
-        if self.claims:
+        if self.claims.by_offset:
             self.claims.remove([it for it in self.claims.held_by(offsets) if not it.until_ms])
         for offset in offsets if self.successors else ():
             if successor := self.successors.pop(self.id_of.get(offset, b""), None):

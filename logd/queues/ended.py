@@ -127,7 +127,9 @@ class Ended:
 
     @property
     def oldest_ms(self) -> int | None:
-        return next(self._all_times(), None)
+        if self._times.chunks:
+            return self._times.first()[1]
+        return next(iter(self._recent.values()))[1].at_ms if self._recent else None
 
     def oldest_first(self) -> Iterator[int]:
         if not self._offsets.chunks:
@@ -149,6 +151,8 @@ class Ended:
         return max(too_old, len(self) - keep.jobs if keep.jobs >= 0 else 0)
 
     def count_until(self, until_ms: int, at_most: int) -> int:
+        if (oldest_ms := self.oldest_ms) is None or oldest_ms > until_ms:
+            return 0
         return len(list(islice(takewhile(until_ms.__ge__, self._all_times()), at_most)))
 
     def before(self, serial: int) -> Iterator[tuple[int, int]]:

@@ -13,7 +13,8 @@ from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import islice, takewhile
+from operator import or_
 from typing import Final
 
 from logd.queues.offsets import OffsetSet
@@ -139,13 +140,13 @@ class KeyLines:
 
     def _serve_heads(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
         """For heads of the current round, whose bitmaps can be changed in bulk."""
-        base, remove, followers = place_of(rank, 0), self.entries.remove, []
-        for offset, line in zip(offsets, lines, strict=True):
-            start = line << _LINE_SHIFT | base
-            _, above = remove(start | offset)
+        base, followers = place_of(rank, 0), []
+        starts = [line << _LINE_SHIFT | base for line in lines]
+        aboves = self.entries.remove_all(map(or_, starts, offsets))
+        for start, above in zip(starts, aboves, strict=True):
             if 0 < (follower := above - start) <= _OFFSET_MASK:
                 followers.append(follower)
-            elif above >> _LINE_SHIFT == line:
+            elif above >> _LINE_SHIFT == start >> _LINE_SHIFT:
                 self._add_head(above)
         self.rounds[rank].current.remove(offsets)
         self.rounds[rank].next.update(followers)
@@ -159,7 +160,8 @@ class KeyLines:
                     rounds.advance()
                 rounds.served_keyless = True
                 continue
-            below, above = remove(line << _LINE_SHIFT | base | offset)
+            start = line << _LINE_SHIFT | base
+            below, above = remove(start | offset)
             if below >> _LINE_SHIFT == line:
                 continue
             if not rounds.current.discard(offset):
@@ -167,8 +169,16 @@ class KeyLines:
                     rounds.advance()
                 else:
                     self.blocked.discard(base | offset)
-            if above >> _LINE_SHIFT == line:
+            if 0 < (follower := above - start) <= _OFFSET_MASK:
+                rounds.next.add(follower)
+            elif above >> _LINE_SHIFT == line:
                 self._add_head(above)
+
+    def offsets_of(self, line: int, rank: int) -> Iterator[int]:
+        """The jobs of a line that have this rank, in order."""
+        start = line << _LINE_SHIFT | place_of(rank, 0)
+        offsets = (entry - start for entry in self.entries.starting_at(start))
+        return takewhile(_OFFSET_MASK.__ge__, offsets)
 
     def behind(self, line: int, rank: int, offset: int) -> tuple[int, int] | None:
         """Rank and offset of the job that follows this one in its line."""

@@ -50,7 +50,25 @@ class KeySearch:
             current = lines.rounds[lines.ranks[0]].current
             if len(current) >= count:
                 return list(islice(current, count))
+            if chosen := self._whole_rounds(lines, count):
+                return chosen
         return self._search(lines, count)
+
+    def _whole_rounds(self, lines: KeyLines, count: int) -> list[int]:
+        """What `_search` finds without limits, if a few lines of the first rank have it all."""
+        rank, line_of = lines.ranks[0], self._waiting.line_of
+        rounds = lines.rounds[rank]
+        if len(rounds.next) >= count:
+            return []
+        active = [lines.offsets_of(line_of(head), rank) for head in rounds.current]
+        joining = [lines.offsets_of(line_of(head), rank) for head in rounds.next]
+        chosen = list(map(next, active))
+        active += joining
+        while active and len(chosen) < count:
+            heads = {head: line for line in active if (head := next(line, -1)) >= 0}
+            chosen += sorted(heads)
+            active = list(heads.values())
+        return chosen[:count] if len(chosen) >= count else []
 
     def _unblock_all(self, lines: KeyLines) -> None:
         for place in list(islice(lines.blocked, self._heads_left)):

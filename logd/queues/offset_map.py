@@ -40,6 +40,21 @@ class OffsetMap(SortedPairs):
         row = bisect_left(chunk.firsts, distance)
         return chunk.second_base + chunk.seconds[row] if chunk.firsts[row] == distance else 0
 
+    def get_all(self, offsets: Sequence[int]) -> list[int]:
+        """As `get` for each. It needs no search where a chunk's offsets have no gaps."""
+        lasts, values = self._lasts, []
+        start = end = base = 0
+        seconds: Sequence[int] = ()
+        for offset in offsets:
+            if not start <= offset < end and (index := bisect_left(lasts, offset)) < len(lasts):
+                chunk = self.chunks[index]
+                start = chunk.first_base + chunk.firsts[0]
+                end, base, seconds = lasts[index] + 1, chunk.second_base, chunk.seconds
+                if end - start != len(seconds):
+                    break
+            values.append(base + seconds[offset - start] if start <= offset < end else 0)
+        return [*values, *map(self.get, offsets[len(values) :])]
+
     def between(self, start: int, end: int) -> dict[int, int]:
         return dict(takewhile(lambda pair: pair[0] < end, self.after((start, BELOW_ALL))))
 

@@ -105,6 +105,8 @@ class OffsetRows(MutableMapping[int, V]):
         self.discard([offset])
 
     def discard(self, offsets: Sequence[int]) -> None:
+        if not (self._recent or self._columns):
+            return
         for offset in offsets if self._recent else ():
             self._recent.pop(offset, None)
         for column in self._columns:

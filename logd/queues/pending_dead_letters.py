@@ -20,7 +20,7 @@ class PendingDeadLetters(Mapping[int, bytes]):
         self.reasons = OffsetTexts()
 
     def __len__(self) -> int:
-        return len(self.places)
+        return len(self.places) if self.places.chunks else 0
 
     @property
     def nbytes(self) -> int:

@@ -117,7 +117,7 @@ class Queue(Changes):
     @property
     def counts_starts(self) -> bool:
         """Whether `replied` has to be called."""
-        return bool(self.config.rate or self.state.waiting.key_starts)
+        return bool(self.config.rate or self.state.waiting.key_starts.by_stamp)
 
     def replied(self, reply: Reply, now_ms: int) -> None:
         """The turns before a reply with jobs are committed. `wait_ms` may be shorter afterwards."""
@@ -343,7 +343,7 @@ class Queue(Changes):
         if excess := overflow(self.state, self.config, _AT_ONCE_MAX):
             self._fail(_too_many(excess), wall_ms)
         self._drop_surplus(wall_ms)
-        if self.state.deduplication.claims:
+        if self.state.deduplication.claims.expiries.chunks:
             self._release_expired(wall_ms)
         if self._steps and not self._urgent:
             self._lazy_until_ms = self._lazy_until_ms or now_ms + LAZY_MS
@@ -414,12 +414,12 @@ class Queue(Changes):
         monotonic = [self.sessions.deadline_ms, self._lazy_until_ms]
         if self._search.is_cut_short or state.flows.failing:
             return 0
-        if state.waiting.key_starts:
+        if state.waiting.key_starts.by_stamp:
             monotonic.append(self._key_limiter.next_free_ms(self.config.rate_per_key))
         if self.config.rate:
             monotonic += self._limiter.deadlines_ms()
         wall = [state.timers.next_due_ms, state.throttled_until_ms or None]
-        if state.deduplication.claims:
+        if state.deduplication.claims.expiries.chunks:
             wall.append(state.deduplication.release_ms)
         # A tick that has come is its forwarder's, which asks for the next turn.
         if state.schedules.names and state.schedules.due_ms > wall_ms:
@@ -453,7 +453,7 @@ class Queue(Changes):
 
     def _dispatch(self, now_ms: int, wall_ms: int, judged_ms: int) -> None:
         self._search.begin_turn()
-        if (waiting := self.state.waiting).key_starts:
+        if (waiting := self.state.waiting).key_starts.by_stamp:
             waiting.unblock(self._key_limiter.free(self.config.rate_per_key, now_ms, BULK_MAX))
         room = before = self._room(now_ms)
         for tier in self.sessions.tiers(single=self.config.single_active_consumer) if room else ():

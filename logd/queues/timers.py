@@ -47,7 +47,7 @@ class Timers:
         self.by_offset.put(offset, 0)
 
     def count_due(self, until_ms: int, at_most: int) -> int:
-        return self.by_due.count_until(until_ms, at_most)
+        return self.by_due.count_until(until_ms, at_most) if self.by_due.chunks else 0
 
     def pop(self, count: int) -> list[int]:
         """Remove the soonest jobs; raises IndexError if there are fewer."""

@@ -153,7 +153,8 @@ class Waiting:
 
     def lease(self, offsets: Sequence[int]) -> None:
         """Remove jobs that start in this order. Raises KeyError for a job that does not wait."""
-        self._remove_from_ranks(offsets)
+        # Keys that take turns break up the runs of offsets that a bitmap removes at once.
+        self._remove_from_ranks(sorted(offsets) if self.by_key else offsets)
         if self.by_key:
             for rank, some in self._by_rank(offsets):
                 self.by_key.serve(rank, some, self.start(some))
@@ -265,11 +266,11 @@ class Waiting:
         """
         return self.by_key.busiest(count) if self.by_key else []
 
-    def start(self, offsets: Iterable[int]) -> list[int]:
+    def start(self, offsets: Sequence[int]) -> list[int]:
         """Let the jobs occupy their keys. Returns the lines in which they have waited."""
-        started, busy, key_of, lines = self.started, self.busy, self.keys.get, []
-        for offset in offsets:
-            key, is_retry = key_of(offset), offset in started
+        started, busy, lines = self.started, self.busy, []
+        for offset, key in zip(offsets, self.keys.get_all(offsets), strict=True):
+            is_retry = offset in started
             lines.append(2 * key + is_retry)
             if key and not is_retry:
                 started[offset] = key

@@ -108,6 +108,29 @@ class WideSet:
             del self._chunks[index], lasts[index], self._shared[index]
         return below, self.first_from(number)
 
+    def remove_all(self, numbers: Iterable[int]) -> list[int]:
+        """As `remove` for each, but quicker. Returns only the higher neighbours."""
+        lasts, chunks, shared, found = self._lasts, self._chunks, self._shared, []
+        for number in numbers:
+            index = bisect_left(lasts, number)
+            highs, lows = chunks[index]
+            at = bisect_left(highs, number >> 64)
+            is_simple = lows[at] == number & _LOW and number != lasts[index]
+            if is_simple and not shared[index] and len(highs) % _SHRINK_EVERY:
+                del highs[at], lows[at]
+                self._size -= 1
+                found.append(highs[at] << 64 | lows[at])
+            else:
+                found.append(self.remove(number)[1])
+        return found
+
+    def starting_at(self, start: int) -> Iterator[int]:
+        first, skipped = self._find(start)
+        for index in range(first, len(self._chunks)):
+            highs, lows = self._chunks[index]
+            for at in range(skipped if index == first else 0, len(highs)):
+                yield highs[at] << 64 | lows[at]
+
     def first_from(self, start: int) -> int:
         index, at = self._find(start)
         if index == len(self._chunks):

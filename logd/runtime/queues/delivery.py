@@ -165,8 +165,10 @@ class JobReader:
 
 def _bytes_of(record: RecordView) -> int:
     """Roughly, and never 0."""
-    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
-    return 8 + len(record.key or b"") + len(record.value or b"") + headers
+    size = 8 + len(record.key or b"") + len(record.value or b"")
+    for name, value in record.headers:
+        size += len(name) + len(value or b"")
+    return size
 
 
 def _run_of(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:

@@ -173,3 +173,25 @@ def test_a_wide_set_agrees_with_a_sorted_list_and_its_dumps_do_not_change():
         loaded = WideSet()
         loaded.load(frames)
         assert list(loaded.sample(10**6)) == expected
+
+
+def test_a_wide_set_removes_many_numbers_as_it_removes_each():
+    numbers = [n // 3 << 64 | n for n in range(4 * CHUNK_MAX)]
+    real, twin, loaded = WideSet(), WideSet(), WideSet()
+    for number in numbers:
+        real.add(number)
+        twin.add(number)
+    frames, order = real.dump(), SimRng(1).sample(numbers, len(numbers))
+    assert real.remove_all(order) == [twin.remove(number)[1] for number in order]
+    assert not real
+    loaded.load(frames)
+    assert list(loaded.starting_at(numbers[5])) == numbers[5:]
+
+
+def test_a_limit_that_is_never_reached_changes_no_turn():
+    rng, free, limited = SimRng(1), Deep(fair=True), Deep(fair=True, per_key=1_000)
+    for _ in range(60):
+        keys, count = [rng.choice(range(1, 9)) for _ in range(12)], rng.choice(range(1, 24))
+        free.add(keys)
+        limited.add(keys)
+        assert free.pull(count) == limited.pull(count)

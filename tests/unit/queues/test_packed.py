@@ -126,3 +126,10 @@ def test_scattered_survivors_do_not_keep_the_memory_of_their_neighbours():
     assert ids.nbytes < 30 * len(ids)
     ids.discard([offset for offset in range(20_000) if offset % 20])
     assert ids.nbytes < 64 * len(ids)
+
+
+@pytest.mark.parametrize("asked", [range(60), range(60, 0, -1), [99, 3, 21, 12, 4, 0]], ids=str)
+def test_a_map_gets_many_values_from_chunks_with_and_without_gaps(asked):
+    real, offsets = OffsetMap(8), [*range(2, 10), *range(20, 28), *range(30, 50, 2)]
+    real.extend(offsets, [7 * offset for offset in offsets])
+    assert real.get_all(asked) == [7 * offset * (offset in offsets) for offset in asked]
