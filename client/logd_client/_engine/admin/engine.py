@@ -147,7 +147,7 @@ class AdminEngine:
         if assignment is not None:
             assign_last(request, assignment)
         with explained(request):
-            return await key_settings.alter(self.calls, self.cluster, self.clock, self.rng, request)
+            return await key_settings.alter(self.calls, self.cluster, request)
 
     async def describe_topics(
         self,

@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Mapping
 from typing import Final
 
-from logd_proto.v1 import admin_pb2
+from logd_proto.v1 import admin_pb2, queue_pb2
 from logd_wire.errors import LogdError
 
 from logd_client._engine.admin.descriptions import topic_info
 from logd_client._engine.cluster import Cluster
-from logd_client._engine.jobs.queue_admin import QueueCalls
-from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._transport import methods
 from logd_client.values import TopicInfo
 
 logger = logging.getLogger("logd.client.admin")
 
-#: A partition without a leader must not hold up the caller.
-_PATIENCE_S: Final = 3
+#: A leader that is down must not hold up the caller.
+_PATIENCE_MS: Final = 3_000
 _KEY_SETTINGS: Final = ("queue.fair", "queue.per_key", "queue.rate_per_key")
 
 
@@ -34,8 +31,6 @@ def _switched_on(settings: Mapping[str, str]) -> list[str]:
 async def alter(
     calls: RetryingCalls,
     cluster: Cluster,
-    clock: Clock,
-    rng: Rng,
     request: admin_pb2.AlterTopicRequest,
 ) -> TopicInfo:
     """Alter any topic, and warn if that makes a queue with a backlog begin to read keys."""
@@ -43,7 +38,7 @@ async def alter(
     is_first = sets_keys and not await _reads_keys(calls, request.name)
     topic = topic_info((await calls.change_once(methods.ALTER_TOPIC, request)).topic)
     if is_first and _switched_on(topic.config):
-        await _warn_of_backlog(QueueCalls(cluster, clock, rng, topic.name), topic)
+        await _warn_of_backlog(cluster, topic)
     return topic
 
 
@@ -57,17 +52,30 @@ async def _reads_keys(calls: RetryingCalls, queue: str) -> bool:
         return False
 
 
-async def _warn_of_backlog(calls: QueueCalls, queue: TopicInfo) -> None:
+async def _backlog_of(cluster: Cluster, queue: TopicInfo) -> int | None:
+    """None if a leader does not tell."""
+    backlog = 0
     try:
-        counts = await asyncio.wait_for(calls.counts(), _PATIENCE_S)
-        backlog: int | str = counts.waiting + counts.delayed + counts.held
-    except (TimeoutError, LogdError):
-        backlog = "number unknown"
-    if backlog:
+        await cluster.refresh(())
+        for each in queue.partitions:
+            if each.leader is None:
+                return None
+            request = queue_pb2.DescribeQueueRequest(queue=queue.name, partition=each.partition)
+            counts = await cluster.ask_node(
+                each.leader, methods.QUEUE_DESCRIBE, request, timeout_ms=_PATIENCE_MS
+            )
+            backlog += counts.waiting + counts.delayed + counts.held
+    except LogdError:
+        return None
+    return backlog
+
+
+async def _warn_of_backlog(cluster: Cluster, queue: TopicInfo) -> None:
+    if (backlog := await _backlog_of(cluster, queue)) != 0:
         logger.warning(
             "queue %s applies %s to new jobs only: the jobs in its backlog (%s) count as jobs"
             " without a key; let them finish, or remove them and add them again",
             queue.name,
             " and ".join(_switched_on(queue.config)),
-            backlog,
+            backlog or "number unknown",
         )
