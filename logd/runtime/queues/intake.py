@@ -15,7 +15,8 @@ from logd.runtime.records.partition import Partition
 
 #: Batches that are written together arrive in one step of the loop, and indexing a job takes about
 #: 10 microseconds. A batch with jobs to index therefore waits while so many are being written.
-INCOMING_JOBS_MAX: Final = 2_048
+#: Another client's replicated write waits for about four such steps.
+INCOMING_JOBS_MAX: Final = 512
 #: Reading smaller batches takes longer than indexing them, so few are written together.
 _PACED_JOBS_MIN: Final = 16
 _PAUSE_MS: Final = 1
