@@ -217,16 +217,16 @@ async def test_a_flood_of_jobs_with_ids_arrives_in_steps_and_in_order(cluster):
     (driver,) = drivers_of(cluster.process)
     state = (await queues.driver_of(driver.partition)).machine.queue.state
     ids = [b"%d" % n for n in range(3 * INCOMING_JOBS_MAX)]
-    for first in range(0, len(ids), 512):
+    for first in range(0, len(ids), 128):
         records = [
-            WireRecord(n, 1, None, b"", [(job_headers.ID, ids[first + n])]) for n in range(512)
+            WireRecord(n, 1, None, b"", [(job_headers.ID, ids[first + n])]) for n in range(128)
         ]
         queues.submit(
             driver.partition, encode_batch(records), driver.leader_epoch, -1, outcomes.append
         )
     steps = []
     async with asyncio.timeout(5):
-        while len(outcomes) < len(ids) // 512:
+        while len(outcomes) < len(ids) // 128:
             steps.append(sum(options.size for options in driver.incoming))
             await asyncio.sleep(0.0005)
     assert max(steps) == INCOMING_JOBS_MAX
