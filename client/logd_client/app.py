@@ -13,7 +13,7 @@ from logd_wire.errors import ClosedError
 
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
-from logd_client._engine.jobs.envelope import Envelope, NewJob
+from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._jobs.blocking import BlockingAdded, BlockingApp
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
@@ -161,7 +161,7 @@ class Queue(BaseQueue, QueueAdmin):
         receipt = send(self._app._connection, self._declaration, job)
         return Added(self._app, receipt, job.envelope)
 
-    def _add_all(self, jobs: Iterable[NewJob]) -> list[Added[Any]]:
+    def _add_all(self, jobs: Iterable[EncodedJob]) -> list[Added[Any]]:
         has_tx, jobs = peeked(jobs)
         if has_tx:
             staged = stage(self._app, jobs)

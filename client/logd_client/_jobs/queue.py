@@ -20,7 +20,7 @@ from logd_client._core.job_policy import Backoff, Policy, positive_ms
 from logd_client._core.jobs.job_format import NOT_JSON, check_keys, to_json
 from logd_client._core.jobs.job_key import KeyArgument
 from logd_client._engine.jobs.app import AppEngine, Bulk
-from logd_client._engine.jobs.envelope import Envelope, NewJob, checked_children
+from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob, checked_children
 from logd_client._engine.jobs.flow_walk import FlowWalk
 from logd_client._engine.jobs.job_receipt import JobReceipt
 from logd_client._engine.jobs.queue_admin import QueueCalls
@@ -192,13 +192,13 @@ class BaseQueue:
             yield job
 
     def _appends(
-        self, jobs: Iterable[NewJob], bulk: Bulk
+        self, jobs: Iterable[EncodedJob], bulk: Bulk
     ) -> Iterator[tuple[Work[None], list[Envelope]]]:
         """For each chunk of `jobs`: how to append it, and its envelopes."""
         rest = iter(jobs)
         while chunk := _chunk(rest):
             append = partial(AppEngine.append, queue=self._declaration, jobs=chunk, bulk=bulk)
-            yield append, [job.envelope for job in chunk]
+            yield append, [envelope for envelope, _ in chunk]
 
     def _worker_for_take(self, prefetch: int, timeout: float | None) -> Worker:
         checked_timeout(timeout)
@@ -271,14 +271,14 @@ class BaseTask(Generic[Q, P]):
             data = self._handler.signature.named(arguments, named)
         except TypeError as problem:
             raise _unfit(self.name, named, problem) from None
-        return self._outgoing(data)
+        return NewJob(*self._outgoing(data))
 
     def _schedule(self, name: str, data: object, options: Mapping[str, Any]) -> NewJob:
         of_jobs, timing = split_schedule_options(options)
         job = self.options(**of_jobs)._outgoing({} if data is None else data)
-        return schedule_of(name, job, timing)
+        return schedule_of(name, NewJob(*job), timing)
 
-    def _outgoing(self, data: Any) -> NewJob:
+    def _outgoing(self, data: Any) -> EncodedJob:
         envelope = self.options()._envelope if self._is_dated else self._envelope
         signature = self._handler.signature
         try:
@@ -297,7 +297,7 @@ class BaseTask(Generic[Q, P]):
             raise _unfit(self.name, data, problem) from None
         if envelope.deduplication:
             envelope = envelope.deduplicated(self.name, compared)
-        return NewJob(envelope, value)
+        return envelope, value
 
     def __repr__(self) -> str:
         return f"<Task {printable(self.name)} of {self.queue.name}>"
@@ -387,14 +387,15 @@ def mixed_jobs() -> ConfigError:
     return ConfigError("only some of the jobs have the option tx", hint="add them in two calls")
 
 
-def _chunk(jobs: Iterator[NewJob]) -> list[NewJob]:
+def _chunk(jobs: Iterator[EncodedJob]) -> list[EncodedJob]:
     chunk, size = [], 0
     for job in islice(jobs, _CHUNK_JOBS):
-        if job.envelope.tx is not None:
+        envelope, value = job
+        if envelope.tx is not None:
             raise mixed_jobs()
         chunk.append(job)
-        size += len(job.value)
-        if size >= _CHUNK_BYTES or job.envelope.children:
+        size += len(value)
+        if size >= _CHUNK_BYTES or envelope.children:
             break
     return chunk
 

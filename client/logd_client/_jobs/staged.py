@@ -15,7 +15,7 @@ from logd_wire.errors import ConfigError, TimeoutError, UnknownTopicError
 from logd_wire.words import printable
 
 from logd_client._engine.jobs.app import AppEngine
-from logd_client._engine.jobs.envelope import Envelope, NewJob
+from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._jobs.connection import Work
@@ -102,7 +102,7 @@ def _no_place() -> ConfigError:
     )
 
 
-def peeked(jobs: Iterable[NewJob]) -> tuple[bool, Iterator[NewJob]]:
+def peeked(jobs: Iterable[EncodedJob]) -> tuple[bool, Iterator[EncodedJob]]:
     """Whether the first job has a transaction, and all the jobs."""
     rest = iter(jobs)
     for first in rest:
@@ -110,20 +110,20 @@ def peeked(jobs: Iterable[NewJob]) -> tuple[bool, Iterator[NewJob]]:
     return False, rest
 
 
-def stage(app: QueueOwner, jobs: Iterable[NewJob]) -> list[Envelope]:
+def stage(app: QueueOwner, jobs: Iterable[EncodedJob]) -> list[Envelope]:
     """Write jobs to the outbox, each in its transaction; return their envelopes, with ids."""
     return modes.finish(_stage(app, jobs, modes.BLOCKING))
 
 
-async def astage(app: QueueOwner, jobs: Iterable[NewJob]) -> list[Envelope]:
+async def astage(app: QueueOwner, jobs: Iterable[EncodedJob]) -> list[Envelope]:
     return await _stage(app, jobs, modes.AWAITING)
 
 
-async def _stage(app: QueueOwner, jobs: Iterable[NewJob], mode: modes.Mode) -> list[Envelope]:
+async def _stage(app: QueueOwner, jobs: Iterable[EncodedJob], mode: modes.Mode) -> list[Envelope]:
     envelopes: list[Envelope] = []
     tx, link = None, None
     for given in jobs:
-        envelope, _ = job = rows.with_id(given)
+        envelope, _ = job = rows.with_id(NewJob(*given))
         if envelope.tx is None:
             raise mixed_jobs()
         if envelope.children:

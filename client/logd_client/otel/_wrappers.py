@@ -16,7 +16,7 @@ from opentelemetry.trace import Span
 
 import logd_client
 from logd_client import aio
-from logd_client._engine.jobs.envelope import NewJob
+from logd_client._engine.jobs.envelope import EncodedJob, NewJob
 from logd_client._producing import check_values
 from logd_client._user_functions import awaited, is_coroutine_function, is_generator_function
 from logd_client.otel._spans import (
@@ -157,15 +157,15 @@ def _add_to_outbox(
         span.set_attribute(MESSAGE_ID, (yield (outbox, tx, topic, *value), named))
 
 
-def _add_all(spans: Spans, queue: Any, jobs: Iterable[NewJob]) -> Around:
+def _add_all(spans: Spans, queue: Any, jobs: Iterable[EncodedJob]) -> Around:
     with spans.sending(queue.name) as (span, carried):
         added = yield (queue, (_job_with(job, carried) for job in jobs)), {}
         span.set_attribute(MESSAGE_COUNT, len(added))
 
 
-def _job_with(job: NewJob, carried: Headers) -> NewJob:
-    envelope = job.envelope._replace(headers=(*job.envelope.headers, *carried))
-    return job._replace(envelope=envelope)
+def _job_with(job: EncodedJob, carried: Headers) -> NewJob:
+    envelope, value = job
+    return NewJob(envelope._replace(headers=(*envelope.headers, *carried)), value)
 
 
 # ---- reading -----------------------------------------------------------------------------------

@@ -28,7 +28,7 @@ from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import ProducerBatch, TopicQueues
 from logd_client._engine.admin.engine import AdminEngine
-from logd_client._engine.jobs.envelope import Envelope, NewJob
+from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.job_receipt import FlowReceipt, JobReceipt
 from logd_client._engine.jobs.job_results import JobResults
@@ -204,10 +204,10 @@ class AppEngine:
     def _deduplicates(self, queue: Declaration) -> bool:
         return self._topic_ids.get(queue.name) in self._deduplicating
 
-    async def _prepare_deduplication(self, queue: Declaration, job: NewJob) -> None:
+    async def _prepare_deduplication(self, queue: Declaration, envelope: Envelope) -> None:
         if (topic_id := await self.declare(queue)) not in self._deduplicating:
             count = len(await self.producer.partitions_for(queue.name))
-            partition = partition_for_key(job.envelope.chooser() or b"", count)
+            partition = partition_for_key(envelope.chooser() or b"", count)
             await self.calls(queue.name).prepare(partition, controls=True)
             self._deduplicating.add(topic_id)
 
@@ -220,7 +220,7 @@ class AppEngine:
             await self._resend_flows(queue, bulk)
         return bulk.receipts[0]
 
-    async def append(self, queue: Declaration, jobs: Sequence[NewJob], bulk: Bulk) -> None:
+    async def append(self, queue: Declaration, jobs: Sequence[EncodedJob], bulk: Bulk) -> None:
         """Put jobs on their way, waiting only for room in the buffer."""
         bulk.check()
         start = len(bulk.receipts)
@@ -228,16 +228,16 @@ class AppEngine:
             await self._append(queue, jobs, bulk)
         bulk.pending += dict.fromkeys([receipt.batch for receipt in bulk.receipts[start:]])
 
-    async def _append(self, queue: Declaration, jobs: Sequence[NewJob], bulk: Bulk) -> None:
+    async def _append(self, queue: Declaration, jobs: Sequence[EncodedJob], bulk: Bulk) -> None:
         await self._declare_anew_if_deleted(queue)
-        if first := next((job for job in jobs if job.envelope.deduplication_id), None):
+        if first := next((envelope for envelope, _ in jobs if envelope.deduplication_id), None):
             await self._prepare_deduplication(queue, first)
         topic = await self.producer.topic(queue.name)
         add, stamp, receipts = topic.add, self.clock.wall_ms(), bulk.receipts
         for job in jobs:
             envelope, value = job
             if envelope.children:
-                bulk.flows.append(flow := Flow(job, self.rng))
+                bulk.flows.append(flow := Flow(NewJob(*job), self.rng))
                 receipts.append(await self._append_flow(queue, flow, bulk))
                 continue
             is_placed = envelope.id or envelope.deduplication_id
@@ -317,7 +317,7 @@ class AppEngine:
         async with self._in_time(queue, bulk := Bulk()):
             await self._declare_anew_if_deleted(queue)
             if envelope.deduplication_id:
-                await self._prepare_deduplication(queue, job)
+                await self._prepare_deduplication(queue, envelope)
             count = len(await self.producer.partitions_for(queue.name))
             holders = await calls.partitions_with_schedule(name) if count > 1 else []
             partition = holders[0] if holders else partition_for_key(name, count)
@@ -451,7 +451,7 @@ def _partition_of(envelope: Envelope, topic: TopicQueues) -> int | None:
     return partition_for_key(envelope.chooser() or b"", topic.partitions)
 
 
-def _append(topic: TopicQueues, job: NewJob, stamp: int) -> JobReceipt:
+def _append(topic: TopicQueues, job: EncodedJob, stamp: int) -> JobReceipt:
     envelope, value = job
     accumulator, key = topic.accumulator, envelope.key
     with accumulator.lock:

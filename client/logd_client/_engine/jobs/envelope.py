@@ -48,6 +48,11 @@ class Envelope(NamedTuple):
         return self.deduplication_id or (None if self.id is None else self.id.encode())
 
 
+#: A `NewJob`, or a plain tuple of its fields. `send_many` makes plain ones, because a named tuple
+#: for each job would add about a tenth to its CPU time.
+EncodedJob = tuple[Envelope, bytes]
+
+
 class NewJob(NamedTuple):
     """A job that is checked and encoded, for `Queue.add_many` or `after`."""
 
