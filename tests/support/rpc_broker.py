@@ -194,6 +194,7 @@ class FakeBroker:
         self._producer_id = 0
         self.topics = self.logs = self
         self.groups = FakeGroups(lambda: self.image)
+        self.queues = SimpleNamespace(budget=SimpleNamespace(shortage=lambda: None))
 
     @property
     def image(self) -> ClusterImage:

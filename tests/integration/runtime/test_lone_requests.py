@@ -127,7 +127,7 @@ async def test_a_relayed_append_that_is_refused_is_answered_after_on_call_has_re
 
 async def test_a_relayed_append_that_is_cancelled_goes_on_without_an_answer():
     replies = []
-    stream, answers = stream_with(lambda *arguments: replies.append(arguments[-1]))
+    stream, answers = stream_with(lambda *arguments, **_: replies.append(arguments[-1]))
     append = calls.Append(b"q" * 16, b"")
     stream.on_call(1, append)
     stream.on_call(2, append)
