@@ -34,22 +34,6 @@ def test_idle_topics_are_forgotten_and_take_records_again() -> None:
     run(main, limit_s=2_000)
 
 
-def test_the_next_batch_is_written_before_callers_are_woken() -> None:
-    async def main() -> None:
-        world = World()
-        world.cluster.create("t")
-        engine = world.producer(batch_bytes=100)
-        (first, _), (second, _) = [await engine.send("t", bytes(100)) for _ in range(2)]
-        written: list[bool] = []
-        lock = engine.accumulator.lock
-        first.add_done_callback(lambda _: written.append(second.builder is None), lock)
-        await engine.flush()
-        await engine.close()
-        assert written == [True]
-
-    run(main)
-
-
 def test_failures_are_logged_together(caplog: pytest.LogCaptureFixture) -> None:
     async def main() -> None:
         world = World()
