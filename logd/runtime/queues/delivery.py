@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
+from operator import attrgetter
 from typing import Final
 
 from logd_wire import (
@@ -39,6 +41,7 @@ _SCATTERED_INLINE_MAX: Final = 16
 RUN_JOBS_MIN: Final = 128
 #: Of the batches whose jobs are kept from their arrival to their delivery.
 FRESH_BYTES_MAX: Final = 32 * KIB
+_FIELDS: Final = attrgetter(*WireRecord._fields)
 
 
 class JobReader:
@@ -118,24 +121,9 @@ class JobReader:
                     return encode_batch(run, base_offset=offsets[0]), len(run)
         if len(offsets) > _SCATTERED_INLINE_MAX and list(offsets) != sorted(offsets):
             with contextlib.suppress(LogdError):
-                if records := self._gathered(view, offsets):
+                if records := _gathered(view, offsets):
                     return frame_of(records)
         return frame_of(self.read(view, offsets))
-
-    def _gathered(self, view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
-        """The records of about one frame, read in the order of the log; none if they are too large.
-
-        Keys that take turns alternate between batches, which would each be read again and again.
-        """
-        some = offsets[: FRAME_BYTES // _bytes_of(next(self.read(view, offsets[:1])))]
-        found, room = {}, 2 * FRAME_BYTES
-        for each in self.read(view, sorted(some)):
-            # A copy does not keep its batch alive.
-            record = WireRecord(each.offset, each.timestamp, each.key, each.value, each.headers)
-            found[record.offset], room = record, room - _bytes_of(record)
-            if room < 0:
-                return []
-        return [found[offset] for offset in some]
 
     def read(self, view: LogView, offsets: Sequence[int]) -> Iterator[RecordView]:
         """The records in the given order; on a reader thread. Raises LogdError."""
@@ -163,12 +151,49 @@ class JobReader:
             yield kept[offset]
 
 
-def _bytes_of(record: RecordView) -> int:
+def _gathered(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
+    """The records of about one frame, read in the order of the log; none if they are too large.
+
+    Keys that take turns alternate between batches, which would each be read again and again.
+    """
+    some = offsets[: FRAME_BYTES // _bytes_of(next(_by_batch(view, offsets[:1])))]
+    ascending, found, room = sorted(some), [], 2 * FRAME_BYTES
+    for records in _by_batch(view, ascending):
+        found += records
+        if (room := room - _bytes_of(records)) < 0:
+            return []
+    by_offset = dict(zip(ascending, found, strict=True))
+    return [by_offset[offset] for offset in some]
+
+
+def _by_batch(view: LogView, offsets: Sequence[int]) -> Iterator[list[WireRecord]]:
+    """Copies of the records at ascending offsets, which keep no batch alive. Raises LogdError."""
+    index, wanted = 0, set(offsets)
+    while index < len(offsets):
+        data, before = _read(view, offsets, index), index
+        for position, header in iter_headers(data):
+            end = bisect_left(offsets, header.next_offset, index)
+            if end == index:
+                continue
+            # A cleaned batch has gaps, so a record may come earlier than its offset says.
+            skip = max(header.records_count - (header.next_offset - offsets[index]), 0)
+            stop = max(offsets[end - 1] + 1 - header.base_offset, 0)
+            near = islice(iter_records(data, position, verify=False), skip, stop)
+            records = [WireRecord._make(_FIELDS(each)) for each in near if each.offset in wanted]
+            if len(records) != end - index:
+                break
+            yield records
+            if (index := end) == len(offsets):
+                return
+        if index == before:
+            raise DataLossError(f"a job at or behind offset {offsets[index]} has no record")
+
+
+def _bytes_of(records: Sequence[WireRecord]) -> int:
     """Roughly, and never 0."""
-    size = 8 + len(record.key or b"") + len(record.value or b"")
-    for name, value in record.headers:
-        size += len(name) + len(value or b"")
-    return size
+    _, _, keys, values, headers = zip(*records, strict=True)
+    parts = chain(keys, values, chain.from_iterable(chain.from_iterable(headers)))
+    return 8 * len(records) + sum(map(len, filter(None, parts)))
 
 
 def _run_of(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:
