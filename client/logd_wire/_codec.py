@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "write_slot"
+_NEWEST_NAME: Final = "remove_wide"
 
 
 def _chosen(wanted: str) -> str:

@@ -36,6 +36,7 @@ from logd_wire.sockets import receive as receive
 from logd_wire.sockets import receive_into as receive_into
 from logd_wire.sockets import send as send
 from logd_wire.uptime import uptime_ms as uptime_ms
+from logd_wire.wide import remove_wide as remove_wide
 
 def write_slot() -> object: ...
 def fill_slot(slot: object, writes: list[tuple[int, bytes, int]], commits: bool, /) -> None: ...

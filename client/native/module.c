@@ -69,6 +69,9 @@ static PyMethodDef speed_methods[] = {
     {"partition_for_key", (PyCFunction)(void (*)(void))speed_partition_for_key, METH_FASTCALL,
      "partition_for_key($module, key, partitions, /)\n--\n\n"
      "Return the partition in 0 to `partitions` - 1 that the Java client would choose."},
+    {"remove_wide", speed_remove_wide, METH_VARARGS,
+     "remove_wide($module, numbers, group_shift, parts, every, fallback, /)\n--\n\n"
+     "See logd_wire.wide."},
     {"stamp_run", speed_stamp_run, METH_VARARGS,
      "stamp_run($module, batches, start, end, producers, open, place, /)\n--\n\n"
      "Return the run of producers' batches that begins at an index, or None."},

@@ -252,6 +252,9 @@ PyObject *speed_receive(PyObject *module, PyObject *args);
 PyObject *speed_receive_into(PyObject *module, PyObject *args);
 PyObject *speed_send(PyObject *module, PyObject *args);
 
+/* wide.c */
+PyObject *speed_remove_wide(PyObject *module, PyObject *args);
+
 /* encode.c */
 extern PyType_Spec speed_builder_spec;
 PyObject *speed_encode_batch(PyObject *module, PyObject *const *args, Py_ssize_t nargs,

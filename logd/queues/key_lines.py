@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice, takewhile
-from operator import or_
 from typing import Final
 
 from logd.queues.offsets import OffsetSet
@@ -134,25 +133,29 @@ class KeyLines:
 
     def serve(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
         """Remove jobs that are leased in this order. Each uses up the turn of its line."""
-        is_in_round = list(offsets) == list(islice(self.rounds_of(rank).current, len(offsets)))
-        (self._serve_heads if is_in_round else self._serve_each)(rank, offsets, lines)
+        base, jobs = place_of(rank, 0), zip(offsets, lines, strict=True)
+        entries = [line << _LINE_SHIFT | base | offset for offset, line in jobs if line]
+        gaps = self.entries.remove_all(entries, _LINE_SHIFT)
+        if list(offsets) == list(islice(self.rounds_of(rank).current, len(offsets))):
+            self._serve_heads(rank, offsets, gaps)
+        else:
+            self._serve_each(rank, offsets, lines, iter(gaps))
         self._drop_if_empty(rank)
 
-    def _serve_heads(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
+    def _serve_heads(self, rank: int, offsets: Sequence[int], gaps: list[int]) -> None:
         """For heads of the current round, whose bitmaps can be changed in bulk."""
-        base, followers = place_of(rank, 0), []
-        starts = [line << _LINE_SHIFT | base for line in lines]
-        aboves = self.entries.remove_all(map(or_, starts, offsets))
-        for start, above in zip(starts, aboves, strict=True):
-            if 0 < (follower := above - start) <= _OFFSET_MASK:
-                followers.append(follower)
-            elif above >> _LINE_SHIFT == start >> _LINE_SHIFT:
-                self._add_head(above)
+        followers = sorted([offset + gap for offset, gap in zip(offsets, gaps, strict=True) if gap])
+        # These have a later rank.
+        while followers and followers[-1] > _OFFSET_MASK:
+            self._add_head(place_of(rank, 0) + followers.pop())
         self.rounds[rank].current.remove(offsets)
         self.rounds[rank].next.update(followers)
 
-    def _serve_each(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
-        base, remove, rounds = place_of(rank, 0), self.entries.remove, self.rounds[rank]
+    def _serve_each(
+        self, rank: int, offsets: Sequence[int], lines: Sequence[int], gaps: Iterator[int]
+    ) -> None:
+        """For each job with a key, `gaps` has the distance to the next place in its line, or 0."""
+        base, rounds = place_of(rank, 0), self.rounds[rank]
         for offset, line in zip(offsets, lines, strict=True):
             if not line:
                 self.keyless.discard(base | offset)
@@ -160,19 +163,17 @@ class KeyLines:
                     rounds.advance()
                 rounds.served_keyless = True
                 continue
-            start = line << _LINE_SHIFT | base
-            below, above = remove(start | offset)
-            if below >> _LINE_SHIFT == line:
-                continue
+            follower = offset + next(gaps)
             if not rounds.current.discard(offset):
                 if rounds.next.discard(offset):
                     rounds.advance()
-                else:
-                    self.blocked.discard(base | offset)
-            if 0 < (follower := above - start) <= _OFFSET_MASK:
+                elif not self.blocked.discard(base | offset):
+                    # It is not the head of its line.
+                    continue
+            if follower > _OFFSET_MASK:
+                self._add_head(base + follower)
+            elif follower > offset:
                 rounds.next.add(follower)
-            elif above >> _LINE_SHIFT == line:
-                self._add_head(above)
 
     def offsets_of(self, line: int, rank: int) -> Iterator[int]:
         """The jobs of a line that have this rank, in order."""

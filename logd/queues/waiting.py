@@ -9,9 +9,11 @@ Once a job has a key, `key_lines` indexes the waiting jobs by key as well.
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
-from itertools import chain, islice
+from itertools import chain, compress, islice, repeat
+from operator import add
 from typing import Final
 
 from logd.queues.key_lines import KeyLines, place_of, rank_and_offset
@@ -50,8 +52,7 @@ class Waiting:
         self._in_sets = 0
         #: The key of each job that occupies it: from its first lease until it ends.
         self.started: dict[int, int] = {}
-        #: How many of those jobs each key has.
-        self.busy: dict[int, int] = {}
+        self._busy: dict[int, int] | None = None
         #: None in a queue without keys.
         self.by_key: KeyLines | None = None
         self.key_starts = KeyStarts()
@@ -66,7 +67,7 @@ class Waiting:
     @property
     def nbytes(self) -> int:
         """The memory for keys and positions, without `ranks`, `keys`, `sizes` and bitmaps."""
-        items = len(self.started) + len(self.busy)
+        items = len(self.started) + len(self._busy or ())
         index = self.by_key.entries.nbytes if self.by_key else 0
         # `positioned` holds the same pairs again.
         return items * _ITEM_BYTES + 2 * self.positions.nbytes + index + self.key_starts.nbytes
@@ -266,27 +267,39 @@ class Waiting:
         """
         return self.by_key.busiest(count) if self.by_key else []
 
+    @property
+    def busy(self) -> dict[int, int]:
+        """How many jobs occupy each key. Only `per_key` asks, so counting begins at first use."""
+        if self._busy is None:
+            self._busy = dict(Counter(self.started.values()))
+        return self._busy
+
     def start(self, offsets: Sequence[int]) -> list[int]:
         """Let the jobs occupy their keys. Returns the lines in which they have waited."""
-        started, busy, lines = self.started, self.busy, []
-        for offset, key in zip(offsets, self.keys.get_all(offsets), strict=True):
-            is_retry = offset in started
-            lines.append(2 * key + is_retry)
-            if key and not is_retry:
-                started[offset] = key
-                busy[key] = busy.get(key, 0) + 1
+        started, busy, keys = self.started, self._busy, self.keys.get_all(offsets)
+        if started.keys().isdisjoint(offsets):
+            lines = list(map(add, keys, keys))
+        else:
+            lines = [2 * key + (at in started) for at, key in zip(offsets, keys, strict=True)]
+        if busy is not None:
+            for offset, key in zip(offsets, keys, strict=True):
+                if key and offset not in started:
+                    busy[key] = busy.get(key, 0) + 1
+        started.update(compress(zip(offsets, keys, strict=True), keys))
         return lines
 
     def end(self, offsets: Iterable[int]) -> None:
         """These jobs do not wait, and occupy their keys no longer."""
-        started, busy = self.started, self.busy
-        blocking = self.by_key if self.by_key and self.by_key.blocked else None
-        for offset in offsets if started else ():
-            if key := started.pop(offset, 0):
+        if not self.started:
+            return
+        keys = list(filter(None, map(self.started.pop, offsets, repeat(0))))
+        if (busy := self._busy) is not None:
+            for key in keys:
                 if left := busy.pop(key) - 1:
                     busy[key] = left
-                if blocking:
-                    blocking.unblock(2 * key)
+        if self.by_key and self.by_key.blocked:
+            for key in keys:
+                self.by_key.unblock(2 * key)
 
     def unblock(self, keys: Iterable[int]) -> None:
         """The rate lets these keys start a job again."""

@@ -10,6 +10,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 
+from logd_wire.wide import remove_wide
+
 from logd.queues.packing import from_bytes, handed_over, to_bytes
 
 _Chunk: TypeAlias = "tuple[array[int], array[int]]"
@@ -108,21 +110,20 @@ class WideSet:
             del self._chunks[index], lasts[index], self._shared[index]
         return below, self.first_from(number)
 
-    def remove_all(self, numbers: Iterable[int]) -> list[int]:
-        """As `remove` for each, but quicker. Returns only the higher neighbours."""
-        lasts, chunks, shared, found = self._lasts, self._chunks, self._shared, []
-        for number in numbers:
-            index = bisect_left(lasts, number)
-            highs, lows = chunks[index]
-            at = bisect_left(highs, number >> 64)
-            is_simple = lows[at] == number & _LOW and number != lasts[index]
-            if is_simple and not shared[index] and len(highs) % _SHRINK_EVERY:
-                del highs[at], lows[at]
-                self._size -= 1
-                found.append(highs[at] << 64 | lows[at])
-            else:
-                found.append(self.remove(number)[1])
-        return found
+    def remove_all(self, numbers: Iterable[int], group_shift: int) -> list[int]:
+        """Remove numbers in order. Returns the gap from each to the next of its group, or 0.
+
+        The group of a number is `number >> group_shift`, with a shift from 64 to 127.
+        """
+
+        def remove_one(number: int) -> int:
+            _, above = self.remove(number)
+            return 0 if (above ^ number) >> group_shift else above - number
+
+        size, parts = self._size, (self._chunks, self._lasts, self._shared)
+        gaps = remove_wide(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
+        self._size = size - len(gaps)
+        return gaps
 
     def starting_at(self, start: int) -> Iterator[int]:
         first, skipped = self._find(start)

@@ -11,7 +11,7 @@ from logd.model.queue_config import QueueConfig, Rate
 from logd.model.work import JobRetry, WorkAttach, WorkRequest
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
-from logd.queues.key_search import HEADS_MAX
+from logd.queues.key_search import HEADS_MAX, KeySearch
 from logd.queues.queue import Queue
 from logd.queues.rate import START_MS
 from logd.queues.state import State
@@ -176,13 +176,15 @@ def test_a_wide_set_agrees_with_a_sorted_list_and_its_dumps_do_not_change():
 
 
 def test_a_wide_set_removes_many_numbers_as_it_removes_each():
-    numbers = [n // 3 << 64 | n for n in range(4 * CHUNK_MAX)]
+    numbers = [n * (2**64 // 3 + 99) for n in range(4 * CHUNK_MAX)]
     real, twin, loaded = WideSet(), WideSet(), WideSet()
     for number in numbers:
         real.add(number)
         twin.add(number)
     frames, order = real.dump(), SimRng(1).sample(numbers, len(numbers))
-    assert real.remove_all(order) == [twin.remove(number)[1] for number in order]
+    pairs = [(number, twin.remove(number)[1]) for number in order]
+    gaps = [above - number if above >> 66 == number >> 66 else 0 for number, above in pairs]
+    assert real.remove_all(order, 66) == gaps
     assert not real
     loaded.load(frames)
     assert list(loaded.starting_at(numbers[5])) == numbers[5:]
@@ -195,3 +197,10 @@ def test_a_limit_that_is_never_reached_changes_no_turn():
         free.add(keys)
         limited.add(keys)
         assert free.pull(count) == limited.pull(count)
+
+
+def test_a_new_limit_counts_the_jobs_that_run_already():
+    deep = Deep(fair=True)
+    deep.add([1, 1, 1, 2, 2, 2])
+    assert deep.pull(3) == [0, 3, 1]
+    assert KeySearch(deep.queue.state.waiting, QueueConfig(per_key=2)).startable(3) == [4]

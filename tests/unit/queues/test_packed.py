@@ -133,3 +133,17 @@ def test_a_map_gets_many_values_from_chunks_with_and_without_gaps(asked):
     real, offsets = OffsetMap(8), [*range(2, 10), *range(20, 28), *range(30, 50, 2)]
     real.extend(offsets, [7 * offset for offset in offsets])
     assert real.get_all(asked) == [7 * offset * (offset in offsets) for offset in asked]
+
+
+@pytest.mark.parametrize("swapped", [False, True])
+def test_a_map_gets_and_discards_runs_across_chunks_and_gaps(swapped):
+    rng, real, model = random.Random(1), OffsetMap(32), {at: 7 * at for at in range(1, 3_000)}
+    real.extend(list(model), list(model.values()))
+    for _ in range(100):
+        first = rng.randrange(3_000)
+        asked = [at for at in range(first, first + rng.randrange(9, 70)) if rng.random() < 0.98]
+        if swapped:
+            asked[2], asked[3] = asked[3], asked[2]
+        assert real.get_all(asked) == [model.pop(at, 0) for at in asked]
+        real.discard(asked)
+        assert real.between(0, 3_000) == model
