@@ -29,6 +29,7 @@ from logd_wire.partitioner import partition_for_key as partition_for_key
 from logd_wire.produced import produced_header as produced_header
 from logd_wire.produced import read_kafka_produce as read_kafka_produce
 from logd_wire.produced import write_kafka_produced as write_kafka_produced
+from logd_wire.pure_wide import remove_wide as remove_wide
 from logd_wire.runs import copied_run as copied_run
 from logd_wire.runs import pwrite_each as pwrite_each
 from logd_wire.runs import stamp_run as stamp_run
@@ -36,7 +37,6 @@ from logd_wire.sockets import receive as receive
 from logd_wire.sockets import receive_into as receive_into
 from logd_wire.sockets import send as send
 from logd_wire.uptime import uptime_ms as uptime_ms
-from logd_wire.wide import remove_wide as remove_wide
 
 def write_slot() -> object: ...
 def fill_slot(slot: object, writes: list[tuple[int, bytes, int]], commits: bool, /) -> None: ...

@@ -1,4 +1,4 @@
-/* Removal from sorted chunks of 128-bit numbers; logd_wire/wide.py is the twin and describes it. */
+/* Removal from sorted chunks of 128-bit numbers; logd_wire/pure_wide.py is the twin. */
 
 #include "speed.h"
 

@@ -10,7 +10,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 
-from logd_wire.wide import remove_wide
+from logd_wire.pure_wide import remove_wide
 
 from logd.queues.packing import from_bytes, handed_over, to_bytes
 
@@ -26,6 +26,9 @@ _SHRINK_EVERY: Final = 128
 
 class WideSet:
     """A sorted set of numbers from 0 to 2**128 - 1. It must not change while it is iterated."""
+
+    #: The runtime puts the compiled twin here, because choosing it reads the environment.
+    remover = staticmethod(remove_wide)
 
     def __init__(self) -> None:
         #: The high and the low halves of the numbers. No chunk is empty.
@@ -121,7 +124,7 @@ class WideSet:
             return 0 if (above ^ number) >> group_shift else above - number
 
         size, parts = self._size, (self._chunks, self._lasts, self._shared)
-        gaps = remove_wide(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
+        gaps = self.remover(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
         self._size = size - len(gaps)
         return gaps
 

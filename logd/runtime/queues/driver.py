@@ -23,6 +23,7 @@ from typing import Final
 from logd_wire import Buffer, read_header
 from logd_wire.errors import LogdError, UnknownTopicError
 from logd_wire.limits import MIB
+from logd_wire.wide import remove_wide
 
 from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
@@ -33,6 +34,7 @@ from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
 from logd.queues.state import State
 from logd.queues.steps import Turn
+from logd.queues.wide_set import WideSet
 from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.queues import loading
 from logd.runtime.queues.codec import encode_checkpoint, encode_turn
@@ -76,6 +78,8 @@ _AFTER_PURGE_MS: Final = 2_000
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
 _Written = tuple[Buffer, Appended, Options | None]
+
+WideSet.remover = staticmethod(remove_wide)
 
 
 @dataclass(slots=True)

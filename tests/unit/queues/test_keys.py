@@ -6,6 +6,7 @@ import tracemalloc
 from bisect import bisect_left
 
 import pytest
+from logd_wire import pure_wide, wide
 
 from logd.model.queue_config import QueueConfig, Rate
 from logd.model.work import JobRetry, WorkAttach, WorkRequest
@@ -175,9 +176,11 @@ def test_a_wide_set_agrees_with_a_sorted_list_and_its_dumps_do_not_change():
         assert list(loaded.sample(10**6)) == expected
 
 
-def test_a_wide_set_removes_many_numbers_as_it_removes_each():
+@pytest.mark.parametrize("module", [pure_wide, wide], ids=["pure", "chosen"])
+def test_a_wide_set_removes_many_numbers_as_it_removes_each(module):
     numbers = [n * (2**64 // 3 + 99) for n in range(4 * CHUNK_MAX)]
     real, twin, loaded = WideSet(), WideSet(), WideSet()
+    real.remover = module.remove_wide
     for number in numbers:
         real.add(number)
         twin.add(number)
