@@ -15,7 +15,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from logd_client import Admin, LogdError
+from logd_client import Admin, App, LogdError, Producer, ProducerRecord
+from logd_wire import job_headers
 
 from logd.metadata import METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
@@ -426,3 +427,47 @@ def test_a_release_without_a_journal_opens_a_stopped_directory_and_refuses_a_cra
     finally:
         if node.running:
             node.kill()
+
+
+@pytest.mark.timeout(900)
+def test_a_deep_queue_goes_up_and_back_and_becomes_fair(tmp_path):
+    """Each stage adds enough jobs for a checkpoint, which the leader of the next stage loads."""
+    earlier, bulk, sent = install_release(RELEASES[17], tmp_path), 40_000, 0
+    cluster = RealCluster(tmp_path)
+    for node in cluster.nodes.values():
+        node.installation = earlier
+
+    def job(n):
+        headers = [(job_headers.NAME, b"task"), (job_headers.ID, b"order-%d" % n)]
+        return ProducerRecord(b'{"n":%d}' % n, b"customer-%d" % (n % 5_000), headers)
+
+    def add_jobs_and_change_to(installation):
+        nonlocal sent
+        with Producer(cluster.bootstrap) as producer:
+            numbers = [*range(0, sent, 100), *range(sent, sent + bulk)]
+            producer.send_many("q", [job(n) for n in numbers]).result()
+        sent += bulk
+        for number in cluster.nodes:
+            restart(cluster, number, installation)
+            old_cli(earlier, cluster, "cluster", "health", "--exit-when-healthy")
+            assert queue.counts().waiting == sent
+
+    with cluster, App(cluster.bootstrap) as app:
+        queue, ran = app.queue("q", partitions=1, per_key=1), []
+        assert queue.counts().waiting == 0
+        for installation in (None, earlier, None):
+            add_jobs_and_change_to(installation)
+        wait_for("all versions are known", lambda: versions(cluster) == (17, NEW, NEW, NEW))
+        old_cli(Path(sys.executable), cluster, "topic", "alter", "q", "-c", "queue.fair=true")
+        assert versions(cluster)[0] == 18
+        add_jobs_and_change_to(None)
+
+        @queue.task
+        async def task(n):
+            ran.append(n)
+            if len(ran) == sent:
+                app.stop()
+
+        app.run(256)
+        assert sorted(ran) == list(range(sent))
+        assert [n for n in ran if n % 5_000 == 7] == list(range(7, sent, 5_000))
