@@ -40,9 +40,6 @@ def packed(numbers: Iterable[int]) -> bytes:
 
 def packed_later(name: str, numbers: Iterable[int]) -> Iterator[Piece]:
     """Pack a copy when it is taken, in pieces between which the loop can get the GIL."""
-    if isinstance(numbers, array):
-        yield name, packed(numbers)
-        return
     rest = iter(numbers)
     while piece := packed(islice(rest, ITEMS_PER_PIECE)):
         yield name, piece
@@ -174,7 +171,7 @@ class Columns:
 
     def entries(self, name: str) -> dict[int, PendingForward]:
         found = zip(self.texts(name).items(), self.rows(name, 2), strict=True)
-        sources = {row[0]: row[1] for row in self.rows(f"{name}.sources", 2)}
+        sources = self.pairs(f"{name}.sources")
         return {
             at: PendingForward(turn, n, text, sources.get(at, 0)) for (at, text), (turn, n) in found
         }

@@ -48,5 +48,4 @@ class PendingDeadLetters(Mapping[int, bytes]):
         places = list(filter(None, map(self.places.get, offsets)))
         self.places.discard(offsets)
         self.offsets.discard(places)
-        for place in places:
-            del self.reasons[place]
+        self.reasons.pop_all(places)
