@@ -178,7 +178,8 @@ def test_a_wide_set_agrees_with_a_sorted_list_and_its_dumps_do_not_change():
 
 @pytest.mark.parametrize("module", [pure_wide, wide], ids=["pure", "chosen"])
 def test_a_wide_set_removes_many_numbers_as_it_removes_each(module):
-    numbers = [n * (2**64 // 3 + 99) for n in range(4 * CHUNK_MAX)]
+    # A chunk of a round size is copied anyway, so the last one must have another size.
+    numbers = [n * (2**64 // 3 + 99) for n in range(4 * CHUNK_MAX + 7)]
     real, twin, loaded = WideSet(), WideSet(), WideSet()
     real.remover = module.remove_wide
     for number in numbers:
