@@ -77,6 +77,9 @@ async def client_listeners(
     kafka_outside = dict(at.kafka_outside_advertised)
     sampling = asyncio.create_task(node.scheduler.keep_sampling())
     try:
+        # Binding a socket file waits for the disk, so it comes before any client is served.
+        if at.local:
+            await servers.add_local(at.local)
         reserved.make_way("grpc")
         await servers.add_grpc("grpc", {}, {})
         if at.outside:
@@ -89,8 +92,6 @@ async def client_listeners(
             servers.add_amqp(reserved)
         if at.schema_registry:
             servers.add_schema_registry(reserved)
-        if at.local:
-            await servers.add_local(at.local)
         announce_to_clients(node.config, taken=reserved.taken)
         watch.serves(node, [server.calls for server in servers.grpc], servers.kafka, servers.amqp)
         yield
