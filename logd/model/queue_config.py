@@ -17,6 +17,7 @@ from logd.model.vhosts import check_full_name
 QUEUE: Final = "queue"
 QUEUE_NAME: Final = "queue.name"
 QUEUE_TYPE: Final = "queue.type"
+CONSUMER_TIMEOUT: Final = "queue.consumer_timeout.ms"
 FAIR: Final = "queue.fair"
 RATE_PER_KEY: Final = "queue.rate_per_key"
 QUORUM: Final = "quorum"
@@ -89,6 +90,7 @@ class QueueConfig:
     type: str = "classic"
     fair: bool = False
     rate_per_key: Rate | None = None
+    consumer_timeout_ms: int = -1
 
     @property
     def limits_keys(self) -> bool:
@@ -177,6 +179,15 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         _NO_LIMIT,
         "Most jobs that are leased at once, by all workers together; -1: no limit.",
         syntax=_parse_limit,
+    ),
+    QueueSetting(
+        CONSUMER_TIMEOUT,
+        Kind.DURATION,
+        _NO_LIMIT,
+        "Closes the channel of an AMQP client that leaves a message unacknowledged this long, so "
+        "its messages wait again; -1: no limit.",
+        maximum=INT64_MAX,
+        syntax=_parse_period,
     ),
     QueueSetting(
         DEAD_LETTER_EXCHANGE,
