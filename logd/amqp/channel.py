@@ -81,6 +81,9 @@ class Channel:
     def check_rights(self) -> None:
         self._consuming.check_rights()
 
+    def check_timeouts(self, now_ms: int) -> None:
+        self._consuming.check_timeouts(now_ms)
+
     def abandon(self) -> None:
         """Drop the backlog, and stop waiting for room and for confirms."""
         while self._backlog:

@@ -278,6 +278,8 @@ class AmqpConnection:
                 self.wire.abort()
         elif heartbeat_ms and now_ms - self._sent_ms >= heartbeat_ms // 2 - 500:
             self.wire.push(HEARTBEAT)
+        for channel in list(self.channels.values()):
+            channel.check_timeouts(now_ms)
 
     def _note_activity(self, now_ms: int) -> None:
         wire = self.wire

@@ -23,7 +23,9 @@ from logd.amqp.unacked import Settle, Source, Unacked
 from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table, plain, to_text
 from logd.model.topology import QueueRef
+from logd.model.vhosts import located
 from logd.model.work import SessionOptions
+from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 from logd.runtime.messages.subscription import Delivery, Subscription
 
 SUBSCRIPTIONS_MAX: Final = 4_096
@@ -42,6 +44,7 @@ class Consuming:
         self._session = context.session
         self._messages = context.session.messages
         self._topology = context.session.edge.services.topology
+        self._timeouts = context.session.edge.services.messages.consumer_timeouts
         self.unacked = Unacked(self._answered)
         self._sources: set[Source] = set()
         self._consumers: dict[bytes, Source] = {}
@@ -74,6 +77,25 @@ class Consuming:
                     self._messages.check_read(source.queue)
         except LogdError as error:
             self._context.fail(error)
+
+    def check_timeouts(self, now_ms: int) -> None:
+        """Close the channel if it has held a message for longer than its consumer timeout."""
+        for source in self._sources:
+            if source.unacked and not self._is_halted:
+                timeout_ms = source.timeout_ms or self._timeouts.of(source.queue.queue_id)
+                if timeout_ms and self.unacked.has_older(source, now_ms - timeout_ms):
+                    self._time_out(source.queue, timeout_ms)
+
+    def _time_out(self, queue: QueueRef, timeout_ms: int) -> None:
+        text = (
+            f"delivery acknowledgement on channel {self._context.number} timed out after "
+            f"{timeout_ms} ms, for {located('queue', queue.name)}: acknowledge sooner, lower the "
+            "prefetch, or raise the consumer timeout"
+        )
+        self._context.fail(AmqpError(Code.PRECONDITION_FAILED, text))
+        # The close may wait behind a blocked publish, and the messages must not.
+        for source in self._sources:
+            source.subscription.stop(leave=True)
 
     def halt(self) -> None:
         """Deliver nothing more."""
@@ -159,7 +181,9 @@ class Consuming:
         queue = self._messages.readable_queue(self._context.queue_name(name))
         source = await self._subscribe(queue, options)
         given = {"no-local": True, **arguments} if no_local else arguments
-        warn_of_unused(self._context, "basic.consume", queue.plain_name, given, ["x-priority"])
+        source.timeout_ms = timeout_ms_of(arguments)
+        used = ["x-priority", TIMEOUT_ARGUMENT] if source.timeout_ms else ["x-priority"]
+        warn_of_unused(self._context, "basic.consume", queue.plain_name, given, used)
         source.tag = tag or f"amq.ctag-{secrets.token_urlsafe(16)}".encode()
         source.no_ack, source.prefetch = no_ack, 0 if no_ack else self._next_prefetch
         self._context.reply("basic.consume-ok", source.tag, unless=no_wait)
@@ -225,7 +249,8 @@ class Consuming:
     def _frames(self, source: Source, deliveries: list[Delivery], waiting: int = 0) -> bytes:
         """Hand the messages over to the client, and return what tells it so."""
         channel, frame_max = self._context.number, self._session.negotiated.frame_max
-        name, tag = source.queue.plain_name, self.unacked.add(source, deliveries)
+        now_ms = self._session.edge.clock.monotonic_ms()
+        name, tag = source.queue.plain_name, self.unacked.add(source, deliveries, now_ms)
         if source.tag:
             frames = self._session.edge.deliveries.encode(
                 deliveries, name, source.tag, first_tag=tag, channel=channel, frame_max=frame_max

@@ -16,6 +16,7 @@ from logd.model.amqp_values import Table
 from logd.model.declarations import QUEUE_ARGUMENTS, binding_arguments
 from logd.model.queue_config import QUORUM
 from logd.model.topology import DELAYED, Binding
+from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 
 
 class Declaring:
@@ -24,6 +25,7 @@ class Declaring:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._topology = context.session.edge.services.topology
+        self._timeouts = context.session.edge.services.messages.consumer_timeouts
         self._messages = context.session.messages
         self._caller, self._owner = self._messages.caller, self._messages.owner
 
@@ -104,6 +106,9 @@ class Declaring:
                     arguments=arguments,
                 )
                 used = {*QUEUE_ARGUMENTS, "x-queue-type"}
+                if timeout_ms := timeout_ms_of(arguments):
+                    used.add(TIMEOUT_ARGUMENT)
+                    await self._timeouts.declared(queue, timeout_ms)
                 warn_of_unused(self._context, "queue.declare", queue.plain_name, arguments, used)
                 if arguments.get("x-queue-type") == QUORUM:
                     is_new = before.queue_by_id(queue.queue_id) is None

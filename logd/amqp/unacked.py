@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import chain
 
 from logd_wire.errors import LogdError
 
@@ -32,11 +33,16 @@ class Source:
     prefetch: int = 0
     unacked: int = 0
     is_retired: bool = False
+    #: The consumer's own timeout, which replaces that of its queue.
+    timeout_ms: int | None = None
+    #: None of its unanswered deliveries is older.
+    oldest_ms: int = 0
 
 
 #: `Subscription.ack`, `requeue` or `reject`.
 Settle = Callable[[Subscription, list[Delivered]], None]
-_Entry = tuple[Source, Delivered, int]
+#: The numbers are the tag and the time of the delivery.
+_Entry = tuple[Source, Delivered, int, int]
 
 
 class Unacked:
@@ -55,15 +61,28 @@ class Unacked:
     def handlers(self) -> Handlers:
         return {"basic.ack": self._answer, "basic.nack": self._nack, "basic.reject": self._reject}
 
-    def add(self, source: Source, deliveries: list[Delivery]) -> int:
+    def add(self, source: Source, deliveries: list[Delivery], now_ms: int) -> int:
         """Give consecutive tags to new deliveries, and return the first."""
         entries, first = self._entries, self._tag + 1
         self._tag += len(deliveries)
         if not source.no_ack:
+            if not source.unacked:
+                source.oldest_ms = now_ms
             source.unacked += len(deliveries)
             for tag, each in enumerate(deliveries, first):
-                entries[tag] = source, each.without_record(), tag
+                entries[tag] = source, each.without_record(), tag, now_ms
         return first
+
+    def has_older(self, source: Source, than_ms: int) -> bool:
+        """Whether a delivery from before that time lacks an answer, or the commit of its answer."""
+        if source.oldest_ms < than_ms:
+            # Answers do not keep `oldest_ms` exact. One pass does so for all sources.
+            oldest = {entry[0]: entry[3] for entry in reversed(self._entries.values())}
+            for each, _, _, at_ms in chain.from_iterable(some for _, some in self._uncommitted):
+                oldest[each] = min(at_ms, oldest.get(each, at_ms))
+            for each, at_ms in oldest.items():
+                each.oldest_ms = at_ms
+        return source.oldest_ms < than_ms
 
     def clear(self) -> None:
         self._entries.clear()
@@ -106,7 +125,7 @@ class Unacked:
 
     def _apply(self, settle: Settle, entries: list[_Entry]) -> None:
         by_source: dict[Source, list[Delivered]] = {}
-        for source, delivery, _ in entries:
+        for source, delivery, _, _ in entries:
             if source in by_source:
                 by_source[source].append(delivery)
             else:

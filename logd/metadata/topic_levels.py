@@ -14,7 +14,7 @@ from logd.metadata.settings import MetadataSettings
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.names import INTERNAL_PREFIX
 from logd.model.protection import PROTECTION
-from logd.model.queue_config import FAIR, RATE_PER_KEY
+from logd.model.queue_config import CONSUMER_TIMEOUT, FAIR, RATE_PER_KEY
 from logd.model.topic_config import BEFORE_MAX_MS, MIN_ISR, lags_contradict
 
 #: Adds every topic setting and value of Kafka 4, and users' topics that begin with `__`.
@@ -23,6 +23,8 @@ KAFKA_TOPICS_VERSION: Final = 11
 PROTECTION_VERSION: Final = 17
 #: Adds the settings `queue.fair` and `queue.rate_per_key`.
 FAIRNESS_VERSION: Final = 18
+#: Adds the setting `queue.consumer_timeout.ms`.
+CONSUMER_TIMEOUT_VERSION: Final = 18
 
 _YEAR_MS: Final = 365 * 86_400_000
 #: Whether older releases read a value, which is in plain form.
@@ -43,6 +45,8 @@ def level_for(
     """Return the record that has to precede those of a new or altered topic, if there is one."""
     if image.level < FAIRNESS_VERSION and (FAIR in topic.config or RATE_PER_KEY in topic.config):
         return (LevelRaised(FAIRNESS_VERSION),)
+    if image.level < CONSUMER_TIMEOUT_VERSION and CONSUMER_TIMEOUT in topic.config:
+        return (LevelRaised(CONSUMER_TIMEOUT_VERSION),)
     if image.level < PROTECTION_VERSION and PROTECTION.name in topic.config:
         return (LevelRaised(PROTECTION_VERSION),)
     if image.level >= KAFKA_TOPICS_VERSION:

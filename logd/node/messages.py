@@ -27,6 +27,7 @@ from logd.model.work import SessionOptions
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
+from logd.node.consumer_timeouts import ConsumerTimeouts
 from logd.node.large_batches import body_bytes_max
 from logd.node.parcels import PARCEL_BYTES_MAX, RoutedMessage, RoutedParcel, answer, refuse
 from logd.node.quorum_queues import QuorumQueues
@@ -68,6 +69,7 @@ class MessageService:
         self._topology = topology
         self._clock = clock
         self._quorum_queues = QuorumQueues(broker, clock)
+        self.consumer_timeouts = ConsumerTimeouts(broker)
 
     def session(self, caller: Caller, client: Client) -> MessageSession:
         """The state of one connection; the edge closes it."""

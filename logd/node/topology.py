@@ -58,6 +58,7 @@ from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
+from logd.node.consumer_timeouts import timeout_setting
 from logd.node.protection import check_may_destroy
 from logd.node.topology_rights import check_queue_settings, check_right, server_name
 from logd.runtime.ports import Clock
@@ -257,6 +258,7 @@ class TopologyService:
         settings = declarations.queue_settings(
             name, arguments, durable=durable, auto_delete=auto_delete
         )
+        settings |= timeout_setting(arguments, self._broker.image.level)
         check_queue_settings(self._access, caller, name, settings)
         owner_id = owner.owner_id if exclusive else b""
         for _ in range(_DECLARATIONS_MAX):
