@@ -41,6 +41,7 @@ from logd.queues.key_search import KeySearch
 from logd.queues.lengths import overflow, without_room
 from logd.queues.rate import RateLimiter
 from logd.queues.sessions import RETURN_MS, Session
+from logd.queues.shares import equal_shares
 from logd.queues.state import State
 from logd.queues.steps import JobState
 from logd.queues.work import NO_TRIES, Reply
@@ -456,7 +457,7 @@ class Queue(Changes):
         if (waiting := self.state.waiting).key_starts.by_stamp:
             waiting.unblock(self._key_limiter.free(self.config.rate_per_key, now_ms, BULK_MAX))
         room = before = self._room(now_ms)
-        for tier in self.sessions.tiers(single=self.config.single_active_consumer) if room else ():
+        for tier in self.sessions.tiers(self.config, self._held) if room else ():
             room = self._share(tier, room, wall_ms, judged_ms)
         self.is_cut_short |= before - room == BULK_MAX
         for session in self._replies:
@@ -464,24 +465,21 @@ class Queue(Changes):
 
     def _share(self, tier: dict[Session, None], room: int, wall_ms: int, judged_ms: int) -> int:
         """Share jobs among the sessions in rotation; returns the room that is left."""
-        passed = 0
+        sessions, passed = self.sessions, 0
         while room > 0 and passed < len(tier):
-            session = next(iter(tier))
-            share = -(-room // len(tier))
-            del tier[session]
-            self.sessions.with_capacity.pop(session, None)
-            wanted = max(session.window - len(self._held(session)), session.pull)
-            if wanted <= 0:
-                continue
-            offsets = self._next_for(session, min(wanted, share), judged_ms)
-            if len(offsets or ()) < wanted:
-                tier[session] = self.sessions.with_capacity[session] = None
-            if offsets is None:
-                break
-            passed = 0 if offsets else passed + 1
-            if offsets:
-                self._lease(session, offsets, wall_ms)
-                room -= len(offsets)
+            wanted = sessions.next_in_turn(tier, room, self._held)
+            shares, favoured = equal_shares(wanted, room)
+            for session, share in shares.items():
+                offsets = self._next_for(session, share, judged_ms)
+                if offsets is None:
+                    return room
+                sessions.rotate(tier, session, has_capacity=len(offsets) < wanted[session])
+                passed = 0 if offsets else passed + 1
+                if offsets:
+                    self._lease(session, offsets, wall_ms)
+                    room -= len(offsets)
+            for session in favoured:
+                sessions.rotate(tier, session, has_capacity=session in tier)
         return room
 
     def _next_for(self, session: Session, count: int, wall_ms: int) -> list[int] | None:

@@ -10,11 +10,13 @@ new leader starts every clock anew.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sized
 from dataclasses import dataclass
 from typing import Final
 
 from logd_wire.errors import InvalidRequestError, OverloadedError, StaleEpochError
 
+from logd.model.queue_config import QUORUM, QueueConfig
 from logd.model.work import SESSIONS_MAX, WORKER, SessionOptions, WorkAttach
 
 #: How long a session outlives its broken stream.
@@ -52,6 +54,10 @@ class Session:
     worker: str = ""
     #: What other workers see of the schedules in its code.
     schedules: bytes = b""
+
+
+#: Returns the jobs that a session holds.
+_Held = Callable[[Session], Sized]
 
 
 class Sessions:
@@ -123,16 +129,52 @@ class Sessions:
         session.deadline_ms = now_ms + session.timeout_ms
         return True
 
-    def tiers(self, *, single: bool) -> list[dict[Session, None]]:
-        """The sessions with capacity, by priority. `single`: of the consumers only the oldest."""
+    def tiers(self, config: QueueConfig, held: _Held) -> list[dict[Session, None]]:
+        """The sessions with capacity that may get jobs, by priority."""
+        single = config.single_active_consumer
         if not (single or self._has_priorities):
             return [self.with_capacity]
-        active = next(iter(self.consumers.values()), None)
+        active = self._active(config, held) if single else None
         tiers: dict[int, dict[Session, None]] = {}
         for each in self.with_capacity:
             if not single or each is active or not each.options.consumes:
                 tiers.setdefault(-each.options.priority, {})[each] = None
         return [tiers[rank] for rank in sorted(tiers)]
+
+    def _active(self, config: QueueConfig, held: _Held) -> Session | None:
+        """The single active consumer: the oldest, in a quorum queue of the highest priority.
+
+        There is none while a consumer that it replaces still holds messages.
+        """
+        consumers = self.consumers.values()
+        if not (consumers and self._has_priorities and config.type == QUORUM):
+            return next(iter(consumers), None)
+        best = max(consumers, key=lambda each: each.options.priority)
+        lower = (each for each in consumers if each.options.priority < best.options.priority)
+        return None if any(map(held, lower)) else best
+
+    def next_in_turn(
+        self, tier: dict[Session, None], count: int, held: _Held
+    ) -> dict[Session, int]:
+        """The first sessions that want jobs, and how many each wants. Full ones leave the tier."""
+        wanted, full = {}, []
+        for session in tier:
+            if (jobs := max(session.window - len(held(session)), session.pull)) <= 0:
+                full.append(session)
+                continue
+            wanted[session] = jobs
+            if len(wanted) == count:
+                break
+        for session in full:
+            self.rotate(tier, session, has_capacity=False)
+        return wanted
+
+    def rotate(self, tier: dict[Session, None], session: Session, *, has_capacity: bool) -> None:
+        """A session has had its turn, and goes to the end of the order or leaves it."""
+        tier.pop(session, None)
+        self.with_capacity.pop(session, None)
+        if has_capacity:
+            tier[session] = self.with_capacity[session] = None
 
     def detach(self, session: Session, now_ms: int, *, broken: bool) -> None:
         if session.is_local:
