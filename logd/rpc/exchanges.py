@@ -1,8 +1,9 @@
-"""Listing exchanges and their bindings, and routing and publishing single messages."""
+"""Listing and declaring exchanges, queues and bindings; routing and publishing single messages."""
 
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Final
 
 from logd_proto.v1 import admin_pb2
@@ -11,7 +12,9 @@ from logd_wire.limits import KIB
 
 from logd.model.amqp_properties import checked_properties
 from logd.model.amqp_values import TABLE_BYTES_MAX, decode_table, plain, short_string
+from logd.model.declarations import binding_arguments
 from logd.model.topology import Binding, Exchange
+from logd.model.vhosts import DEFAULT_VHOST, check_vhost
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_range
 from logd.node.single_publish import publish
@@ -72,6 +75,40 @@ class ExchangeHandlers:
             if size >= PAGE_BYTES:
                 break
         return response
+
+    async def declare(
+        self, request: admin_pb2.DeclareRequest, caller: Caller
+    ) -> admin_pb2.DeclareResponse:
+        check_vhost(vhost := request.vhost or DEFAULT_VHOST)
+        caller, owner = replace(caller, vhost=vhost), self._topology.new_owner()
+        arguments = decode_table(request.arguments)[0] if request.arguments else {}
+        exchange, queue, binding = request.exchange, request.queue, request.binding
+        if exchange.name:
+            await self._topology.declare_exchange(
+                caller,
+                exchange.name,
+                exchange.type,
+                durable=exchange.durable,
+                auto_delete=exchange.auto_delete,
+                internal=exchange.internal,
+                arguments=arguments,
+            )
+        elif queue.name:
+            await self._topology.declare_queue(
+                caller,
+                owner,
+                queue.name,
+                durable=True,
+                auto_delete=queue.auto_delete,
+                arguments=arguments,
+            )
+        elif binding.source and binding.destination:
+            route = binding.source, binding.destination, binding.routing_key
+            asked = Binding(*route, binding_arguments(arguments), binding.to_exchange)
+            await self._topology.bind(caller, owner, asked)
+        else:
+            raise InvalidRequestError("the declaration names no exchange, queue or binding")
+        return admin_pb2.DeclareResponse()
 
     async def route_message(
         self, request: admin_pb2.MessageRequest, caller: Caller

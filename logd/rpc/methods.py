@@ -133,6 +133,7 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "DescribeExchange": UnaryMethod(
             admin_pb2.DescribeExchangeRequest, exchanges.describe_exchange
         ),
+        "Declare": UnaryMethod(admin_pb2.DeclareRequest, exchanges.declare),
         "RouteMessage": UnaryMethod(admin_pb2.MessageRequest, exchanges.route_message),
         "PublishMessage": UnaryMethod(
             admin_pb2.MessageRequest, exchanges.publish_message, waits=True

@@ -98,6 +98,12 @@ GRPC = {
     "Admin/ListExchanges": needs(LOGIN),
     "Admin/ListMemoryQueues": needs(LOGIN),
     "Admin/DescribeExchange": needs("DESCRIBE topic amq.topic", name="amq.topic"),
+    "Admin/Declare": needs("CREATE topic q", queue={"name": "q"}),
+    "Admin/Declare exchange": needs("CREATE topic e", exchange={"name": "e", "type": "topic"}),
+    "Admin/Declare binding": needs(
+        "READ topic amq.topic, WRITE topic amq.direct",
+        binding={"source": "amq.topic", "destination": "amq.direct", "to_exchange": True},
+    ),
     "Admin/RouteMessage": needs("DESCRIBE topic amq.topic", exchange="amq.topic"),
     "Admin/PublishMessage": needs("WRITE topic amq.topic", exchange="amq.topic"),
     "Admin/PublishMessage default": needs("WRITE topic nowhere", routing_key="nowhere"),

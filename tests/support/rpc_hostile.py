@@ -55,6 +55,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "ListExchanges": admin_pb2.ListExchangesRequest,
     ADMIN + "ListMemoryQueues": admin_pb2.ListMemoryQueuesRequest,
     ADMIN + "DescribeExchange": admin_pb2.DescribeExchangeRequest,
+    ADMIN + "Declare": admin_pb2.DeclareRequest,
     ADMIN + "RouteMessage": admin_pb2.MessageRequest,
     ADMIN + "PublishMessage": admin_pb2.MessageRequest,
     ADMIN + "AskRegistry": admin_pb2.AskRegistryRequest,

@@ -24,6 +24,7 @@ _LATER_SERVICES: Final = {
     "/logd.v1.Access": "users and rights",
     "/logd.v1.Transaction": "transactions",
     "/logd.v1.Admin/ListClients": "list of clients",
+    "/logd.v1.Admin/Declare": "call that declares queues and exchanges",
     "/logd.v1.Admin/RouteMessage": "call that routes a message",
     "/logd.v1.Admin/PublishMessage": "call that publishes a message",
     "/logd.v1.Admin/AskRegistry": "schema registry",

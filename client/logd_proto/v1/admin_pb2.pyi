@@ -596,6 +596,58 @@ class DescribeConfigResponse(_message.Message):
     entries: _containers.RepeatedCompositeFieldContainer[ConfigEntry]
     def __init__(self, entries: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ...) -> None: ...
 
+class DeclareRequest(_message.Message):
+    __slots__ = ("vhost", "arguments", "exchange", "queue", "binding")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    BINDING_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    arguments: bytes
+    exchange: ExchangeDeclaration
+    queue: QueueDeclaration
+    binding: BindingDeclaration
+    def __init__(self, vhost: _Optional[str] = ..., arguments: _Optional[bytes] = ..., exchange: _Optional[_Union[ExchangeDeclaration, _Mapping]] = ..., queue: _Optional[_Union[QueueDeclaration, _Mapping]] = ..., binding: _Optional[_Union[BindingDeclaration, _Mapping]] = ...) -> None: ...
+
+class ExchangeDeclaration(_message.Message):
+    __slots__ = ("name", "type", "durable", "auto_delete", "internal")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_FIELD_NUMBER: _ClassVar[int]
+    AUTO_DELETE_FIELD_NUMBER: _ClassVar[int]
+    INTERNAL_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    type: str
+    durable: bool
+    auto_delete: bool
+    internal: bool
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ..., durable: bool = ..., auto_delete: bool = ..., internal: bool = ...) -> None: ...
+
+class QueueDeclaration(_message.Message):
+    __slots__ = ("name", "auto_delete")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    AUTO_DELETE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    auto_delete: bool
+    def __init__(self, name: _Optional[str] = ..., auto_delete: bool = ...) -> None: ...
+
+class BindingDeclaration(_message.Message):
+    __slots__ = ("source", "destination", "routing_key", "to_exchange")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    ROUTING_KEY_FIELD_NUMBER: _ClassVar[int]
+    TO_EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    destination: str
+    routing_key: str
+    to_exchange: bool
+    def __init__(self, source: _Optional[str] = ..., destination: _Optional[str] = ..., routing_key: _Optional[str] = ..., to_exchange: bool = ...) -> None: ...
+
+class DeclareResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class ListExchangesRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
