@@ -90,19 +90,19 @@ class Entry:
         return BadDefinitions(f"{self}: {why}")
 
     @contextmanager
-    def checking(self) -> Iterator[None]:
+    def checking(self, lead: str = "") -> Iterator[None]:
         """Turn the refusal of a validator into an error of this entry."""
         try:
             yield
         except LogdError as error:
-            raise self.error(error.text) from None
+            raise self.error(lead + error.text) from None
 
 
 class Document:
     """A parsed file. With `vhost`, it holds only that virtual host and its users."""
 
-    def __init__(self, text: str, vhost: str | None = None) -> None:
-        top = _parsed(text)
+    def __init__(self, source: str | dict[str, Any], vhost: str | None = None) -> None:
+        top = _parsed(source) if isinstance(source, str) else source
         self._entries = {section: _entries(section, top.get(section)) for section in SECTIONS}
         known = set(SECTIONS)
         placed = [entry for section in IN_VHOST for entry in self._entries[section]]

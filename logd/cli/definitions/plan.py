@@ -61,6 +61,12 @@ class Plan:
                 pool.shutdown(wait=False, cancel_futures=True)
 
 
+def check_room(entry: Entry, count: int, most: int) -> None:
+    """Refuse the entry with which the cluster would have too many of its kind."""
+    if count > most:
+        raise entry.error(f"the cluster would exceed its limit of {most:,} {entry.section}")
+
+
 def _make(change: Change) -> None:
     try:
         change.make()
