@@ -322,7 +322,7 @@ class Node:
         self.scheduler = MeteredScheduler()
         self.services = Services(self.broker, ports.clock, ports.hashing, self.scheduler)
         self.peers.serve(
-            relay=self.broker.messages.serve,
+            queues=self.broker.messages,
             denials=self.services.security.own_denials,
             transactions=self.broker.transaction_gate.answer,
         )

@@ -18,6 +18,7 @@ from logd.metadata import METADATA_VERSION, ClusterImage, Command, Reply
 from logd.model.access import Denial
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
+from logd.model.queue_stats import QueueStats
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
 from logd.model.vitals import Vitals
 from logd.runtime.relay_frames import RelaySource, RelayStream
@@ -33,6 +34,8 @@ UNKNOWN_QUEUE_SETTINGS: Final = {f"unknown topic setting {each.name!a}" for each
 MARKERS_MAX: Final = 1_000
 ADDITIONS_MAX: Final = 200
 LEFTOVERS_MAX: Final = 1_000
+#: In one `AskQueues`, which is answered without a pause.
+ASKED_QUEUES_MAX: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +177,23 @@ class DenialsTold:
     denials: tuple[Denial, ...]
 
 
+#: The id of a queue, and the number of a partition.
+QueuePart = tuple[bytes, int]
+
+
+@dataclass(frozen=True, slots=True)
+class AskQueues:
+    """A call for the counts and rates of a node's queues. Answered by `QueuesTold`."""
+
+    parts: tuple[QueuePart, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class QueuesTold:
+    #: In the order of the parts; None: the node does not know.
+    stats: tuple[QueueStats | None, ...]
+
+
 @dataclass(frozen=True, slots=True)
 class ReadRange:
     """Which batches of this epoch does your replica have in a range? Answered by `RangeRead`."""
@@ -274,6 +294,7 @@ PeerCall = (
     | SnapshotChunk
     | AskBounds
     | AskDenials
+    | AskQueues
     | ReadRange
     | TransactionCall
 )
@@ -284,6 +305,7 @@ PeerAnswer = (
     | ChunkTaken
     | BoundsTold
     | DenialsTold
+    | QueuesTold
     | RangeRead
     | TransactionAnswer
 )

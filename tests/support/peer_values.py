@@ -59,6 +59,7 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
+from logd.model.queue_stats import QueueStats
 from logd.model.schemas import Compatibility, SchemaType
 from logd.model.topology import Binding, Exchange
 from logd.model.transactions import (
@@ -73,6 +74,7 @@ from logd.model.vitals import WITNESSES, Delay, Link, Vitals
 from logd.runtime.peers import (
     Addition,
     AddressedMarker,
+    AskQueues,
     Claim,
     PeerIdentity,
     RangeRead,
@@ -164,6 +166,7 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
         Exchange: st.builds(Exchange, text, text, flag, flag, flag, text),
         Binding: st.builds(Binding, text, text, text, how.binaries(), flag),
         ClusterId: ids,
+        QueueStats: st.builds(QueueStats, *[how.numbers(INT32_MAX)] * len(QueueStats._fields)),
         TopicId: ids,
         DirectoryId: ids,
         NodeId: how.numbers(NODE_ID_MAX)
@@ -183,6 +186,8 @@ def _dataclass(kind: type[T], how: Drawing) -> st.SearchStrategy[T]:
     if kind is ReadRange:
         given["end_offset"] = st.integers(INT32_MAX + 1, INT64_MAX)
         given["position"] = how.numbers(BATCH_BYTES_MAX)
+    elif kind is AskQueues:
+        given["parts"] = how.tuples(st.tuples(ids, how.numbers(INT32_MAX)))
     elif kind is RangeRead:
         given["size_bytes"] = how.numbers(BATCH_BYTES_MAX)
     return st.builds(kind, **given)

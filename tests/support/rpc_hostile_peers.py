@@ -16,7 +16,7 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError
 from logd_wire.limits import MESSAGE_BYTES_MAX, MIB
 
-from logd.rpc.peers import codec, transaction_codec
+from logd.rpc.peers import codec, status_codec, transaction_codec
 from tests.support.peer_values import NO_RECORD
 from tests.support.rpc_attacks import Case, connected, expect_status
 from tests.support.rpc_forge import field, many, nested_groups
@@ -36,7 +36,8 @@ CALLS: Final[dict[str, type[Message]]] = {
     codec.SNAPSHOT_CHUNK: pb.SnapshotChunkRequest,
     codec.ASK_BOUNDS: pb.AskBoundsRequest,
     codec.READ_RANGE: pb.ReadRangeRequest,
-    codec.ASK_DENIALS: pb.AskDenialsRequest,
+    status_codec.ASK_DENIALS: pb.AskDenialsRequest,
+    status_codec.ASK_QUEUES: pb.AskQueuesRequest,
     transaction_codec.WRITE_MARKERS: pb.WriteMarkersRequest,
     transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionRequest,
     transaction_codec.ASK_TRANSACTIONS: pb.AskTransactionsRequest,

@@ -24,6 +24,7 @@ from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
     AskDenials,
+    AskQueues,
     AskTransactions,
     Bounds,
     BoundsTold,
@@ -38,6 +39,7 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    QueuesTold,
     RangeRead,
     ReadRange,
     SnapshotChunk,
@@ -122,6 +124,8 @@ class FakePeerHandler:
                 return RangeRead(call.end_offset)
             case AskDenials():
                 return DenialsTold(())
+            case AskQueues():
+                return QueuesTold((None,) * len(call.parts))
             case WriteMarkers():
                 return MarkersWritten((None,) * len(call.markers))
             case AddToTransaction():

@@ -1092,6 +1092,47 @@ class AskDenialsResponse(_message.Message):
     denials: _containers.RepeatedCompositeFieldContainer[_access_pb2.Denial]
     def __init__(self, denials: _Optional[_Iterable[_Union[_access_pb2.Denial, _Mapping]]] = ...) -> None: ...
 
+class AskQueuesRequest(_message.Message):
+    __slots__ = ("sender", "queue_ids", "partitions")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_IDS_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    queue_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., queue_ids: _Optional[_Iterable[bytes]] = ..., partitions: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class AskQueuesResponse(_message.Message):
+    __slots__ = ("stats",)
+    class Stats(_message.Message):
+        __slots__ = ("known", "ready", "unacknowledged", "consumers", "published", "delivered", "acknowledged", "publish_rate", "deliver_rate", "acknowledge_rate", "idle_ms")
+        KNOWN_FIELD_NUMBER: _ClassVar[int]
+        READY_FIELD_NUMBER: _ClassVar[int]
+        UNACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+        CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+        PUBLISHED_FIELD_NUMBER: _ClassVar[int]
+        DELIVERED_FIELD_NUMBER: _ClassVar[int]
+        ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+        PUBLISH_RATE_FIELD_NUMBER: _ClassVar[int]
+        DELIVER_RATE_FIELD_NUMBER: _ClassVar[int]
+        ACKNOWLEDGE_RATE_FIELD_NUMBER: _ClassVar[int]
+        IDLE_MS_FIELD_NUMBER: _ClassVar[int]
+        known: bool
+        ready: int
+        unacknowledged: int
+        consumers: int
+        published: int
+        delivered: int
+        acknowledged: int
+        publish_rate: float
+        deliver_rate: float
+        acknowledge_rate: float
+        idle_ms: int
+        def __init__(self, known: bool = ..., ready: _Optional[int] = ..., unacknowledged: _Optional[int] = ..., consumers: _Optional[int] = ..., published: _Optional[int] = ..., delivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., publish_rate: _Optional[float] = ..., deliver_rate: _Optional[float] = ..., acknowledge_rate: _Optional[float] = ..., idle_ms: _Optional[int] = ...) -> None: ...
+    STATS_FIELD_NUMBER: _ClassVar[int]
+    stats: _containers.RepeatedCompositeFieldContainer[AskQueuesResponse.Stats]
+    def __init__(self, stats: _Optional[_Iterable[_Union[AskQueuesResponse.Stats, _Mapping]]] = ...) -> None: ...
+
 class RelayRequest(_message.Message):
     __slots__ = ("sender", "calls", "part")
     SENDER_FIELD_NUMBER: _ClassVar[int]

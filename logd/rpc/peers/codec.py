@@ -8,7 +8,6 @@ it is handed in, because the payloads' format belongs to the runtime.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from operator import attrgetter
 from typing import Final, NamedTuple, assert_never
 
 from google.protobuf.message import Message as ProtoMessage
@@ -31,9 +30,8 @@ from logd.consensus.messages import (
     VoteRequest,
     VoteResponse,
 )
-from logd.model.access import Denial
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc.peers import range_codec, transaction_codec, values
+from logd.rpc.peers import range_codec, status_codec, transaction_codec, values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.rpc.peers.vitals_codec import decode_vitals, encode_vitals
@@ -41,6 +39,7 @@ from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
     AskDenials,
+    AskQueues,
     AskTransactions,
     BoundsTold,
     ChunkTaken,
@@ -54,6 +53,7 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    QueuesTold,
     RangeRead,
     ReadRange,
     SnapshotChunk,
@@ -71,7 +71,6 @@ SUBMIT: Final = f"/{PEER_SERVICE}/Submit"
 HEARTBEAT: Final = f"/{PEER_SERVICE}/Heartbeat"
 SNAPSHOT_CHUNK: Final = f"/{PEER_SERVICE}/SnapshotChunk"
 ASK_BOUNDS: Final = f"/{PEER_SERVICE}/AskBounds"
-ASK_DENIALS: Final = f"/{PEER_SERVICE}/AskDenials"
 READ_RANGE: Final = f"/{PEER_SERVICE}/ReadRange"
 REPLICATE: Final = f"/{PEER_SERVICE}/Replicate"
 RELAY: Final = f"/{PEER_SERVICE}/Relay"
@@ -85,7 +84,8 @@ PEER_RESPONSES: Final[dict[str, type[ProtoMessage]]] = {
     SNAPSHOT_CHUNK: pb.SnapshotChunkResponse,
     ASK_BOUNDS: pb.AskBoundsResponse,
     READ_RANGE: pb.ReadRangeResponse,
-    ASK_DENIALS: pb.AskDenialsResponse,
+    status_codec.ASK_DENIALS: pb.AskDenialsResponse,
+    status_codec.ASK_QUEUES: pb.AskQueuesResponse,
     transaction_codec.WRITE_MARKERS: pb.WriteMarkersResponse,
     transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionResponse,
     transaction_codec.ASK_TRANSACTIONS: pb.AskTransactionsResponse,
@@ -109,7 +109,7 @@ CallRequest = (
     | pb.HeartbeatRequest
     | pb.SnapshotChunkRequest
     | pb.AskBoundsRequest
-    | pb.AskDenialsRequest
+    | status_codec.Request
     | pb.ReadRangeRequest
     | transaction_codec.Request
 )
@@ -119,7 +119,7 @@ CallResponse = (
     | pb.HeartbeatResponse
     | pb.SnapshotChunkResponse
     | pb.AskBoundsResponse
-    | pb.AskDenialsResponse
+    | status_codec.Response
     | pb.ReadRangeResponse
     | transaction_codec.Response
 )
@@ -361,8 +361,8 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
             return transaction_codec.encode_call(speaker, call)
         case ReadRange():
             return READ_RANGE, range_codec.encode_call(speaker, call)
-        case AskDenials():
-            return ASK_DENIALS, pb.AskDenialsRequest(sender=speaker)
+        case AskDenials() | AskQueues():
+            return status_codec.encode_call(speaker, call)
         case AskBounds():
             queries = map(encode_query, call.queries)
             return ASK_BOUNDS, pb.AskBoundsRequest(sender=speaker, queries=queries)
@@ -400,8 +400,8 @@ def decode_call(request: CallRequest) -> PeerCall:
             return transaction_codec.decode_call(request)
         case pb.ReadRangeRequest():
             return range_codec.decode_call(request)
-        case pb.AskDenialsRequest():
-            return AskDenials()
+        case pb.AskDenialsRequest() | pb.AskQueuesRequest():
+            return status_codec.decode_call(request)
         case pb.AskBoundsRequest():
             values.count_at_most("partitions in one call", len(request.queries), QUERIES_MAX)
             return AskBounds(tuple(map(decode_query, request.queries)))
@@ -449,8 +449,8 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
             return transaction_codec.encode_answer(answer)
         case RangeRead():
             return range_codec.encode_answer(answer)
-        case DenialsTold():
-            return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
+        case DenialsTold() | QueuesTold():
+            return status_codec.encode_answer(answer)
         case BoundsTold():
             return pb.AskBoundsResponse(answers=map(encode_bounds, answer.answers))
         case _:
@@ -484,9 +484,8 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
             return transaction_codec.decode_answer(response)
         case pb.ReadRangeResponse():
             return range_codec.decode_answer(response)
-        case pb.AskDenialsResponse():
-            values_of = attrgetter(*Denial._fields)
-            return DenialsTold(tuple(Denial(*values_of(each)) for each in response.denials))
+        case pb.AskDenialsResponse() | pb.AskQueuesResponse():
+            return status_codec.decode_answer(response)
         case pb.AskBoundsResponse():
             return BoundsTold(tuple(map(decode_bounds, response.answers)))
         case _:

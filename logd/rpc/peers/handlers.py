@@ -11,7 +11,6 @@ from logd.node.caller import Caller
 from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
 from logd.rpc.peers.codec import (
     ASK_BOUNDS,
-    ASK_DENIALS,
     HEARTBEAT,
     IDENTIFY,
     PEER_SERVICE,
@@ -32,6 +31,7 @@ from logd.rpc.peers.codec import (
 )
 from logd.rpc.peers.relay_streams import PeerRelaySource
 from logd.rpc.peers.replica_streams import PeerReplicaSource
+from logd.rpc.peers.status_codec import ASK_DENIALS, ASK_QUEUES
 from logd.rpc.peers.transaction_codec import ADD_TO_TRANSACTION, ASK_TRANSACTIONS, WRITE_MARKERS
 from logd.rpc.peers.values import malformed
 from logd.runtime.peers import PeerHandler
@@ -108,6 +108,7 @@ def build_peer_methods(handler: PeerHandler, voters_of: VotersOf) -> Methods:
             HEARTBEAT: UnaryMethod(pb.HeartbeatRequest, handlers.call),
             ASK_BOUNDS: UnaryMethod(pb.AskBoundsRequest, handlers.call),
             ASK_DENIALS: UnaryMethod(pb.AskDenialsRequest, handlers.call),
+            ASK_QUEUES: UnaryMethod(pb.AskQueuesRequest, handlers.call),
             READ_RANGE: UnaryMethod(pb.ReadRangeRequest, handlers.call),
             WRITE_MARKERS: UnaryMethod(pb.WriteMarkersRequest, handlers.call),
             ADD_TO_TRANSACTION: UnaryMethod(pb.AddToTransactionRequest, handlers.call),

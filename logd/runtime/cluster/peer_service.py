@@ -44,6 +44,7 @@ from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
     AskDenials,
+    AskQueues,
     AskTransactions,
     BoundsAnswer,
     BoundsQuery,
@@ -55,6 +56,7 @@ from logd.runtime.peers import (
     PeerAnswer,
     PeerCall,
     PeerIdentity,
+    QueuesTold,
     ReadRange,
     SnapshotChunk,
     Submit,
@@ -78,6 +80,14 @@ class BoundsHere(Protocol):
     """Says where the partitions that this node leads begin and end."""
 
     async def here(self, queries: Sequence[BoundsQuery]) -> tuple[BoundsAnswer, ...]: ...
+
+
+class QueuesHere(Protocol):
+    """The queues of this node, as other nodes call them."""
+
+    async def serve(self, source: RelaySource) -> None: ...
+
+    def tell(self, call: AskQueues) -> QueuesTold: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +117,7 @@ class PeerService:
         #: Answers the repairs of other replicas, also while this node is starting.
         self.ranges: Callable[[ReadRange], Awaitable[PeerAnswer]] | None = None
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
-        self._relay: Callable[[RelaySource], Awaitable[None]] | None = None
+        self._queues: QueuesHere | None = None
         self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
 
     def introduce(self, identity: PeerIdentity) -> None:
@@ -121,13 +131,13 @@ class PeerService:
     def serve(
         self,
         *,
-        relay: Callable[[RelaySource], Awaitable[None]],
+        queues: QueuesHere,
         denials: Callable[[], tuple[Denial, ...]],
         transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]],
     ) -> None:
         """The node serves clients: accept relays and transactions, and report denied calls."""
         self._transactions = transactions
-        self._relay = relay
+        self._queues = queues
         self._denials = denials
 
     def leave(self) -> None:
@@ -173,17 +183,23 @@ class PeerService:
                 )
             case SnapshotChunk():
                 return await member.consensus.take_chunk(call)
-            case AskBounds():
+            case _:
                 _check_directory(sender, member)
+                return await self._answer_about_data(call, member)
+
+    async def _answer_about_data(
+        self, call: AskBounds | ReadRange | AskDenials | AskQueues | TransactionCall, member: Member
+    ) -> PeerAnswer:
+        match call:
+            case AskBounds():
                 return BoundsTold(await member.bounds.here(call.queries))
             case ReadRange():
-                _check_directory(sender, member)
                 return await self._read_range(call)
             case AskDenials():
-                _check_directory(sender, member)
                 return DenialsTold(self._denials())
+            case AskQueues():
+                return self._served_queues().tell(call)
             case WriteMarkers() | AddToTransaction() | AskTransactions():
-                _check_directory(sender, member)
                 if self._transactions is None:
                     raise self._not_yet("is starting")
                 return await self._transactions(call)
@@ -205,9 +221,12 @@ class PeerService:
 
     async def on_relay(self, sender: PeerIdentity, source: RelaySource) -> None:
         _check_directory(sender, await self._admit(sender))
-        if self._relay is None:
+        await self._served_queues().serve(source)
+
+    def _served_queues(self) -> QueuesHere:
+        if self._queues is None:
             raise self._not_yet("is starting")
-        await self._relay(source)
+        return self._queues
 
     async def _read_range(self, call: ReadRange) -> PeerAnswer:
         if self.ranges is None:

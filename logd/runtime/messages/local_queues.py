@@ -10,9 +10,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
-from logd_wire.errors import NotLeaderError, UnknownTopicError
+from logd_wire.errors import LogdError, NotLeaderError, UnknownTopicError
 
 from logd.model.ids import LogIndex, TopicId, TopicPartitionId
+from logd.model.queue_stats import QueueStats
 from logd.queues.steps import JobState
 from logd.runtime import relay_frames as calls
 from logd.runtime.messages.memory import MemoryQueue
@@ -53,6 +54,20 @@ class LocalQueues:
             memory_queue.dispatcher.check_writable()
             return memory_queue.dispatcher
         return (await self.queues.driver_of(self._partition(queue_id))).dispatcher()
+
+    def stats(self, queue_id: bytes, number: int) -> QueueStats | None:
+        """None unless this node runs that partition of the queue."""
+        dispatcher: Dispatcher | None
+        if memory_queue := self.in_memory.get(queue_id):
+            dispatcher = memory_queue.dispatcher
+        else:
+            try:
+                dispatcher = self.queues.loaded_now(self._partition(queue_id, number))
+            except LogdError:
+                return None
+        if dispatcher is None or dispatcher.closed:
+            return None
+        return dispatcher.traffic.stats(dispatcher.clock.monotonic_ms())
 
     def append(self, call: calls.Append, reply: Callable[[object], None]) -> None:
         """`reply` gets a LogdError, or anything else once the batch is committed. A refusal may

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
-from itertools import chain
+from itertools import chain, starmap
 from typing import Final
 
 from logd_wire import decode_batch
@@ -20,9 +20,11 @@ from logd_wire.errors import LogdError, ShuttingDownError
 from logd.metadata import ClusterImage, DeleteQueue
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
+from logd.model.queue_stats import QueueStats
 from logd.model.topology import QueueRef
 from logd.model.work import SessionOptions
 from logd.runtime.callbacks import PUBLISHES, CallbackQueue
+from logd.runtime.messages.census import Census
 from logd.runtime.messages.dead_letters import DeadLetterMover
 from logd.runtime.messages.expiry import QueueExpiry
 from logd.runtime.messages.forwarder import Forwarder
@@ -33,6 +35,7 @@ from logd.runtime.messages.relay import QueueGoneError, Relay
 from logd.runtime.messages.relay_server import serve_relay
 from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
 from logd.runtime.messages.subscription import Subscription
+from logd.runtime.peers import AskQueues, QueuesTold, ask_node
 from logd.runtime.ports import Ports
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.quorum.metadata_driver import MetadataDriver
@@ -118,6 +121,18 @@ class Messages:
         await self._settled(queue)
         return await self._relay.ask(queue.queue_id, Count(queue.queue_id))
 
+    async def stats(self, queues: Sequence[QueueRef]) -> dict[bytes, QueueStats]:
+        """As `Census.take`."""
+        return await Census(self._relay.image, self._ask_stats, self._ports.clock).take(queues)
+
+    async def _ask_stats(self, node_id: NodeId, call: AskQueues, timeout_ms: int) -> QueuesTold:
+        if node_id == self._own_id:
+            return self.tell(call)
+        image = self._metadata.image
+        answer = await ask_node(self._ports.transport, image, node_id, call, timeout_ms)
+        assert isinstance(answer, QueuesTold)
+        return answer
+
     async def purge(self, queue: QueueRef) -> int:
         await self._settled(queue)
         return (await self._relay.ask(queue.queue_id, Purge(queue.queue_id))).jobs
@@ -187,6 +202,9 @@ class Messages:
     async def serve(self, source: RelaySource) -> None:
         """Answer another node's calls until its stream ends."""
         await serve_relay(self._local, source)
+
+    def tell(self, call: AskQueues) -> QueuesTold:
+        return QueuesTold(tuple(starmap(self._local.stats, call.parts)))
 
     def follow(self, image: ClusterImage) -> None:
         """The metadata has changed."""

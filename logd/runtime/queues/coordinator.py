@@ -161,6 +161,11 @@ class QueueCoordinator:
             f"queue {partition.name} is not loaded yet", hint="try again in a moment"
         )
 
+    def loaded_now(self, partition: Partition) -> Dispatcher | None:
+        """The dispatcher of a partition, without waiting for its load."""
+        driver = self._drivers.leading(partition.topic, partition.id.partition)
+        return driver.machine if driver is not None and driver.partition is partition else None
+
     async def inspect(self, partition: Partition) -> Inspection:
         return Inspection(await self.driver_of(partition), self._context.disk)
 

@@ -27,6 +27,7 @@ from logd.queues.history import ended_in
 from logd.queues.queue import Queue
 from logd.queues.sessions import Session
 from logd.queues.steps import JobState, Turn
+from logd.queues.traffic import Traffic
 from logd.queues.work import Reply
 from logd.runtime.queues.link import Budget, Frame, Link
 from logd.runtime.queues.listeners import QueueListener
@@ -100,6 +101,7 @@ class Dispatcher:
         self.queue = queue
         self.clock = clock
         self.led_ms = led_ms
+        self.traffic = Traffic(queue, clock.monotonic_ms())
         #: The time of the first purge since the last checkpoint.
         self.purged_ms: int | None = None
         self._store = store
@@ -233,6 +235,7 @@ class Dispatcher:
                 listener.on_owed()
         turns, replies = queue.flush(everything=everything)
         self._appended += len(turns)
+        self.traffic.note(now_ms)
         work = queue.state.work
         self.turn_work, self._worked = _TURN_WORK + work - self._worked, work
         self._scheduler.release(self)
