@@ -146,6 +146,8 @@ if TYPE_CHECKING:
         ListenerInfo,
         SecurityInfo,
         UserInfo,
+        VhostPermission,
+        VirtualHost,
     )
     from logd_client.admin import Admin
     from logd_client.app import Added, App, Queue, Task
@@ -213,7 +215,7 @@ else:
         "_delivery": "BulkDelivery Delivery",
         "_transaction": "Transaction",
         "access_values": "AccessDecision Acl Denial DenialReport Identity ListenerInfo"
-        " SecurityInfo UserInfo",
+        " SecurityInfo UserInfo VhostPermission VirtualHost",
         "admin": "Admin",
         "app": "Added App Queue Task",
         "consumer": "Consumer",
@@ -386,6 +388,8 @@ __all__ = [
     "UnknownTopicError",
     "UnsupportedCompressionError",
     "UserInfo",
+    "VhostPermission",
+    "VirtualHost",
     "VoterInfo",
     "WorkerInfo",
     "__version__",

@@ -15,6 +15,32 @@ class Identity:
 
 
 @dataclass(frozen=True, slots=True)
+class VhostPermission:
+    """What a user may do over AMQP in a virtual host: `VhostPermission("shop", read="^mail$")`.
+
+    The patterns are RabbitMQ's regular expressions; an empty one allows no name. With `exchange`
+    it is a topic permission, whose `write` and `read` limit the routing keys of that exchange.
+    """
+
+    vhost: str
+    configure: str = ""
+    write: str = ""
+    read: str = ""
+    exchange: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class VirtualHost:
+    """The definition of a virtual host. A host can be used without one."""
+
+    name: str
+    description: str = ""
+    tags: tuple[str, ...] = ()
+    #: "classic", "quorum" or empty: the type of a durable queue that is declared without one.
+    default_queue_type: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class UserInfo:
     """A user, and the ways in which it can log in."""
 
@@ -22,10 +48,14 @@ class UserInfo:
     super_user: bool
     #: Whether a client certificate with this name logs in as this user.
     certificate: bool
-    #: SCRAM mechanisms; none: the user has no password.
+    #: SCRAM mechanisms; none: the user has no password, or an imported one.
     mechanisms: tuple[str, ...]
     #: When the previous password ends, since the Unix epoch; 0: there is none.
     old_until_ms: int
+    #: Of a password imported from RabbitMQ: "sha256", "sha512" or "md5"; otherwise empty.
+    hash_algorithm: str = ""
+    tags: tuple[str, ...] = ()
+    permissions: tuple[VhostPermission, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

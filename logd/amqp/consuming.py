@@ -198,7 +198,12 @@ class Consuming:
         if self._context.reply_queue:
             raise AmqpError(Code.PRECONDITION_FAILED, "reply consumer already set")
         queue = await self._topology.declare_queue(
-            self._messages.caller, self._messages.owner, "", exclusive=True, auto_delete=True
+            self._messages.caller,
+            self._messages.owner,
+            "",
+            exclusive=True,
+            auto_delete=True,
+            for_replies=True,
         )
         self._context.reply_queue = queue.plain_name
         return queue.plain_name

@@ -9,10 +9,9 @@ One coroutine runs this exchange, and takes the client's methods from a short qu
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from logd_wire.errors import InvalidRequestError
+from logd_wire.errors import AuthError, InvalidRequestError
 
 from logd import __version__
 from logd.amqp import methods
@@ -21,7 +20,7 @@ from logd.amqp.frames import FRAME_BYTES_MAX, FRAME_BYTES_MIN
 from logd.amqp.wire import Wire
 from logd.model.access import USER_PREFIX
 from logd.model.amqp_values import MalformedError, decode_table, plain, to_bytes, to_text
-from logd.model.vhosts import DEFAULT_VHOST, check_vhost
+from logd.model.vhosts import DEFAULT_VHOST
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import PLAIN, Sasl
 from logd.node.logins.service import Login, LoginService
@@ -94,7 +93,7 @@ class Handshake:
         channel_max = _tuned("channel_max", channel_max, 1, CHANNELS_MAX)
         frame_max = _tuned("frame_max", frame_max, FRAME_BYTES_MIN, FRAME_BYTES_MAX)
         vhost, _, _ = await self._expect("connection.open")
-        login = login._replace(caller=replace(login.caller, vhost=_checked(vhost or DEFAULT_VHOST)))
+        login = self._open(login, vhost or DEFAULT_VHOST)
         share.count_for(login.caller.principal)
         self._send("connection.open-ok", "")
         named = client.get("capabilities")
@@ -124,6 +123,13 @@ class Handshake:
         assert sasl.login is not None, "PLAIN has one step"
         return sasl.login, to_text(response.split(b"\0")[1])
 
+    def _open(self, login: Login, vhost: str) -> Login:
+        try:
+            return self._logins.in_vhost(login, vhost)
+        except (InvalidRequestError, AuthError) as error:
+            method = methods.id_of("connection.open")
+            raise AmqpError(Code.NOT_ALLOWED, str(error), method) from None
+
     def _send(self, name: str, *arguments: object) -> None:
         self._wire.reply(methods.encode(0, name, *arguments))
 
@@ -133,14 +139,6 @@ class Handshake:
             text = f"{name} is not expected on channel 0"
             raise AmqpError(Code.COMMAND_INVALID, text, methods.id_of(name))
         return arguments
-
-
-def _checked(vhost: str) -> str:
-    try:
-        check_vhost(vhost)
-    except InvalidRequestError as error:
-        raise AmqpError(Code.NOT_ALLOWED, str(error), methods.id_of("connection.open")) from None
-    return vhost
 
 
 def _tuned(what: str, value: int, least: int, most: int) -> int:

@@ -120,7 +120,7 @@ class Publishing:
     def _checked_properties(self, properties: bytes, handling: Handling) -> bytes:
         """Check `user_id`, and fill in the address of direct reply-to."""
         claimed, user = handling.user_id, self._session.negotiated.user
-        if claimed is not None and claimed != user:
+        if claimed is not None and claimed != user and not self._messages.may_impersonate():
             text = f"user_id property set to {claimed!r} but authenticated user was {user!r}"
             raise AmqpError(Code.PRECONDITION_FAILED, text)
         if handling.reply_to != REPLY_TO:

@@ -21,9 +21,11 @@ from logd.metadata.records import (
     RequestDone,
     UserRemoved,
     UserSet,
+    VhostSet,
 )
 from logd.metadata.refusals import check_id
 from logd.model.access import (
+    NO_SECRET,
     RULES_MAX,
     RULES_PER_CHANGE_MAX,
     USERS_MAX,
@@ -35,6 +37,7 @@ from logd.model.access import (
     User,
 )
 from logd.model.ids import ID_BYTES, TopicId
+from logd.model.vhost_access import VHOSTS_MAX, VhostPermission, VirtualHost
 
 _NO_TOPIC: Final = TopicId(bytes(ID_BYTES))
 
@@ -98,7 +101,43 @@ class SetMode(Command[AccessChanges]):
     repeatable = True
 
 
-AccessCommand = SetUser | RemoveUser | ChangeAcls | SetMode
+@dataclass(frozen=True, slots=True)
+class DefineUser(Command[AccessChanges]):
+    """Set the password hash, tags and permissions of a user, who is added if necessary.
+
+    An older controller refuses it, and would ignore such fields of `SetUser`.
+    """
+
+    name: str
+    sets_password: bool = False
+    #: Empty: no password.
+    password_hash: Secret = field(default=NO_SECRET, repr=False)
+    sets_tags: bool = False
+    tags: tuple[str, ...] = ()
+    #: Each replaces the one of its key.
+    permissions: tuple[VhostPermission, ...] = ()
+    #: The permissions with these keys end first.
+    revoked: tuple[VhostPermission, ...] = ()
+    by_super: bool = False
+    #: Also the id of a new user.
+    request_id: bytes = b""
+
+    repeatable = True
+
+
+@dataclass(frozen=True, slots=True)
+class SetVhost(Command[AccessChanges]):
+    """Add, replace or remove the definition of a virtual host."""
+
+    vhost: VirtualHost
+    removed: bool = False
+    request_id: bytes = b""
+
+    repeatable = True
+
+
+UserCommand = SetUser | DefineUser | RemoveUser
+AccessCommand = UserCommand | ChangeAcls | SetMode | SetVhost
 
 
 def founding_records(command: FormCluster) -> tuple[AccessRecord, ...]:
@@ -122,6 +161,11 @@ def change_access(image: ClusterImage, command: AccessCommand) -> Outcome[Access
     match command:
         case SetUser():
             record, count = _set_user(access, command), 1
+        case DefineUser():
+            record = _define_user(access, command)
+            count = int(record.user != access.users.get(command.name))
+        case SetVhost():
+            record, count = _set_vhost(access, command)
         case RemoveUser():
             _protect_super_users(access, command, access.user(command.name), None)
             record, count = UserRemoved(command.name), 1
@@ -140,11 +184,7 @@ def _set_user(access: AccessImage, command: SetUser) -> UserSet:
     name = command.name
     old = access.user(name) if command.exists else access.users.get(name)
     if old is None:
-        if len(access.users) >= USERS_MAX:
-            raise InvalidRequestError(
-                f"a cluster has at most {USERS_MAX} users", hint="remove some"
-            )
-        old = User(name, command.request_id)
+        old = _new_user(access, command)
     elif command.exists is False:
         raise InvalidRequestError(
             f"user {name} already exists", hint=f"`logd user passwd {name}` changes its password"
@@ -156,19 +196,57 @@ def _set_user(access: AccessImage, command: SetUser) -> UserSet:
     )
     if ending := {*command.dropped, *(each.mechanism for each in command.credentials)}:
         kept = [each for each in old.credentials if each.mechanism not in ending]
-        until_ms = command.old_until_ms if old.credentials else 0
+        until_ms = command.old_until_ms if old.credentials or old.password_hash else 0
         new = replace(
             new,
             credentials=(*kept, *command.credentials),
             old_credentials=old.credentials if until_ms else (),
             old_until_ms=until_ms,
+            password_hash=old.current_hash if until_ms else NO_SECRET,
         )
     _protect_super_users(access, command, old, new)
     return UserSet(new)
 
 
+def _new_user(access: AccessImage, command: SetUser | DefineUser) -> User:
+    if len(access.users) >= USERS_MAX:
+        raise InvalidRequestError(f"a cluster has at most {USERS_MAX} users", hint="remove some")
+    return User(command.name, command.request_id)
+
+
+def _define_user(access: AccessImage, command: DefineUser) -> UserSet:
+    old = access.users.get(command.name) or _new_user(access, command)
+    revoked = {each.key for each in command.revoked}
+    kept = (each for each in old.permissions if each.key not in revoked)
+    permissions = {each.key: each for each in (*kept, *command.permissions)}
+    new = replace(
+        old,
+        tags=command.tags if command.sets_tags else old.tags,
+        permissions=tuple(permissions[key] for key in sorted(permissions)),
+    )
+    if command.sets_password:
+        new = replace(
+            new,
+            credentials=(),
+            old_credentials=(),
+            old_until_ms=0,
+            password_hash=command.password_hash,
+        )
+    _protect_super_users(access, command, old, new)
+    return UserSet(new)
+
+
+def _set_vhost(access: AccessImage, command: SetVhost) -> tuple[VhostSet, int]:
+    old, new = access.vhosts.get(command.vhost.name), None if command.removed else command.vhost
+    if new and not old and len(access.vhosts) >= VHOSTS_MAX:
+        raise InvalidRequestError(
+            f"a cluster defines at most {VHOSTS_MAX} virtual hosts", hint="remove some"
+        )
+    return VhostSet(command.vhost, command.removed), int(new != old)
+
+
 def _protect_super_users(
-    access: AccessImage, command: SetUser | RemoveUser, old: User, new: User | None
+    access: AccessImage, command: UserCommand, old: User, new: User | None
 ) -> None:
     if (old.super_user or (new and new.super_user)) and not command.by_super:
         raise AuthError(
@@ -176,7 +254,8 @@ def _protect_super_users(
             hint="run the command on a node with `--local DATA_DIR`, or log in as a super user",
         )
     stays = new is not None and new.super_user and new.can_log_in
-    if old.super_user and not stays and not command.force and access.administrators == [old.name]:
+    is_forced = not isinstance(command, DefineUser) and command.force
+    if old.super_user and not stays and not is_forced and access.administrators == [old.name]:
         raise InvalidRequestError(
             f"{old.name} is the last super user who can log in",
             hint="add another one first, or use --force",

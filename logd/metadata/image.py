@@ -37,6 +37,7 @@ from logd.model.ids import (
 )
 from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
 from logd.model.topology import Topology
+from logd.model.vhost_access import VirtualHost
 
 #: So many deletions are remembered, for requests whose answer was lost and that are sent again.
 DELETIONS_KEPT: Final = 4_096
@@ -126,6 +127,8 @@ class AccessImage:
     users: Mapping[str, User] = field(default_factory=lambda: MappingProxyType({}))
     #: An ordered set, oldest first.
     rules: Mapping[Rule, None] = field(default_factory=lambda: MappingProxyType({}))
+    #: The virtual hosts that have a definition, by name.
+    vhosts: Mapping[str, VirtualHost] = field(default_factory=lambda: MappingProxyType({}))
 
     @cached_property
     def permissions(self) -> Permissions:

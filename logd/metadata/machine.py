@@ -18,9 +18,11 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 from logd.metadata.access import (
     AccessCommand,
     ChangeAcls,
+    DefineUser,
     RemoveUser,
     SetMode,
     SetUser,
+    SetVhost,
     change_access,
     founding_records,
 )
@@ -212,7 +214,7 @@ class MetadataMachine:
                 outcome = configure_group(image, command)
             case Restore():
                 outcome = restore(image, settings, command)
-            case SetUser() | RemoveUser() | ChangeAcls() | SetMode():
+            case SetUser() | RemoveUser() | ChangeAcls() | SetMode() | DefineUser() | SetVhost():
                 outcome = change_access(image, command)
             case RegisterSchema() | DeleteSchemas() | ConfigureSubject() | SetNormalize():
                 outcome = change_schemas(image, command)

@@ -82,6 +82,10 @@ class Permissions:
             allowed = self._decided[question] = by_rule or self.is_super(principal)
         return allowed
 
+    def has_rules(self, principal: str) -> bool:
+        """Whether any rule can give it a right on a queue or an exchange."""
+        return any(self._keys(principal, each) for each in (Resource.TOPIC, Resource.CLUSTER))
+
     def may_write_somewhere(self, principal: str) -> bool:
         """Whether the rules allow WRITE on any topic name."""
         # No rule names a newline, so only a prefix can deny such a name.

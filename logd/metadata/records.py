@@ -22,12 +22,15 @@ from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId,
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
 from logd.model.schemas import Schema
 from logd.model.topology import Binding, Exchange
+from logd.model.vhost_access import VirtualHost
 from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 
 #: Every release reads this version. It is the lowest that is written.
 BASE_VERSION: Final = 6
 #: The highest version that this release reads; `record.proto` lists what each one adds.
 METADATA_VERSION: Final = 18
+#: Adds the password hashes, tags and permissions of users, and definitions of virtual hosts.
+PERMISSIONS_VERSION: Final = 18
 #: Adds `NodeRemoved.replaced`.
 VACANCY_VERSION: Final = 17
 #: Adds the eviction of sick nodes.
@@ -365,9 +368,22 @@ class PartitionChanged:
 class UserSet:
     """A user was added or replaced."""
 
-    version: ClassVar[int] = ACCESS_VERSION
-
     user: User
+
+    @property
+    def version(self) -> int:
+        is_extended = self.user.password_hash or self.user.tags or self.user.permissions
+        return PERMISSIONS_VERSION if is_extended else ACCESS_VERSION
+
+
+@dataclass(frozen=True, slots=True)
+class VhostSet:
+    """The definition of a virtual host was added, replaced or removed."""
+
+    version: ClassVar[int] = PERMISSIONS_VERSION
+
+    vhost: VirtualHost
+    removed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -558,7 +574,7 @@ TopologyRecord = (
     | BindingAdded
     | BindingRemoved
 )
-AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet
+AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet | VhostSet
 MetadataRecord = (
     ClusterFormed
     | NodeRegistered

@@ -39,6 +39,7 @@ from logd.metadata.records import (
     TopologyRecord,
     UserRemoved,
     UserSet,
+    VhostSet,
     VotersChanged,
 )
 from logd.metadata.schema_replay import SchemaDraft
@@ -89,6 +90,7 @@ class _Draft:
         self._access = image.access
         self._users = Table(image.access.users)
         self._rules = Table(image.access.rules)
+        self._vhosts = Table(image.access.vhosts)
         self._topology = TopologyDraft(image.topology)
         self._group_configs = Table(image.group_configs)
         self._schemas = image.schemas
@@ -156,7 +158,7 @@ class _Draft:
                 self._raise_level(record)
             case GroupConfigured():
                 self._configure_group(record)
-            case UserSet() | UserRemoved() | AclsChanged() | AccessModeSet():
+            case UserSet() | UserRemoved() | AclsChanged() | AccessModeSet() | VhostSet():
                 self._change_access(record)
             case _:
                 self._change_part(record)
@@ -184,6 +186,10 @@ class _Draft:
                 self._users.own[record.user.name] = record.user
             case UserRemoved():
                 self._remove_user(record.name)
+            case VhostSet(removed=True):
+                self._vhosts.own.pop(record.vhost.name, None)
+            case VhostSet():
+                self._vhosts.own[record.vhost.name] = record.vhost
             case AclsChanged():
                 for rule in record.removed:
                     self._rules.own.pop(rule, None)
@@ -192,7 +198,9 @@ class _Draft:
                 self._access = replace(self._access, mode=record.mode, secret=record.secret)
             case _:
                 assert_never(record)
-        self._access = replace(self._access, users=self._users.now, rules=self._rules.now)
+        self._access = replace(
+            self._access, users=self._users.now, rules=self._rules.now, vhosts=self._vhosts.now
+        )
 
     def _remove_user(self, name: str) -> None:
         if name not in self._users.now:

@@ -172,7 +172,13 @@ def _adapted(image: ClusterImage, record: MetadataRecord) -> MetadataRecord | No
     access = image.access
     match record:
         case kinds.UserSet() if record.user.name in access.users:
-            return None
+            present, saved = access.users[record.user.name], record.user
+            merged = replace(
+                present,
+                tags=present.tags or saved.tags,
+                permissions=present.permissions or saved.permissions,
+            )
+            return None if merged == present else kinds.UserSet(merged)
         case kinds.AccessModeSet():
             if _STRICTNESS.index(record.mode) <= _STRICTNESS.index(access.mode):
                 return None

@@ -24,6 +24,7 @@ from logd.metadata.records import (
     ProducerIdsAllocated,
     TopicCreated,
     UserSet,
+    VhostSet,
     VotersChanged,
 )
 from logd.metadata.schema_replay import schema_records
@@ -81,6 +82,7 @@ def _of_access(access: AccessImage) -> Iterator[MetadataRecord]:
     if access.secret or access.mode is not Mode.OPEN:
         yield AccessModeSet(access.mode, access.secret)
     yield from map(UserSet, access.users.values())
+    yield from map(VhostSet, access.vhosts.values())
     rules = tuple(access.rules)
     for start in range(0, len(rules), RULES_PER_CHANGE_MAX):
         yield AclsChanged(rules[start : start + RULES_PER_CHANGE_MAX])

@@ -11,6 +11,8 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
+from logd.model.password_hashes import algorithm_of
+from logd.model.vhost_access import VhostPermission, check_permissions_size, check_tags
 from logd.model.vhosts import beside, plain_name
 
 USER_PREFIX: Final = "User:"
@@ -177,11 +179,19 @@ class User:
     #: Of the previous password, which Basic and PLAIN accept until `old_until_ms` (wall clock).
     old_credentials: tuple[Credential, ...] = ()
     old_until_ms: int = 0
+    #: RabbitMQ's hash of the password. Beside `credentials`, it is that of the previous password.
+    password_hash: Secret = field(default=NO_SECRET, repr=False)
+    tags: tuple[str, ...] = ()
+    permissions: tuple[VhostPermission, ...] = ()
 
     def __post_init__(self) -> None:
         check_user_name(self.name)
         if len({each.mechanism for each in self.credentials}) < len(self.credentials):
             raise InvalidRequestError(f"user {self.name} gets two credentials of one mechanism")
+        if self.password_hash:
+            algorithm_of(self.password_hash)
+        check_tags(self.tags)
+        check_permissions_size(self.name, self.permissions)
         if self.credentials and ":" in self.name:
             raise InvalidRequestError(
                 f"user {self.name} cannot have a password",
@@ -194,7 +204,15 @@ class User:
 
     @property
     def can_log_in(self) -> bool:
-        return bool(self.credentials) or self.certificate
+        return bool(self.credentials or self.password_hash) or self.certificate
+
+    @property
+    def current_hash(self) -> Secret:
+        """The hash of the password, unless that has been changed since its import."""
+        return NO_SECRET if self.credentials else self.password_hash
+
+    def permission(self, vhost: str, exchange: str = "") -> VhostPermission | None:
+        return next((each for each in self.permissions if each.key == (vhost, exchange)), None)
 
     def credential(self, mechanism: Mechanism) -> Credential | None:
         return next((each for each in self.credentials if each.mechanism is mechanism), None)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import astuple
 from typing import Final
 
@@ -18,6 +18,7 @@ from logd.metadata import TopicImage
 from logd.metadata.image import unknown_topic_id
 from logd.metadata.queue_topics import is_derived
 from logd.metadata.restore import check_not_restoring
+from logd.metadata.vhost_rights import is_job_queue, is_permitted, topic_permission
 from logd.model.access import (
     ANONYMOUS,
     CLUSTER_NAME,
@@ -28,6 +29,7 @@ from logd.model.access import (
     Permission,
     Resource,
     Rule,
+    User,
     needed_name,
     removing_command,
     resource_text,
@@ -35,7 +37,8 @@ from logd.model.access import (
 )
 from logd.model.ids import TopicId
 from logd.model.names import check_group_id, check_not_internal, check_transactional_id
-from logd.model.vhosts import is_full_name
+from logd.model.vhost_access import MANAGING, MONITORING, POLICY_MAKING
+from logd.model.vhosts import is_full_name, split_name
 from logd.node.audit import LOGIN, NO_LOGIN, SUPER, Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
@@ -230,6 +233,65 @@ class Access:
             return self._broker.image.topic_named(name_or_id)
         self.check_topic_id(caller, operation, name_or_id)
         return self._broker.image.topic(TopicId(name_or_id))
+
+    # --- RabbitMQ's permissions and tags -----------------------------------------------------
+
+    def user_of(self, caller: Caller) -> User | None:
+        if not (caller.principal.startswith(USER_PREFIX) and self.is_logged_in(caller)):
+            return None
+        return self._broker.image.access.users.get(caller.principal.removeprefix(USER_PREFIX))
+
+    def tags(self, caller: Caller) -> tuple[str, ...]:
+        return user.tags if (user := self.user_of(caller)) else ()
+
+    def permits(
+        self,
+        caller: Caller,
+        operation: Operation,
+        name: str,
+        *,
+        keys: Sequence[str] = (),
+        by_default_exchange: bool = False,
+    ) -> bool:
+        """As `is_permitted`, for an AMQP connection, and unless a rule denies it."""
+        user, image = self.user_of(caller) if caller.amqp else None, self._broker.image
+        if user is None or not user.permissions or self._is_denied(caller, operation, name):
+            return False
+        check_not_restoring(image, operation, Resource.TOPIC)
+        return is_permitted(
+            image, user, operation, name, keys=keys, by_default_exchange=by_default_exchange
+        )
+
+    def has_topic_permission(self, caller: Caller, exchange: str) -> bool:
+        user = None if self.mode is Mode.OPEN else self.user_of(caller)
+        return bool(user and topic_permission(self._broker.image, user, exchange))
+
+    def may_monitor(self, caller: Caller, name: str) -> bool:
+        """Whether the management API may show the queue or exchange of this full name."""
+        return self.may_see(caller, name) or (
+            self._is_shown_by_tags(caller, split_name(name)[0])
+            and not is_job_queue(self._broker.image.topology.queue_named(name))
+            and not self._is_denied(caller, Operation.DESCRIBE, name)
+        )
+
+    def may_monitor_vhost(self, caller: Caller, vhost: str) -> bool:
+        sees_all = self.may(caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME)
+        return sees_all or self._is_shown_by_tags(caller, vhost)
+
+    def is_policymaker(self, caller: Caller, vhost: str) -> bool:
+        return self._has_tag_in(caller, POLICY_MAKING, vhost)
+
+    def _is_shown_by_tags(self, caller: Caller, vhost: str) -> bool:
+        sees_all = not MONITORING.isdisjoint(self.tags(caller))
+        return sees_all or self._has_tag_in(caller, MANAGING, vhost)
+
+    def _has_tag_in(self, caller: Caller, tags: frozenset[str], vhost: str) -> bool:
+        user = self.user_of(caller)
+        return bool(user and tags.intersection(user.tags) and user.permission(vhost))
+
+    def _is_denied(self, caller: Caller, operation: Operation, name: str) -> bool:
+        rule = self.deciding_rule(caller.principal, operation, Resource.TOPIC, name)
+        return rule is not None and rule.permission is Permission.DENY
 
     # --- denials -----------------------------------------------------------------------------
 

@@ -20,6 +20,8 @@ class Caller:
     user_id: bytes = b""
     #: The virtual host of an AMQP connection.
     vhost: str = DEFAULT_VHOST
+    #: Whether it has an AMQP connection: permissions in virtual hosts count only there.
+    amqp: bool = False
 
     def full_name(self, name: str) -> str:
         """Of the queue or exchange that this caller means by `name`."""

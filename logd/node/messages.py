@@ -22,6 +22,7 @@ from logd.model.amqp_values import MalformedError, to_text
 from logd.model.messages import Message, delayed, ranked, to_record
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, not_found
+from logd.model.vhost_access import IMPERSONATOR
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
 from logd.node.access import Access
@@ -156,6 +157,10 @@ class MessageSession:
             message, handling = Message(exchange, key, properties, b""), handling_of(properties)
             queues = self.route(message, to_text(key), handling, lambda _: None).queues
         return body_bytes_max(self._broker, queues)
+
+    def may_impersonate(self) -> bool:
+        """Whether a message may have the `user_id` of another user."""
+        return IMPERSONATOR in self._access.tags(self.caller) or self._access.is_super(self.caller)
 
     def check_reachable(self, name: str) -> None:
         """Raise unless a message to the default exchange would reach this queue."""

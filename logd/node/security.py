@@ -11,6 +11,8 @@ from logd_wire.errors import AuthError, InvalidRequestError, LogdError
 from logd_wire.words import counted
 
 from logd.metadata import AccessImage, ChangeAcls, RemoveUser, SetMode, SetUser
+from logd.metadata.access import DefineUser, SetVhost, UserCommand
+from logd.metadata.vhost_rights import vhost_names
 from logd.model.access import (
     CLUSTER_NAME,
     USER_PREFIX,
@@ -27,12 +29,14 @@ from logd.model.access import (
 from logd.model.addresses import is_loopback
 from logd.model.ids import ID_BYTES, NodeId
 from logd.model.security_settings import LISTENER_NAMES
+from logd.model.vhost_access import VirtualHost, check_permissions_size, check_tags
 from logd.model.vhosts import is_full_name
 from logd.node.access import Access
 from logd.node.audit import RECENT_MS, Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
 from logd.node.checks import check_drawn_id, check_range
+from logd.runtime.pacing import Pacer
 from logd.runtime.peers import AskDenials, DenialsTold
 from logd.runtime.ports import Clock
 
@@ -114,9 +118,11 @@ class SecurityService:
         self._access.check_login(caller)
         return self._access.is_super(caller)
 
-    def users(self, caller: Caller, name: str = "") -> list[User]:
-        """All users by name, or the named one."""
-        if not self._is_own(caller, name):
+    def users(self, caller: Caller, name: str = "", *, for_hashes: bool = False) -> list[User]:
+        """All users by name, or the named one. `for_hashes`: the edge reveals password hashes."""
+        if for_hashes:
+            self._access.check_super(caller, "export password hashes")
+        elif not self._is_own(caller, name):
             self._access.check_cluster(caller, Operation.DESCRIBE)
         image = self._broker.image.access
         return [image.user(each) for each in ([name] if name else sorted(image.users))]
@@ -139,6 +145,23 @@ class SecurityService:
         await self._change_user(caller, replace(change, old_until_ms=until_ms), what)
         return self._broker.image.access.users.get(change.name)
 
+    async def define_user(self, caller: Caller, change: DefineUser) -> None:
+        self._access.check_cluster(caller, Operation.ALTER)
+        check_user_name(change.name)
+        check_tags(change.tags)
+        for permissions in (change.permissions, change.revoked):
+            check_permissions_size(change.name, permissions)
+        async for permission in Pacer(self._clock, 1).each(change.permissions):
+            permission.check(change.name)
+        parts = [
+            *["new password"] * change.sets_password,
+            *[f"tags {list(change.tags)}"] * change.sets_tags,
+            *(f"revoked {each.key}" for each in change.revoked),
+            *map(repr, change.permissions),
+        ]
+        what = f"set user {change.name} ({listed(parts) or 'no change'})"
+        await self._change_user(caller, change, what)
+
     async def remove_user(
         self, caller: Caller, name: str, *, force: bool = False, request_id: bytes = b""
     ) -> None:
@@ -146,7 +169,7 @@ class SecurityService:
         command = RemoveUser(name, force, request_id=request_id)
         await self._change_user(caller, command, f"removed user {name}")
 
-    async def _change_user(self, caller: Caller, command: SetUser | RemoveUser, what: str) -> None:
+    async def _change_user(self, caller: Caller, command: UserCommand, what: str) -> None:
         check_user_name(command.name)
         by_super, request_id = self._access.is_super(caller), self._id(command.request_id)
         try:
@@ -160,6 +183,27 @@ class SecurityService:
 
     def _is_own(self, caller: Caller, name: str) -> bool:
         return caller.principal == USER_PREFIX + name and self._access.is_logged_in(caller)
+
+    # --- virtual hosts -----------------------------------------------------------------------
+
+    def vhosts(self, caller: Caller) -> list[VirtualHost]:
+        """Those that are defined or in use and that the caller may see, by name."""
+        self._access.check_login(caller)
+        image = self._broker.image
+        return [
+            image.access.vhosts.get(name) or VirtualHost(name)
+            for name in sorted(vhost_names(image))
+            if self._access.may_monitor_vhost(caller, name)
+        ]
+
+    async def set_vhost(
+        self, caller: Caller, vhost: VirtualHost, *, removed: bool = False, request_id: bytes = b""
+    ) -> None:
+        self._access.check_cluster(caller, Operation.ALTER)
+        vhost.check()
+        what = f"{'removed' if removed else 'set'} the definition of vhost {vhost.name!r}"
+        with self._audit.changing(caller, what):
+            await self._broker.submit(SetVhost(vhost, removed, self._id(request_id)))
 
     # --- rules -------------------------------------------------------------------------------
 

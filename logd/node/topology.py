@@ -60,7 +60,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
 from logd.node.consumer_timeouts import timeout_setting
 from logd.node.protection import check_may_destroy
-from logd.node.topology_rights import check_queue_settings, check_right, server_name
+from logd.node.topology_rights import check_queue_settings, check_right, check_write, server_name
 from logd.runtime.ports import Clock
 
 R = TypeVar("R", bound=Reply)
@@ -104,11 +104,11 @@ class TopologyService:
 
     def check_publish(self, caller: Caller, exchange: str, keys: Sequence[str]) -> bool:
         """`keys` include CC and BCC. True holds while `image.access` and the topology do."""
-        names = [exchange] if exchange else keys
-        allowed = [self._check(caller, Operation.WRITE, caller.full_name(name)) for name in names]
-        if self.current.exchange(exchange := caller.full_name(exchange)).internal:
+        exchange = caller.full_name(exchange)
+        holds = check_write(self._access, caller, exchange, keys)
+        if self.current.exchange(exchange).internal:
             raise ForbiddenError(f"cannot publish to internal {located('exchange', exchange)}")
-        return all(allowed)
+        return holds
 
     def check_read(self, caller: Caller, name: str) -> bool:
         """Check only the right, as for a consumer after the rules have changed."""
@@ -249,10 +249,12 @@ class TopologyService:
         exclusive: bool = False,
         auto_delete: bool = False,
         arguments: Mapping[str, Any] = _NONE,
+        for_replies: bool = False,
     ) -> QueueRef:
         """Create a queue, or check that the existing one is equivalent. An empty name is drawn."""
         chosen = check_full_name(caller.full_name(name))
-        name = caller.full_name(name or server_name(caller, self._broker.random_bytes(12)))
+        name = name or server_name(caller, self._broker.random_bytes(12), for_replies=for_replies)
+        name = caller.full_name(name)
         self._check(caller, Operation.CREATE, name)
         durable = durable and not exclusive
         settings = declarations.queue_settings(
@@ -375,7 +377,7 @@ class TopologyService:
         if binding.to_exchange:
             _check_not_default(binding.destination)
         self._check(caller, Operation.WRITE, binding.destination)
-        self._check(caller, Operation.READ, binding.source)
+        check_right(self._access, caller, Operation.READ, binding.source, keys=[binding.key])
         return binding
 
     # --- common ------------------------------------------------------------------------------

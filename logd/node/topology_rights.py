@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64encode
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import partial
 from hashlib import blake2b
+from shlex import quote
 from typing import Final
 
 from logd.model.access import SERVER_NAMED, Mode, Operation, Resource
@@ -22,11 +24,14 @@ from logd.node.caller import Caller, ForbiddenError
 #: Of an AMQP reply text, after the name of its code.
 _REPLY_BYTES_MAX: Final = SHORT_BYTES_MAX - len("ACCESS_REFUSED - ")
 _MARK_CHARACTERS: Final = 12
+#: The queue behind direct reply-to, which needs no permission in RabbitMQ.
+_FOR_REPLIES: Final = f"{SERVER_NAMED}reply."
 
 
-def server_name(caller: Caller, drawn: bytes) -> str:
+def server_name(caller: Caller, drawn: bytes, *, for_replies: bool = False) -> str:
     """Return a queue name whose end marks it as the caller's."""
-    return _marked(caller, SERVER_NAMED + urlsafe_b64encode(drawn).decode())
+    prefix = _FOR_REPLIES if for_replies else SERVER_NAMED
+    return _marked(caller, prefix + urlsafe_b64encode(drawn).decode())
 
 
 def _marked(caller: Caller, stem: str) -> str:
@@ -34,8 +39,16 @@ def _marked(caller: Caller, stem: str) -> str:
     return stem + urlsafe_b64encode(digest).decode()[:_MARK_CHARACTERS]
 
 
-def check_right(access: Access, caller: Caller, operation: Operation, name: str) -> bool:
-    """As `Access.check`, for a full name.
+def check_right(
+    access: Access,
+    caller: Caller,
+    operation: Operation,
+    name: str,
+    *,
+    keys: Sequence[str] = (),
+    by_default_exchange: bool = False,
+) -> bool:
+    """As `Access.check`, for a full name, unless `Access.permits` it.
 
     CREATE on a server-named queue gives its creator every right on it.
     """
@@ -43,6 +56,10 @@ def check_right(access: Access, caller: Caller, operation: Operation, name: str)
         plain = plain_name(check_full_name(name))
         is_drawn = plain.startswith(SERVER_NAMED)
         is_own = is_drawn and plain == _marked(caller, plain[:-_MARK_CHARACTERS])
+        is_reply = is_own and plain.startswith(_FOR_REPLIES) and operation is not Operation.WRITE
+        needed = Operation.DESCRIBE if is_reply else operation
+        if access.permits(caller, needed, name, keys=keys, by_default_exchange=by_default_exchange):
+            return True
         if is_own and not access.deciding_rule(caller.principal, operation, Resource.TOPIC, name):
             operation = Operation.CREATE
     try:
@@ -51,8 +68,20 @@ def check_right(access: Access, caller: Caller, operation: Operation, name: str)
         refusal = f"{caller.principal} may not {operation}"
         if caller.vhost != DEFAULT_VHOST:
             error.message = f"{refusal} {located('topic', name)}"
+        user = access.user_of(caller)
+        if caller.amqp and user and user.permissions:
+            error.hint = f"an admin sees its permissions with `logd user show {quote(user.name)}`"
         _shorten(error, refusal, name)
         raise
+
+
+def check_write(access: Access, caller: Caller, exchange: str, keys: Sequence[str]) -> bool:
+    """Check a publish to the exchange of this full name. True: the answer may be remembered."""
+    check = partial(check_right, access, caller, Operation.WRITE)
+    if plain_name(exchange):
+        return check(exchange, keys=keys) and not access.has_topic_permission(caller, exchange)
+    allowed = [check(caller.full_name(key), by_default_exchange=True) for key in keys]
+    return all(allowed)
 
 
 def _shorten(error: ForbiddenError, refusal: str, name: str) -> None:
@@ -72,8 +101,10 @@ def check_queue_settings(
         name = settings[QUEUE_NAME]
         check_right(access, caller, Operation.CREATE, name)
     if target := settings.get(DEAD_LETTER_EXCHANGE):
-        if target == DEFAULT_EXCHANGE:
+        if is_default := target == DEFAULT_EXCHANGE:
             # Without a fixed key, the publisher of a message chooses the queue.
             target = settings.get(DEAD_LETTER_KEY) or DEFAULT_EXCHANGE
         check_right(access, caller, Operation.READ, name)
-        check_right(access, caller, Operation.WRITE, beside(name, target))
+        check_right(
+            access, caller, Operation.WRITE, beside(name, target), by_default_exchange=is_default
+        )

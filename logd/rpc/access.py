@@ -5,6 +5,7 @@ from __future__ import annotations
 from logd_proto.v1 import access_pb2 as pb
 
 from logd.metadata import SetUser
+from logd.metadata.access import DefineUser
 from logd.model.access import (
     CLUSTER_NAME,
     Credential,
@@ -18,6 +19,8 @@ from logd.model.access import (
     Secret,
     User,
 )
+from logd.model.password_hashes import algorithm_of
+from logd.model.vhost_access import VhostPermission, VirtualHost
 from logd.node.caller import Caller
 from logd.rpc.edge import Edge
 
@@ -39,9 +42,9 @@ class AccessHandlers:
     async def list_users(
         self, request: pb.ListUsersRequest, caller: Caller
     ) -> pb.ListUsersResponse:
-        return pb.ListUsersResponse(
-            users=map(self._described, self._security.users(caller, request.name))
-        )
+        hashes = request.password_hashes
+        users = self._security.users(caller, request.name, for_hashes=hashes)
+        return pb.ListUsersResponse(users=[self._described(it, with_hash=hashes) for it in users])
 
     async def set_user(self, request: pb.SetUserRequest, caller: Caller) -> pb.SetUserResponse:
         change = SetUser(
@@ -64,6 +67,38 @@ class AccessHandlers:
             caller, request.name, force=request.force, request_id=request.request_id
         )
         return pb.RemoveUserResponse()
+
+    async def define_user(
+        self, request: pb.DefineUserRequest, caller: Caller
+    ) -> pb.DefineUserResponse:
+        change = DefineUser(
+            request.name,
+            sets_password=request.sets_password,
+            password_hash=Secret(request.password_hash),
+            sets_tags=request.sets_tags,
+            tags=tuple(request.tags),
+            permissions=tuple(map(_permission, request.permissions)),
+            revoked=tuple(map(_permission, request.revoked)),
+            request_id=request.request_id,
+        )
+        await self._security.define_user(caller, change)
+        return pb.DefineUserResponse()
+
+    async def list_vhosts(
+        self, _request: pb.ListVhostsRequest, caller: Caller
+    ) -> pb.ListVhostsResponse:
+        self._security.require(caller, Operation.DESCRIBE)
+        return pb.ListVhostsResponse(vhosts=[it._asdict() for it in self._security.vhosts(caller)])
+
+    async def set_vhost(self, request: pb.SetVhostRequest, caller: Caller) -> pb.SetVhostResponse:
+        given = request.vhost
+        vhost = VirtualHost(
+            given.name, given.description, tuple(given.tags), given.default_queue_type
+        )
+        await self._security.set_vhost(
+            caller, vhost, removed=request.removed, request_id=request.request_id
+        )
+        return pb.SetVhostResponse()
 
     async def list_acls(self, _request: pb.ListAclsRequest, caller: Caller) -> pb.ListAclsResponse:
         return pb.ListAclsResponse(rules=map(_rule_message, self._security.rules(caller)))
@@ -114,19 +149,27 @@ class AccessHandlers:
             )
         return response
 
-    def _described(self, user: User) -> pb.UserDescription:
+    def _described(self, user: User, *, with_hash: bool = False) -> pb.UserDescription:
         return pb.UserDescription(
             name=user.name,
             super_user=user.super_user,
             certificate=user.certificate,
             mechanisms=sorted(each.mechanism for each in user.credentials),
             old_until_ms=user.old_until_ms if user.old_until_ms > self._clock.wall_ms() else 0,
+            hash_algorithm=algorithm_of(user.current_hash) if user.current_hash else "",
+            password_hash=user.current_hash if with_hash else b"",
+            tags=user.tags,
+            permissions=[each._asdict() for each in user.permissions],
         )
 
 
 def _credential(given: pb.ScramCredential) -> Credential:
     keys = Secret(given.stored_key), Secret(given.server_key)
     return Credential(Mechanism(given.mechanism), Secret(given.salt), given.iterations, *keys)
+
+
+def _permission(given: pb.VhostPermission) -> VhostPermission:
+    return VhostPermission(given.vhost, given.configure, given.write, given.read, given.exchange)
 
 
 def _question(given: pb.AclRule | pb.CheckAccessRequest) -> tuple[str, Operation, Resource, str]:

@@ -174,6 +174,10 @@ GRPC = {
     "Access/SetUser": needs("ALTER cluster", name="bob", credentials=[asdict(PASSWORD[0])]),
     "Access/SetUser super": needs(SUPER, name="bob", super_user=True),
     "Access/RemoveUser": needs("ALTER cluster", name="bob"),
+    "Access/ListUsers hashes": needs(SUPER, password_hashes=True),
+    "Access/DefineUser": needs("ALTER cluster", name="bob", permissions=[{"vhost": "shop"}]),
+    "Access/ListVhosts": needs("DESCRIBE cluster"),
+    "Access/SetVhost": needs("ALTER cluster", vhost={"name": "shop"}),
     "Access/ListAcls": needs("DESCRIBE cluster"),
     "Access/ChangeAcls": needs("ALTER cluster", added=[asdict(rule("READ topic x"))]),
     "Access/CheckAccess": needs(

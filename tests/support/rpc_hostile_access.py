@@ -25,7 +25,7 @@ def faulty_access():
 
 def _texts():
     for text in _TEXTS:
-        for method in ("ListUsers", "SetUser", "RemoveUser"):
+        for method in ("ListUsers", "SetUser", "DefineUser", "RemoveUser"):
             yield method, {"name": text}
         yield "SetMode", {"mode": text}
         yield "SetUser", {"name": "ann", "credentials": [_CREDENTIAL | {"mechanism": text}]}
@@ -53,6 +53,17 @@ def _users():
 
 
 def _changes():
+    for fault in (
+        {"sets_password": True, "password_hash": bytes(35)},
+        {"sets_tags": True, "tags": ["a\nb"]},
+        {"permissions": [{"vhost": ""}]},
+        {"permissions": [{"vhost": "/", "read": "("}]},
+        {"permissions": [{"vhost": "/", "exchange": "x", "configure": "a"}]},
+        {"permissions": [{"vhost": "/"}] * 2_001},
+    ):
+        yield "DefineUser", {"name": "ann", **fault}
+    for fault in ({"name": ""}, {"default_queue_type": "stream"}, {"description": "a" * 5_000}):
+        yield "SetVhost", {"vhost": {"name": "shop"} | fault}
     yield "ChangeAcls", {"added": [_RULE], "removed": [_RULE]}
     yield "ChangeAcls", {"added": [_RULE] * 401}
     for fault in ({"principal": "Node:1"}, {"resource": "CLUSTER"}, {"name": ""}):

@@ -28,6 +28,8 @@ from logd_client.access_values import (
     Identity,
     SecurityInfo,
     UserInfo,
+    VhostPermission,
+    VirtualHost,
 )
 from logd_client.group_values import GroupDescription, GroupInfo, GroupLag, OffsetChange, Place
 from logd_client.values import (
@@ -469,6 +471,39 @@ class Admin:
     async def delete_user(self, name: str, *, force: bool = False) -> None:
         """Remove a user and the rules that allow it anything. `force`: even the last super user."""
         await self._life.arun(self._life.use().access.remove_user(name, force=force))
+
+    async def define_user(
+        self,
+        name: str,
+        *,
+        password_hash: bytes | None = None,
+        tags: Sequence[str] | None = None,
+        permissions: Sequence[VhostPermission] = (),
+        revoked: Sequence[VhostPermission] = (),
+    ) -> None:
+        """Add or change a user in RabbitMQ's terms, all or nothing. None changes nothing.
+
+        `password_hash` is RabbitMQ's, decoded from Base64; an empty one removes the password.
+        `revoked` removes, and `permissions` replace, those of the same virtual host and exchange.
+        """
+        call = self._life.use().access.define_user(name, password_hash, tags, permissions, revoked)
+        await self._life.arun(call)
+
+    async def list_password_hashes(self) -> dict[str, bytes]:
+        """The hashes of imported passwords, by user. Needs a super user, as a backup does."""
+        return await self._life.arun(self._life.use().access.password_hashes())
+
+    async def list_vhosts(self) -> list[VirtualHost]:
+        """The virtual hosts that are defined or in use, by name."""
+        return await self._life.arun(self._life.use().access.vhosts())
+
+    async def define_vhost(self, vhost: VirtualHost) -> None:
+        """Add or replace the definition of a virtual host."""
+        await self._life.arun(self._life.use().access.set_vhost(vhost))
+
+    async def undefine_vhost(self, name: str) -> None:
+        """Remove the definition of a virtual host. Its queues, exchanges and permissions stay."""
+        await self._life.arun(self._life.use().access.set_vhost(VirtualHost(name), removed=True))
 
     async def list_acls(self) -> list[Acl]:
         """Every access rule, oldest first."""

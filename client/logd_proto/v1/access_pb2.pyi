@@ -37,18 +37,26 @@ class AclRule(_message.Message):
     def __init__(self, principal: _Optional[str] = ..., operation: _Optional[str] = ..., resource: _Optional[str] = ..., name: _Optional[str] = ..., pattern: _Optional[str] = ..., permission: _Optional[str] = ...) -> None: ...
 
 class UserDescription(_message.Message):
-    __slots__ = ("name", "super_user", "certificate", "mechanisms", "old_until_ms")
+    __slots__ = ("name", "super_user", "certificate", "mechanisms", "old_until_ms", "hash_algorithm", "password_hash", "tags", "permissions")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SUPER_USER_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
     MECHANISMS_FIELD_NUMBER: _ClassVar[int]
     OLD_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    HASH_ALGORITHM_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_HASH_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     super_user: bool
     certificate: bool
     mechanisms: _containers.RepeatedScalarFieldContainer[str]
     old_until_ms: int
-    def __init__(self, name: _Optional[str] = ..., super_user: bool = ..., certificate: bool = ..., mechanisms: _Optional[_Iterable[str]] = ..., old_until_ms: _Optional[int] = ...) -> None: ...
+    hash_algorithm: str
+    password_hash: bytes
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    permissions: _containers.RepeatedCompositeFieldContainer[VhostPermission]
+    def __init__(self, name: _Optional[str] = ..., super_user: bool = ..., certificate: bool = ..., mechanisms: _Optional[_Iterable[str]] = ..., old_until_ms: _Optional[int] = ..., hash_algorithm: _Optional[str] = ..., password_hash: _Optional[bytes] = ..., tags: _Optional[_Iterable[str]] = ..., permissions: _Optional[_Iterable[_Union[VhostPermission, _Mapping]]] = ...) -> None: ...
 
 class WhoAmIRequest(_message.Message):
     __slots__ = ()
@@ -65,10 +73,12 @@ class WhoAmIResponse(_message.Message):
     def __init__(self, principal: _Optional[str] = ..., super_user: bool = ..., mode: _Optional[str] = ...) -> None: ...
 
 class ListUsersRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "password_hashes")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_HASHES_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    password_hashes: bool
+    def __init__(self, name: _Optional[str] = ..., password_hashes: bool = ...) -> None: ...
 
 class ListUsersResponse(_message.Message):
     __slots__ = ("users",)
@@ -257,3 +267,77 @@ class Denial(_message.Message):
     last_ms: int
     recent: bool
     def __init__(self, principal: _Optional[str] = ..., operation: _Optional[str] = ..., resource: _Optional[str] = ..., name: _Optional[str] = ..., address: _Optional[str] = ..., times: _Optional[int] = ..., first_ms: _Optional[int] = ..., last_ms: _Optional[int] = ..., recent: bool = ...) -> None: ...
+
+class VhostPermission(_message.Message):
+    __slots__ = ("vhost", "configure", "write", "read", "exchange")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    CONFIGURE_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    configure: str
+    write: str
+    read: str
+    exchange: str
+    def __init__(self, vhost: _Optional[str] = ..., configure: _Optional[str] = ..., write: _Optional[str] = ..., read: _Optional[str] = ..., exchange: _Optional[str] = ...) -> None: ...
+
+class VirtualHost(_message.Message):
+    __slots__ = ("name", "description", "tags", "default_queue_type")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    DEFAULT_QUEUE_TYPE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    description: str
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    default_queue_type: str
+    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., default_queue_type: _Optional[str] = ...) -> None: ...
+
+class DefineUserRequest(_message.Message):
+    __slots__ = ("name", "sets_password", "password_hash", "sets_tags", "tags", "permissions", "revoked", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SETS_PASSWORD_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_HASH_FIELD_NUMBER: _ClassVar[int]
+    SETS_TAGS_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    sets_password: bool
+    password_hash: bytes
+    sets_tags: bool
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    permissions: _containers.RepeatedCompositeFieldContainer[VhostPermission]
+    revoked: _containers.RepeatedCompositeFieldContainer[VhostPermission]
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., sets_password: bool = ..., password_hash: _Optional[bytes] = ..., sets_tags: bool = ..., tags: _Optional[_Iterable[str]] = ..., permissions: _Optional[_Iterable[_Union[VhostPermission, _Mapping]]] = ..., revoked: _Optional[_Iterable[_Union[VhostPermission, _Mapping]]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class DefineUserResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListVhostsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListVhostsResponse(_message.Message):
+    __slots__ = ("vhosts",)
+    VHOSTS_FIELD_NUMBER: _ClassVar[int]
+    vhosts: _containers.RepeatedCompositeFieldContainer[VirtualHost]
+    def __init__(self, vhosts: _Optional[_Iterable[_Union[VirtualHost, _Mapping]]] = ...) -> None: ...
+
+class SetVhostRequest(_message.Message):
+    __slots__ = ("vhost", "removed", "request_id")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    vhost: VirtualHost
+    removed: bool
+    request_id: bytes
+    def __init__(self, vhost: _Optional[_Union[VirtualHost, _Mapping]] = ..., removed: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetVhostResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

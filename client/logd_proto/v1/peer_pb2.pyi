@@ -409,7 +409,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "restore", "configure_group", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -434,6 +434,8 @@ class Command(_message.Message):
     RAISE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REPORT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SET_USER_FIELD_NUMBER: _ClassVar[int]
+    DEFINE_USER_FIELD_NUMBER: _ClassVar[int]
+    SET_VHOST_FIELD_NUMBER: _ClassVar[int]
     REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
     CHANGE_ACLS_FIELD_NUMBER: _ClassVar[int]
     SET_MODE_FIELD_NUMBER: _ClassVar[int]
@@ -474,6 +476,8 @@ class Command(_message.Message):
     raise_level: RaiseLevelCommand
     report_version: ReportVersionCommand
     set_user: SetUserCommand
+    define_user: DefineUserCommand
+    set_vhost: SetVhostCommand
     remove_user: RemoveUserCommand
     change_acls: ChangeAclsCommand
     set_mode: SetModeCommand
@@ -490,7 +494,7 @@ class Command(_message.Message):
     configure_subject: ConfigureSubjectCommand
     set_normalize: SetNormalizeCommand
     evict_node: EvictNodeCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ...) -> None: ...
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change", "schema_change")
@@ -1015,6 +1019,38 @@ class RemoveUserCommand(_message.Message):
     by_super: bool
     request_id: bytes
     def __init__(self, name: _Optional[str] = ..., force: bool = ..., by_super: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class DefineUserCommand(_message.Message):
+    __slots__ = ("name", "sets_password", "password_hash", "sets_tags", "tags", "permissions", "revoked", "by_super", "request_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SETS_PASSWORD_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_HASH_FIELD_NUMBER: _ClassVar[int]
+    SETS_TAGS_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_FIELD_NUMBER: _ClassVar[int]
+    BY_SUPER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    sets_password: bool
+    password_hash: bytes
+    sets_tags: bool
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    permissions: _containers.RepeatedCompositeFieldContainer[_access_pb2.VhostPermission]
+    revoked: _containers.RepeatedCompositeFieldContainer[_access_pb2.VhostPermission]
+    by_super: bool
+    request_id: bytes
+    def __init__(self, name: _Optional[str] = ..., sets_password: bool = ..., password_hash: _Optional[bytes] = ..., sets_tags: bool = ..., tags: _Optional[_Iterable[str]] = ..., permissions: _Optional[_Iterable[_Union[_access_pb2.VhostPermission, _Mapping]]] = ..., revoked: _Optional[_Iterable[_Union[_access_pb2.VhostPermission, _Mapping]]] = ..., by_super: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetVhostCommand(_message.Message):
+    __slots__ = ("vhost", "removed", "request_id")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    vhost: _access_pb2.VirtualHost
+    removed: bool
+    request_id: bytes
+    def __init__(self, vhost: _Optional[_Union[_access_pb2.VirtualHost, _Mapping]] = ..., removed: bool = ..., request_id: _Optional[bytes] = ...) -> None: ...
 
 class ChangeAclsCommand(_message.Message):
     __slots__ = ("added", "removed", "request_id")

@@ -31,7 +31,7 @@ GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "group_configured", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -51,6 +51,7 @@ class MetadataRecord(_message.Message):
     USER_REMOVED_FIELD_NUMBER: _ClassVar[int]
     ACLS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACCESS_MODE_SET_FIELD_NUMBER: _ClassVar[int]
+    VHOST_SET_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_DECLARED_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_DELETED_FIELD_NUMBER: _ClassVar[int]
     MEMORY_QUEUE_DECLARED_FIELD_NUMBER: _ClassVar[int]
@@ -84,6 +85,7 @@ class MetadataRecord(_message.Message):
     user_removed: UserRemoved
     acls_changed: AclsChanged
     access_mode_set: AccessModeSet
+    vhost_set: VhostSet
     exchange_declared: ExchangeDeclared
     exchange_deleted: ExchangeDeleted
     memory_queue_declared: MemoryQueueDeclared
@@ -98,7 +100,7 @@ class MetadataRecord(_message.Message):
     schema_id_retired: SchemaIdRetired
     schema_ids_reserved: SchemaIdsReserved
     node_evicted: NodeEvicted
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ...) -> None: ...
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -313,7 +315,7 @@ class PartitionChanged(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., state: _Optional[_Union[PartitionState, _Mapping]] = ...) -> None: ...
 
 class UserState(_message.Message):
-    __slots__ = ("name", "user_id", "credentials", "super_user", "certificate", "old_credentials", "old_until_ms")
+    __slots__ = ("name", "user_id", "credentials", "super_user", "certificate", "old_credentials", "old_until_ms", "password_hash", "tags", "permissions")
     NAME_FIELD_NUMBER: _ClassVar[int]
     USER_ID_FIELD_NUMBER: _ClassVar[int]
     CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
@@ -321,6 +323,9 @@ class UserState(_message.Message):
     CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
     OLD_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
     OLD_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_HASH_FIELD_NUMBER: _ClassVar[int]
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     user_id: bytes
     credentials: _containers.RepeatedCompositeFieldContainer[_access_pb2.ScramCredential]
@@ -328,7 +333,18 @@ class UserState(_message.Message):
     certificate: bool
     old_credentials: _containers.RepeatedCompositeFieldContainer[_access_pb2.ScramCredential]
     old_until_ms: int
-    def __init__(self, name: _Optional[str] = ..., user_id: _Optional[bytes] = ..., credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., super_user: bool = ..., certificate: bool = ..., old_credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., old_until_ms: _Optional[int] = ...) -> None: ...
+    password_hash: bytes
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    permissions: _containers.RepeatedCompositeFieldContainer[_access_pb2.VhostPermission]
+    def __init__(self, name: _Optional[str] = ..., user_id: _Optional[bytes] = ..., credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., super_user: bool = ..., certificate: bool = ..., old_credentials: _Optional[_Iterable[_Union[_access_pb2.ScramCredential, _Mapping]]] = ..., old_until_ms: _Optional[int] = ..., password_hash: _Optional[bytes] = ..., tags: _Optional[_Iterable[str]] = ..., permissions: _Optional[_Iterable[_Union[_access_pb2.VhostPermission, _Mapping]]] = ...) -> None: ...
+
+class VhostSet(_message.Message):
+    __slots__ = ("vhost", "removed")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    vhost: _access_pb2.VirtualHost
+    removed: bool
+    def __init__(self, vhost: _Optional[_Union[_access_pb2.VirtualHost, _Mapping]] = ..., removed: bool = ...) -> None: ...
 
 class UserSet(_message.Message):
     __slots__ = ("user",)

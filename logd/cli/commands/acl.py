@@ -9,12 +9,13 @@ from typing import Annotated
 import typer
 from logd_wire.words import counted, printable
 
+from logd.cli.commands import acl_permissions
 from logd.cli.connection.node_socket import Local, LocalCommand, admin_for
 from logd.cli.exits import ExitCode, NotFound, UsageProblem
 from logd.cli.options import Format, group, invocation_of
-from logd.cli.views.access_view import emit_escaped, emit_rules, rule_text
+from logd.cli.views.access_view import emit_escaped, emit_rules, permission_table, rule_text
 
-app = group("Say who may do what: Kafka's ACLs.", name="acl")
+app = group("Say who may do what: Kafka's ACLs and RabbitMQ's permissions.", name="acl")
 
 
 class _RuleCommand(LocalCommand):
@@ -139,9 +140,11 @@ def list_rules(
     invocation = invocation_of(ctx)
     with admin_for(invocation, local) as admin:
         rules = admin.list_acls()
+        permitted = [each for each in admin.list_users() if each.permissions]
     if user is not None:
+        permitted = [each for each in permitted if each.name == user.removeprefix("User:")]
         rules = [rule for rule in rules if rule.principal in (principal_of(user), "User:*")]
-    emit_rules(invocation, rules)
+    emit_rules(invocation, rules, *([permission_table(permitted)] if permitted else []))
 
 
 REMOVE_HELP = """Remove rules, named by the flags that made them. Exit code 4: there are none.
@@ -169,7 +172,8 @@ def remove(
     vhost: Vhost = None,
     deny: Annotated[bool, typer.Option("--deny", help="Rules of `logd acl deny`.")] = False,
     every: Annotated[
-        bool, typer.Option("--all", help="All its ALLOW rules; with --deny, DENY rules.")
+        bool,
+        typer.Option("--all", help="All its ALLOW rules and permissions; with --deny, DENY rules."),
     ] = False,
     local: Local = None,
 ) -> None:
@@ -191,7 +195,11 @@ def remove(
         ]
         for first in range(0, len(rules), RULES_PER_CHANGE_MAX):
             admin.delete_acls(rules[first : first + RULES_PER_CHANGE_MAX])
-    if not rules:
+        revoked = acl_permissions.of_user(admin, user) if every and not deny else ()
+        if revoked:
+            admin.define_user(user.removeprefix("User:"), revoked=revoked)
+            invocation.say(f"{counted(len(revoked), 'permission')} removed")
+    if not rules and not revoked:
         raise NotFound(
             f"{principal} has no such {permission} rule (see `logd acl list {shlex.quote(user)}`)"
         )
@@ -238,6 +246,9 @@ def check(
         name = in_vhost(vhost, name)
     with admin_for(invocation, local) as admin:
         found = admin.check_access(principal_of(user), operation, resource, name)
+        if not found and resource == "TOPIC" and acl_permissions.of_user(admin, user):
+            command = f"logd acl permissions {shlex.quote(user)}"
+            invocation.say(f"over AMQP, its permissions count too: see `{command}`")
     answer = "yes" if found else "no"
     if invocation.format in (None, Format.TABLE, Format.WIDE):
         why = f"{user} is a super user" if found.super_user else "no rule allows it"
@@ -245,3 +256,8 @@ def check(
     else:
         emit_escaped(invocation, asdict(found), [answer])
     raise typer.Exit(ExitCode.OK if found else ExitCode.NOT_ALLOWED)
+
+
+app.command("permit", cls=LocalCommand, help=acl_permissions.PERMIT_HELP)(acl_permissions.permit)
+app.command("permissions", cls=LocalCommand, help=acl_permissions.LIST_HELP)(acl_permissions.show)
+app.command("revoke", cls=LocalCommand, help=acl_permissions.REVOKE_HELP)(acl_permissions.revoke)

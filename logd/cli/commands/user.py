@@ -13,11 +13,11 @@ from logd_wire.errors import AuthError, InvalidRequestError
 from logd.cli.connection.node_socket import Local, LocalCommand, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.options import Format, Invocation, confirm, group, invocation_of
-from logd.cli.views.access_view import emit_escaped, rule_table, user_table
+from logd.cli.views.access_view import emit_escaped, permission_table, rule_table, user_table
 from logd.reports.times import parse_option_duration_ms
 
 if TYPE_CHECKING:
-    from logd_client import Admin
+    from logd_client import Admin, UserInfo
 
 app = group("Add and remove users, and change their passwords.", name="user")
 
@@ -64,6 +64,12 @@ def _expecting(admin: Admin, name: str, *, exists: bool) -> Iterator[None]:
                 complain(one_line(error))
                 raise typer.Exit(ExitCode.NOT_FOUND_OR_EXISTS) from None
         raise
+
+
+def existing_user(admin: Admin, name: str) -> UserInfo:
+    """Ends the command with exit code 4 if there is no such user."""
+    with _expecting(admin, name, exists=True):
+        return admin.describe_user(name)
 
 
 ADD_HELP = """Add a user. It may do nothing until `logd acl allow` says so.
@@ -115,7 +121,7 @@ def list_users(ctx: typer.Context, local: Local = None) -> None:
     emit_escaped(invocation, [asdict(user) for user in users], names, user_table(users))
 
 
-SHOW_HELP = """Show a user, and the rules that apply to it if you may list rules.
+SHOW_HELP = """Show a user, its permissions, and the rules that apply to it if you may list rules.
 
 \b
 Examples:
@@ -129,6 +135,8 @@ def show(ctx: typer.Context, name: Name, local: Local = None) -> None:
     with admin_for(invocation, local) as admin, _expecting(admin, name, exists=True):
         user = admin.describe_user(name)
         document, tables = asdict(user) | {"rules": None}, [user_table([user])]
+        if user.permissions:
+            tables.append(permission_table([user]))
         with contextlib.suppress(AuthError):
             rules = [
                 each for each in admin.list_acls() if each.principal in (f"User:{name}", "User:*")
@@ -173,6 +181,39 @@ def passwd(
         admin.alter_user(name, password=password, keep_old_ms=keep_old_ms)
     generated = password if password_file is None else None
     _tell(invocation, name, f"password of {name} changed", generated)
+
+
+TAG_HELP = """Replace the RabbitMQ tags of a user. Without TAG, it has none afterwards.
+
+impersonator may publish with another user's user_id. In the management API, management and
+policymaker see the virtual hosts in which they have permissions, monitoring and administrator all.
+No tag makes a super user.
+
+\b
+Examples:
+  logd user tag shovel impersonator
+  logd user tag keda monitoring
+  logd user tag shovel
+"""
+
+
+@app.command("tag", cls=LocalCommand, help=TAG_HELP)
+def tag(
+    ctx: typer.Context,
+    name: Name,
+    tags: Annotated[list[str] | None, typer.Argument(metavar="TAG...", help="Its tags.")] = None,
+    local: Local = None,
+) -> None:
+    from logd.model.vhost_access import IMPERSONATOR, MANAGING
+
+    invocation, known = invocation_of(ctx), {IMPERSONATOR, *MANAGING}
+    with admin_for(invocation, local) as admin:
+        existing_user(admin, name)
+        admin.define_user(name, tags=tags or [])
+        user = admin.describe_user(name)
+    emit_escaped(invocation, asdict(user), [name], user_table([user]))
+    for other in sorted(set(user.tags) - known):
+        invocation.say(f"the tag {other} has no effect; these have: {', '.join(sorted(known))}")
 
 
 REMOVE_HELP = """Remove a user and the rules that allow it anything. Its open streams end.

@@ -40,13 +40,22 @@ def user_table(users: Sequence[UserInfo]) -> TitledTable:
         [
             user.name,
             user.super_user,
-            bool(user.mechanisms),
+            "imported" if user.hash_algorithm else bool(user.mechanisms),
             user.certificate,
             format_time(user.old_until_ms or -1),
         ]
         for user in users
     ]
-    return "users", ["NAME", "SUPER", "PASSWORD", "CERTIFICATE", "OLD-PASSWORD-UNTIL"], rows
+    header = ["NAME", "SUPER", "PASSWORD", "CERTIFICATE", "OLD-PASSWORD-UNTIL"]
+    if any(user.tags for user in users):
+        header.append("TAGS")
+        rows = [[*row, ",".join(user.tags)] for row, user in zip(rows, users, strict=True)]
+    return "users", header, rows
+
+
+def permission_table(users: Sequence[UserInfo]) -> TitledTable:
+    rows = [[user.name, *astuple(each)] for user in users for each in user.permissions]
+    return "permissions", ["USER", "VHOST", "CONFIGURE", "WRITE", "READ", "TOPIC-EXCHANGE"], rows
 
 
 def rule_table(rules: Sequence[Acl]) -> TitledTable:
@@ -57,9 +66,9 @@ def rule_table(rules: Sequence[Acl]) -> TitledTable:
     return "rules", ["PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN"], rows
 
 
-def emit_rules(invocation: Invocation, rules: Sequence[Acl]) -> None:
+def emit_rules(invocation: Invocation, rules: Sequence[Acl], *more: TitledTable) -> None:
     names = [rule.principal for rule in rules]
-    emit_escaped(invocation, [asdict(rule) for rule in rules], names, rule_table(rules))
+    emit_escaped(invocation, [asdict(rule) for rule in rules], names, rule_table(rules), *more)
 
 
 def rule_text(rule: Acl) -> str:

@@ -46,7 +46,11 @@ class Origin(NamedTuple):
 
     @property
     def protects_passwords(self) -> bool:
-        return self.private or is_loopback(self._host_and_port)
+        return self.private or self.is_loopback
+
+    @property
+    def is_loopback(self) -> bool:
+        return is_loopback(self._host_and_port)
 
     @property
     def network(self) -> str:

@@ -18,9 +18,12 @@ from logd_wire.scram import verifier
 from logd_wire.shield import shield
 
 from logd.model.access import Credential
+from logd.model.password_hashes import fits_hash
 from logd.node.logins.backoff import WAITING_MAX, Backoff, too_many_logins
 from logd.runtime.ports import Clock, Disk
 
+#: SCRAM's verifier of a password, or RabbitMQ's hash of it.
+Verifier = Credential | bytes
 #: An address, or `_ANYWHERE`, and a fingerprint.
 _Attempt = tuple[str, bytes]
 
@@ -41,7 +44,7 @@ class Passwords:
         self._wrong: dict[_Attempt, None] = {}
         self._under_way: dict[_Attempt, asyncio.Task[bool]] = {}
 
-    async def check(self, address: str, password: bytes, verifiers: Sequence[Credential]) -> bool:
+    async def check(self, address: str, password: bytes, verifiers: Sequence[Verifier]) -> bool:
         """Whether the password fits one of the verifiers."""
         attempt = (address, self._fingerprint(password, verifiers))
         if attempt in self._right or attempt in self._wrong:
@@ -61,9 +64,12 @@ class Passwords:
             return attempt in self._right or await self._once(attempt, result)
         return await self._backoff.attempt(address, result)
 
-    def _fingerprint(self, password: bytes | None, verifiers: Sequence[Credential]) -> bytes:
-        parts = (password, [(each.salt, each.iterations, each.stored_key) for each in verifiers])
-        return hashlib.blake2s(repr(parts).encode(), key=self._key).digest()
+    def _fingerprint(self, password: bytes | None, verifiers: Sequence[Verifier]) -> bytes:
+        parts = [
+            each if isinstance(each, bytes) else (each.salt, each.iterations, each.stored_key)
+            for each in verifiers
+        ]
+        return hashlib.blake2s(repr((password, parts)).encode(), key=self._key).digest()
 
     async def _once(self, attempt: _Attempt, check: Callable[[], Awaitable[bool]]) -> bool:
         """Equal attempts share one check. It counts even if its callers leave."""
@@ -80,7 +86,7 @@ class Passwords:
             task.exception()
 
     async def _derive(
-        self, attempt: _Attempt, password: bytes, verifiers: Sequence[Credential]
+        self, attempt: _Attempt, password: bytes, verifiers: Sequence[Verifier]
     ) -> bool:
         anywhere = (_ANYWHERE, attempt[1])
         if self._hashes >= WAITING_MAX:
@@ -99,12 +105,15 @@ class Passwords:
         return is_right
 
 
-def _fits(password: bytes, verifiers: Sequence[Credential]) -> bool:
-    for stored in verifiers:
-        derived = verifier(password, stored.mechanism, stored.salt, stored.iterations)
-        if hmac.compare_digest(derived.stored_key, stored.stored_key):
-            return True
-    return False
+def _fits(password: bytes, verifiers: Sequence[Verifier]) -> bool:
+    return any(_fits_one(password, stored) for stored in verifiers)
+
+
+def _fits_one(password: bytes, stored: Verifier) -> bool:
+    if isinstance(stored, bytes):
+        return fits_hash(password, stored)
+    derived = verifier(password, stored.mechanism, stored.salt, stored.iterations)
+    return hmac.compare_digest(derived.stored_key, stored.stored_key)
 
 
 def _remember(attempts: dict[_Attempt, None], attempt: _Attempt) -> None:

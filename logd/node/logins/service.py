@@ -11,11 +11,13 @@ import hmac
 import os
 from base64 import b64decode
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthenticationError, InvalidRequestError, OverloadedError
 from logd_wire.scram import ITERATIONS, SALT_BYTES
 
+from logd.metadata.vhost_rights import vhost_names
 from logd.model.access import (
     ANONYMOUS,
     NODE_PREFIX,
@@ -27,15 +29,21 @@ from logd.model.access import (
     User,
     check_user_name,
 )
+from logd.model.vhost_access import LOOPBACK_USER
+from logd.model.vhosts import check_vhost
 from logd.node.access import Access
 from logd.node.audit import LOGIN, NO_LOGIN, Audit
 from logd.node.broker import Broker
-from logd.node.caller import Caller
+from logd.node.caller import Caller, ForbiddenError
 from logd.node.logins.origin import Origin
-from logd.node.logins.passwords import Passwords
+from logd.node.logins.passwords import Passwords, Verifier
 from logd.runtime.ports import Clock, Disk
 
 _WRONG: Final = "wrong user name or password"
+_NO_SCRAM: Final = (
+    "a password imported from RabbitMQ works with PLAIN, and with SCRAM after `logd user passwd`"
+)
+_ONLY_LOOPBACK: Final = f"the imported password of {LOOPBACK_USER} works only from the same machine"
 _NO_USER: Final = "this cluster has no user yet"
 _FIRST_USER: Final = "run `logd user add admin --super --local DATA_DIR` on a node"
 
@@ -124,7 +132,7 @@ class LoginService:
             return self._failed(origin, failure)
         if user is None and self.mode is Mode.OPEN and not self._is_closed(origin):
             return self._failed(origin, _Failure(name, _WRONG))
-        accepted = self._accepted(user) or [self._decoy(name, Mechanism.SHA_512)]
+        accepted = self._accepted(origin, name)
         try:
             is_right = await self._passwords.check(origin.network, password, accepted)
         except OverloadedError:
@@ -134,7 +142,8 @@ class LoginService:
         if self._user(name) != user:
             return await self.with_password(origin, name, password)
         if user is None or not is_right:
-            return self._failed(origin, _Failure(name, _WRONG))
+            is_barred = user and user.current_hash and not _takes_hash(origin, name)
+            return self._failed(origin, _Failure(name, _WRONG, _ONLY_LOOPBACK if is_barred else ""))
         return self._succeeded(origin, name, user.user_id)
 
     def scram_credential(self, origin: Origin, name: str, mechanism: Mechanism) -> Credential:
@@ -152,8 +161,32 @@ class LoginService:
         is_right = await self._passwords.check_proof(origin.network, credential, is_right=is_right)
         user = self._user(name)
         if not is_right or user is None or credential not in user.credentials:
-            raise self.refusal(origin, name, _WRONG)
+            # The hint is the same for every name, so that it does not tell who exists.
+            imported = any(each.current_hash for each in self._broker.image.access.users.values())
+            raise self.refusal(origin, name, _WRONG, _NO_SCRAM if imported else "")
         return self._succeeded(origin, name, user.user_id)
+
+    def in_vhost(self, login: Login, vhost: str) -> Login:
+        """The login of an AMQP connection. Raises InvalidRequestError or AuthError.
+
+        Only a user whose rights are all RabbitMQ's can be refused a host, as it would be there.
+        """
+        check_vhost(vhost)
+        image, user = self._broker.image, self._access.user_of(login.caller)
+        if (
+            user is not None
+            and (user.permissions or user.password_hash)
+            and not (user.permission(vhost) or user.super_user)
+            and not image.access.permissions.has_rules(user.principal)
+        ):
+            hint = "check the spelling; `logd acl permit` gives access"
+            if self.mode is Mode.ENFORCED:
+                self._audit.refused(login.caller, f"open vhost {vhost!r}")
+                text = f"access to vhost {vhost!r} refused for user {user.name!r}"
+                raise ForbiddenError(text, hint=hint)
+            if vhost not in vhost_names(image):
+                raise InvalidRequestError(f"vhost {vhost} not found", hint=hint)
+        return login._replace(caller=replace(login.caller, vhost=vhost, amqp=True))
 
     def refusal(
         self, origin: Origin, name: str, reason: str, hint: str = ""
@@ -211,12 +244,16 @@ class LoginService:
             return _Failure(name, "this user may not log in with a certificate", hint)
         return None
 
-    def _accepted(self, user: User | None) -> list[Credential]:
+    def _accepted(self, origin: Origin, name: str) -> list[Verifier]:
         """One verifier for each valid password: the latest, as Kafka's tools set one at a time."""
-        if user is None:
-            return []
-        old = user.old_credentials if self._clock.wall_ms() < user.old_until_ms else ()
-        return [*user.credentials[-1:], *old[-1:]]
+        if (user := self._user(name)) is None:
+            return [self._decoy(name, Mechanism.SHA_512)]
+        keeps_old = self._clock.wall_ms() < user.old_until_ms
+        old = user.old_credentials if keeps_old else ()
+        hashed = user.password_hash if keeps_old else user.current_hash
+        # The decoy makes a wrong password take as long for a user with a hash as for any other.
+        slow = [*user.credentials[-1:], *old[-1:]] or [self._decoy(name, Mechanism.SHA_512)]
+        return [hashed, *slow] if hashed and _takes_hash(origin, name) else [*slow]
 
     def _decoy(self, name: str, mechanism: Mechanism) -> Credential:
         """Its salt is the same on every node and after a restart, like a real one."""
@@ -224,3 +261,7 @@ class LoginService:
         salt = hmac.digest(secret, f"{mechanism} {name}".encode(), "sha256")[:SALT_BYTES]
         no_key = Secret(bytes(mechanism.key_bytes))
         return Credential(mechanism, Secret(salt), ITERATIONS, no_key, no_key)
+
+
+def _takes_hash(origin: Origin, name: str) -> bool:
+    return name != LOOPBACK_USER or origin.is_loopback

@@ -47,6 +47,7 @@ from logd.metadata.records import (
     TopicDeleted,
     UserRemoved,
     UserSet,
+    VhostSet,
     VotersChanged,
 )
 from logd.model.ids import format_id
@@ -189,7 +190,15 @@ def _partition_changed(record: PartitionChanged) -> str:
 def _user_set(record: UserSet) -> str:
     user = record.user
     logins = [*(each.mechanism for each in user.credentials), *["certificate"] * user.certificate]
-    return f"{'super ' * user.super_user}user {user.name}, logins: {', '.join(logins) or 'none'}"
+    logins += ["password hash"] * bool(user.current_hash)
+    text = f"{'super ' * user.super_user}user {user.name}, logins: {', '.join(logins) or 'none'}"
+    vhosts = dict.fromkeys(each.vhost for each in user.permissions)
+    parts = (("tags", user.tags), ("permissions in", vhosts))
+    return text + "".join(f"; {what}: {', '.join(names)}" for what, names in parts if names)
+
+
+def _vhost_set(record: VhostSet) -> str:
+    return f"virtual host {record.vhost.name} is {'no longer ' * record.removed}defined"
 
 
 def _group_configured(record: GroupConfigured) -> str:
@@ -312,6 +321,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     LevelRaised: _level_raised,
     GroupConfigured: _group_configured,
     UserSet: _user_set,
+    VhostSet: _vhost_set,
     UserRemoved: _user_removed,
     AclsChanged: _acls_changed,
     AccessModeSet: _access_mode_set,

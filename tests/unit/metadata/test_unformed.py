@@ -36,6 +36,7 @@ from logd.metadata import (
     UpdateVoter,
     topology,
 )
+from logd.metadata.access import DefineUser, SetVhost
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic, EvictNode
 from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.restore import Restore, RestoreStep
@@ -44,6 +45,7 @@ from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
 from logd.model.schemas import Compatibility
 from logd.model.topology import Binding, Exchange
+from logd.model.vhost_access import VirtualHost
 from tests.support.schema_values import stored
 from tests.unit.metadata.samples import (
     id_of,
@@ -92,6 +94,8 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         topology.ChangeBinding(Binding("x", "q"), True, id_of("r")),
         SetUser("ann"),
         RemoveUser("ann"),
+        DefineUser("ann"),
+        SetVhost(VirtualHost("shop")),
         ChangeAcls(),
         SetMode(Mode.OPEN, b""),
         ReportVersion(NodeId(1), b"i" * 16, 7),

@@ -34,11 +34,13 @@ from logd.metadata.records import (
     TopicDeleted,
     UserRemoved,
     UserSet,
+    VhostSet,
     VotersChanged,
 )
 from logd.model.access import Mode, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.topology import Binding, Exchange
+from logd.model.vhost_access import VirtualHost
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from logd.runtime.quorum.record_descriptions import RecordDescription, describe_payload
 from tests.support.rights import PASSWORD, rule
@@ -111,6 +113,7 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         )
         + "; …",
     ),
+    (VhostSet(VirtualHost("shop")), "vhost-set", "virtual host shop is defined"),
     (
         UserSet(User("ann", ID, PASSWORD, True, True, PASSWORD, 1)),
         "user-set",

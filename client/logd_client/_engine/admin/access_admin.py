@@ -21,6 +21,8 @@ from logd_client.access_values import (
     ListenerInfo,
     SecurityInfo,
     UserInfo,
+    VhostPermission,
+    VirtualHost,
 )
 
 if TYPE_CHECKING:
@@ -49,7 +51,7 @@ class AccessAdmin:
 
     async def users(self, name: str = "") -> list[UserInfo]:
         answer = await self._calls.read(methods.LIST_USERS, access_pb2.ListUsersRequest(name=name))
-        return [_value(UserInfo, each, mechanisms=tuple(each.mechanisms)) for each in answer.users]
+        return list(map(_user, answer.users))
 
     async def user(self, name: str) -> UserInfo:
         if not name:
@@ -60,6 +62,40 @@ class AccessAdmin:
         credentials = [access_pb2.ScramCredential(**each._asdict()) for each in verifiers]
         request = access_pb2.SetUserRequest(name=name, credentials=credentials, **fields)
         await self._change(methods.SET_USER, request)
+
+    async def password_hashes(self) -> dict[str, bytes]:
+        request = access_pb2.ListUsersRequest(password_hashes=True)
+        answer = await self._calls.read(methods.LIST_USERS, request)
+        return {each.name: each.password_hash for each in answer.users if each.password_hash}
+
+    async def define_user(
+        self,
+        name: str,
+        password_hash: bytes | None,
+        tags: Sequence[str] | None,
+        permissions: Sequence[VhostPermission],
+        revoked: Sequence[VhostPermission],
+    ) -> None:
+        if isinstance(tags, str):
+            raise ConfigError("tags is a string", hint=f"give a list, such as [{tags!r}]")
+        request = access_pb2.DefineUserRequest(
+            name=name,
+            sets_password=password_hash is not None,
+            password_hash=password_hash,
+            sets_tags=tags is not None,
+            tags=tags,
+            permissions=map(dataclasses.asdict, permissions),
+            revoked=map(dataclasses.asdict, revoked),
+        )
+        await self._change(methods.DEFINE_USER, request)
+
+    async def vhosts(self) -> list[VirtualHost]:
+        answer = await self._calls.read(methods.LIST_VHOSTS, access_pb2.ListVhostsRequest())
+        return [_value(VirtualHost, each, tags=tuple(each.tags)) for each in answer.vhosts]
+
+    async def set_vhost(self, vhost: VirtualHost, *, removed: bool = False) -> None:
+        request = access_pb2.SetVhostRequest(vhost=dataclasses.asdict(vhost), removed=removed)
+        await self._change(methods.SET_VHOST, request)
 
     async def remove_user(self, name: str, *, force: bool) -> None:
         await self._change(
@@ -122,6 +158,12 @@ def _value(kind: type[T], message: object, **given: object) -> T:
     """A value whose other fields are those of the same name in `message`."""
     rest = {name: getattr(message, name) for name in kind.__annotations__ if name not in given}
     return kind(**rest, **given)
+
+
+def _user(user: access_pb2.UserDescription) -> UserInfo:
+    permissions = tuple(_value(VhostPermission, each) for each in user.permissions)
+    mechanisms, tags = tuple(user.mechanisms), tuple(user.tags)
+    return _value(UserInfo, user, mechanisms=mechanisms, tags=tags, permissions=permissions)
 
 
 def _rules(acls: Iterable[Acl]) -> list[access_pb2.AclRule]:
