@@ -156,7 +156,7 @@ def change_access(image: ClusterImage, command: AccessCommand) -> Outcome[Access
     check_id(command.request_id, "request id")
     if command.request_id in image.requests:
         return Outcome((), AccessChanges(0))
-    record: AccessRecord
+    record: AccessRecord | VhostSet
     access = image.access
     match command:
         case SetUser():

@@ -574,7 +574,7 @@ TopologyRecord = (
     | BindingAdded
     | BindingRemoved
 )
-AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet | VhostSet
+AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet
 MetadataRecord = (
     ClusterFormed
     | NodeRegistered
@@ -595,4 +595,5 @@ MetadataRecord = (
     | GroupConfigured
     | SchemaRecord
     | NodeEvicted
+    | VhostSet
 )

@@ -180,7 +180,7 @@ class _Draft:
             kind = type(record).__name__
             raise InconsistentLogError(f"{kind}: {error} is missing or exists twice") from None
 
-    def _change_access(self, record: AccessRecord) -> None:
+    def _change_access(self, record: AccessRecord | VhostSet) -> None:
         match record:
             case UserSet():
                 self._users.own[record.user.name] = record.user

@@ -120,7 +120,7 @@ def revoke(
         )
         if not revoked:
             raise NotFound(
-                f"user {name} has no such permission in vhost {vhost!r} (see `logd acl permissions`)"
+                f"{name} has no such permission in vhost {vhost!r} (see `logd acl permissions`)"
             )
         admin.define_user(name, revoked=revoked)
     _emit(invocation, [replace(user, permissions=revoked)])
