@@ -14,7 +14,6 @@ from logd.amqp.edge import REPLY_PREFIX, REPLY_TO, Context, Continuation, Handle
 from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table
 from logd.model.declarations import QUEUE_ARGUMENTS, binding_arguments
-from logd.model.queue_config import QUORUM
 from logd.model.topology import DELAYED, Binding
 from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 
@@ -110,9 +109,10 @@ class Declaring:
                     used.add(TIMEOUT_ARGUMENT)
                     await self._timeouts.declared(queue, timeout_ms)
                 warn_of_unused(self._context, "queue.declare", queue.plain_name, arguments, used)
-                if arguments.get("x-queue-type") == QUORUM:
-                    is_new = before.queue_by_id(queue.queue_id) is None
-                    await self._messages.quorum_queues.declared(queue, is_new=is_new)
+                is_new = before.queue_by_id(queue.queue_id) is None
+                quorum_queues = self._messages.quorum_queues
+                if quorum_queues.is_meant(queue, arguments.get("x-queue-type"), is_new=is_new):
+                    await quorum_queues.declared(queue, is_new=is_new)
             flushed = self._messages.flushed(queue.plain_name, to_count=True)
             await self._context.unless_abandoned(flushed)
             try:

@@ -13,6 +13,7 @@ from logd.metadata.records import DELAY_VERSION
 from logd.model.ids import TopicId
 from logd.model.queue_config import QUEUE_TYPE, QUORUM
 from logd.model.topology import QueueRef
+from logd.model.vhosts import split_name
 from logd.node.broker import Broker
 from logd.runtime.ports import Clock
 
@@ -32,6 +33,14 @@ class QuorumQueues:
         self._clock = clock
         #: By queue id: from when on a message with a priority has the type stored.
         self._unstored: dict[bytes, int] = {}
+
+    def is_meant(self, queue: QueueRef, asked: object, *, is_new: bool) -> bool:
+        """Whether the type is quorum, as `asked` or by the default of the virtual host."""
+        vhost = self._broker.image.access.vhosts.get(split_name(queue.name)[0])
+        can_be = is_new and queue.durable and not queue.config.auto_delete
+        if vhost and can_be and asked in (None, "undefined"):
+            asked = vhost.default_queue_type
+        return asked == QUORUM
 
     async def declared(self, queue: QueueRef, *, is_new: bool) -> None:
         """A client has declared this durable queue with the type quorum."""
