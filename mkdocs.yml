@@ -114,6 +114,7 @@ nav:
       - reference/limits.md
       - reference/unused-options.md
       - reference/security.md
+      - reference/rabbitmq-users.md
       - reference/schema-registry.md
       - reference/values-as-json.md
       - reference/input-files.md

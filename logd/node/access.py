@@ -100,6 +100,16 @@ class Access:
         error = ForbiddenError(f"{caller.principal} may not {what}", hint="only a super user may")
         return self.check_login(caller) and self._deny(caller, SUPER, Resource.CLUSTER, what, error)
 
+    def check_backup(self, caller: Caller, what: str) -> None:
+        """Super users are protected in every mode, once one of them can log in."""
+        self.check_super(caller, what)
+        if not self.is_super(caller) and self._broker.image.access.administrators:
+            self._audit.refused(caller, what)
+            raise ForbiddenError(
+                f"{caller.principal} may not {what}",
+                hint="log in as a super user: a backup has the verifiers of their passwords",
+            )
+
     def budget_holder(self, caller: Caller) -> str:
         """All connections of a user share one budget."""
         is_user = self.mode is not Mode.OPEN and caller.principal != ANONYMOUS

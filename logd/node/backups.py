@@ -16,7 +16,7 @@ from logd.model.names import GROUP_TOPIC
 from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
-from logd.node.caller import Caller, ForbiddenError
+from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_partition, check_range, check_topic_id
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.log_copies import LogPart
@@ -47,7 +47,7 @@ class BackupService:
 
     async def read_metadata(self, caller: Caller) -> ClusterImage:
         """The image with every change that was answered before, without the cluster's secret."""
-        self._check(caller, _READ)
+        self._access.check_backup(caller, _READ)
         # It changes nothing, and is answered when this node has all that the controller had.
         await self._broker.submit(RaiseLevel(self._broker.image.level))
         self._audit.changed(caller, "read the metadata for a backup or a restore, with all users")
@@ -57,13 +57,13 @@ class BackupService:
     async def read_log(
         self, caller: Caller, topic_id: bytes, partition: int, offset: int, bytes_max: int
     ) -> LogPart:
-        self._check(caller, _READ)
+        self._access.check_backup(caller, _READ)
         check_range("offset", offset, 0, INT64_MAX)
         check_range("bytes_max", bytes_max, 0, READ_BYTES_MAX)
         return await self._broker.copies.read(self._find(topic_id, partition), offset, bytes_max)
 
     async def restore_metadata(self, caller: Caller, command: Restore) -> None:
-        self._check(caller, _RESTORE)
+        self._access.check_backup(caller, _RESTORE)
         if (await self._broker.submit(command)).changed:
             what = {
                 RestoreStep.BEGIN: "began to restore",
@@ -73,7 +73,7 @@ class BackupService:
             self._audit.changed(caller, f"{what} backup {format_id(command.backup_id)}")
 
     async def restore_topic(self, caller: Caller, backup_id: bytes, topic: CreateTopic) -> None:
-        self._check(caller, _RESTORE)
+        self._access.check_backup(caller, _RESTORE)
         check_topic_id(topic.topic_id)
         if backup_id not in self._broker.image.topics:
             # Another node may have begun the restore a moment ago.
@@ -89,7 +89,7 @@ class BackupService:
         write: LogWrite,
     ) -> int:
         """Returns the committed end of the log."""
-        self._check(caller, _RESTORE)
+        self._access.check_backup(caller, _RESTORE)
         check_range("start_offset", write.start_offset, 0, INT64_MAX)
         check_range("position", write.position, 0, BATCH_BYTES_MAX - len(write.batches))
         partition = self._find(key.topic_id, key.partition)
@@ -110,16 +110,6 @@ class BackupService:
             if isinstance(refusal := starts[key.partition], LogdError):
                 raise refusal
         return end_offset
-
-    def _check(self, caller: Caller, what: str) -> None:
-        """Super users are protected in every mode, once one of them can log in."""
-        self._access.check_super(caller, what)
-        if not self._access.is_super(caller) and self._broker.image.access.administrators:
-            self._audit.refused(caller, what)
-            raise ForbiddenError(
-                f"{caller.principal} may not {what}",
-                hint="log in as a super user: a backup has the verifiers of their passwords",
-            )
 
     def _joined(self, key: TopicPartitionId, write: LogWrite) -> bytes:
         """The large batch that this part completes; nothing if a part is missing or to come."""

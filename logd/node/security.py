@@ -121,7 +121,7 @@ class SecurityService:
     def users(self, caller: Caller, name: str = "", *, for_hashes: bool = False) -> list[User]:
         """All users by name, or the named one. `for_hashes`: the edge reveals password hashes."""
         if for_hashes:
-            self._access.check_super(caller, "export password hashes")
+            self._access.check_backup(caller, "export password hashes")
         elif not self._is_own(caller, name):
             self._access.check_cluster(caller, Operation.DESCRIBE)
         image = self._broker.image.access

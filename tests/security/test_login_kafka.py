@@ -10,10 +10,12 @@ import pytest
 from logd.kafka.errors import Code
 from logd.kafka.login import STRANGER_FRAME_BYTES
 from logd.kafka.server import LOGIN_TIMEOUT_MS
+from logd.metadata.access import DefineUser
 from logd.node.audit import NO_LOGIN
 from logd.node.logins.sasl import MECHANISMS
 from tests.support.certificates import Authority, Pair
 from tests.support.kafka import RawClient, frame, kafka_node
+from tests.support.limited_users import PASSWORD, hashed
 from tests.support.logins import EXPOSED, LOCAL, denials, node_at, sasl, set_mode, set_user, who
 
 
@@ -163,3 +165,11 @@ async def test_a_certificate_is_the_same_principal_as_on_grpc(tmp_path, part, na
         address = node.config.listeners.grpc
         async with grpc.aio.secure_channel(address, authority.credentials(own)) as channel:
             assert await who(channel) == f"User:{name}"
+
+
+async def test_an_imported_password_works_with_plain_and_scram_says_so(kafka):
+    await kafka.node.services.security.define_user(LOCAL, DefineUser("bob", True, hashed()))
+    assert await sasl(await kafka.connect(), "PLAIN", "bob", PASSWORD) is None
+    for name in ("bob", "nobody"):
+        said = await sasl(await kafka.connect(), "SCRAM-SHA-256", name, PASSWORD)
+        assert "imported from RabbitMQ works with PLAIN" in said

@@ -10,6 +10,7 @@ import pytest
 from logd_wire.errors import AuthenticationError, OverloadedError
 from logd_wire.scram import ITERATIONS, verifier
 
+from logd.metadata.access import DefineUser
 from logd.model.access import ANONYMOUS, Credential, Mechanism
 from logd.node.logins.backoff import FORGET_MS, WAITING_MAX
 from logd.node.logins.origin import Origin
@@ -17,6 +18,7 @@ from logd.node.logins.passwords import Passwords
 from logd.node.logins.sasl import Sasl
 from logd.runtime.adapters import SystemClock
 from logd.testing import run
+from tests.support.limited_users import PASSWORD, hashed
 from tests.support.logins import LOCAL, denials, set_mode, set_user
 
 WRONG = "wrong user name or password for ann"
@@ -167,3 +169,23 @@ async def test_known_and_unknown_users_cost_the_same(_, node):
     ratio = statistics.median([await cost("ann", n) / await cost("bob", n) for n in range(101)])
     print(f"known / unknown: {ratio:.3f}")
     assert 0.95 < ratio < 1.05
+
+
+@enforced
+async def test_an_imported_password_ends_like_any_other(_cluster, node):
+    for keep_old_ms, meanwhile in ((0, WRONG), (60_000, "User:ann")):
+        await node.services.security.define_user(LOCAL, DefineUser("ann", True, hashed()))
+        assert (await attempt(node, PASSWORD))[0] == "User:ann"
+        assert (await attempt(node, "right"))[0] == WRONG
+        await set_user(node, keep_old_ms=keep_old_ms)
+        assert (await attempt(node, PASSWORD))[0] == meanwhile
+    await asyncio.sleep(61)
+    assert (await attempt(node, PASSWORD))[0] == WRONG
+
+
+@enforced
+async def test_an_imported_guest_logs_in_only_over_loopback(_cluster, node):
+    await node.services.security.define_user(LOCAL, DefineUser("guest", True, hashed()))
+    assert (await attempt(node, PASSWORD, Origin("ipv4:127.0.0.1:1"), "guest"))[0] == "User:guest"
+    with pytest.raises(AuthenticationError, match="only from the same machine"):
+        await node.services.logins.with_password(HERE, "guest", PASSWORD.encode())

@@ -142,7 +142,7 @@ class LoginService:
         if self._user(name) != user:
             return await self.with_password(origin, name, password)
         if user is None or not is_right:
-            is_barred = user and user.current_hash and not _takes_hash(origin, name)
+            is_barred = not _takes_hash(origin, name) and self._has_hashes
             return self._failed(origin, _Failure(name, _WRONG, _ONLY_LOOPBACK if is_barred else ""))
         return self._succeeded(origin, name, user.user_id)
 
@@ -161,9 +161,7 @@ class LoginService:
         is_right = await self._passwords.check_proof(origin.network, credential, is_right=is_right)
         user = self._user(name)
         if not is_right or user is None or credential not in user.credentials:
-            # The hint is the same for every name, so that it does not tell who exists.
-            imported = any(each.current_hash for each in self._broker.image.access.users.values())
-            raise self.refusal(origin, name, _WRONG, _NO_SCRAM if imported else "")
+            raise self.refusal(origin, name, _WRONG, _NO_SCRAM if self._has_hashes else "")
         return self._succeeded(origin, name, user.user_id)
 
     def in_vhost(self, login: Login, vhost: str) -> Login:
@@ -220,6 +218,11 @@ class LoginService:
     @property
     def _lacks_users(self) -> bool:
         return self.mode is Mode.OPEN and not self._broker.image.access.users
+
+    @property
+    def _has_hashes(self) -> bool:
+        """Hints depend on this and not on the user, so that they do not tell who exists."""
+        return any(each.current_hash for each in self._broker.image.access.users.values())
 
     def _user(self, name: str) -> User | None:
         return self._broker.image.access.users.get(name)

@@ -11,10 +11,13 @@ from logd_wire.errors import AuthError, InvalidConfigError, LogdError, TopicExis
 
 from logd.cli.exits import UsageProblem
 from logd.metadata import SetUser
+from logd.metadata.access import DefineUser
 from logd.metadata.records import BindingAdded, ClusterFormed
 from logd.metadata.topology import ChangeBinding, DeclareExchange, DeclareQueue
 from logd.model.access import ANONYMOUS, Mode
 from logd.model.topology import Binding, Exchange
+from logd.model.vhost_access import VhostPermission, VirtualHost
+from logd.node.caller import Caller
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from logd.testing import run
 from tests.integration.backup.rig import (
@@ -74,6 +77,25 @@ def test_a_restore_continues_from_an_interruption_before_any_call(backups):
     assert run(scenario) > 10
 
 
+def test_imported_users_and_virtual_hosts_are_restored(backups):
+    async def scenario(old):
+        security, permissions = services_of(old).security, (VhostPermission("shop", read="^a"),)
+        await security.set_vhost(ROOT, VirtualHost("empty", "text", ("a",), "quorum"))
+        for name in ("ann", "bob"):
+            change = DefineUser(name, True, bytes(36), True, ("monitoring",), permissions)
+            await security.define_user(ROOT, change)
+        await backups.create(old)
+        async with new_cluster() as new:
+            await services_of(new).security.set_user(ROOT, SetUser("bob", PASSWORD))
+            await backups.restore(new)
+            before, after = image_of(old).access, image_of(new).access
+            assert (after.vhosts, after.users["ann"]) == (before.vhosts, before.users["ann"])
+            bob = after.users["bob"]
+            assert (bob.credentials, bob.permissions) == (PASSWORD, permissions)
+
+    run(scenario)
+
+
 def test_a_trimmed_and_protected_topic_is_restored_with_its_protection(backups):
     async def scenario(old):
         await old.create_topic("t")
@@ -120,6 +142,8 @@ def test_super_users_are_protected_in_every_mode(backups, mode):
         await secure(old, mode=mode)
         with pytest.raises(AuthError, match="may not read a backup"):
             await backups.create(old, principal=ANONYMOUS)
+        with pytest.raises(AuthError, match="may not export password hashes"):
+            services_of(old).security.users(Caller("test"), for_hashes=True)
         await backups.create(old)
         async with new_cluster() as new:
             await services_of(new).security.set_user(ROOT, SetUser("x", PASSWORD, super_user=True))

@@ -20,8 +20,10 @@ from logd.metadata import (
     SetMode,
     SetUser,
 )
+from logd.metadata.access import DefineUser, SetVhost
 from logd.metadata.permissions import Permissions
 from logd.model.access import Mechanism, Mode, Operation, Permission, Resource, User
+from logd.model.vhost_access import VhostPermission, VirtualHost
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from tests.support.rights import PASSWORD, rule
 
@@ -157,3 +159,22 @@ def test_an_older_node_holds_the_first_user_back():
 def test_an_invalid_value_cannot_exist(make):
     with pytest.raises(InvalidRequestError):
         make()
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        DefineUser("ann", sets_password=True, password_hash=b"hush" * 9),
+        DefineUser("ann", sets_tags=True, tags=("monitoring",)),
+        DefineUser("ann", permissions=(VhostPermission("shop", "a", "b", "c"),)),
+        SetVhost(VirtualHost("shop")),
+    ],
+)
+def test_what_comes_from_rabbitmq_needs_level_18(machine, command):
+    assert "hush" not in repr((command, do(machine, command)))
+    assert machine.image.level == 18
+
+
+def test_an_imported_hash_does_not_take_over_a_super_user(machine):
+    with pytest.raises(LogdError, match="only a super user"):
+        do(machine, DefineUser("admin", sets_password=True, password_hash=bytes(36)))
