@@ -160,6 +160,7 @@ if TYPE_CHECKING:
         ExchangeInfo,
         MemoryQueueInfo,
         MessageRoute,
+        PolicyInfo,
     )
     from logd_client.group_values import (
         GroupDescription,
@@ -222,7 +223,7 @@ else:
         "connection_values": "ClientListing ConnectionInfo NodeLoad",
         "event_stream": "EventStream",
         "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MemoryQueueInfo"
-        " MessageRoute",
+        " MessageRoute PolicyInfo",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
         "jobs": "Backoff Breaker Deduplication Fail InvalidJobError Job JobFailedError Message"
         " ProcessError Retry TimeLimitError exponential fixed",
@@ -342,6 +343,7 @@ __all__ = [
     "PartitionInfo",
     "PartitionStatus",
     "Partitioner",
+    "PolicyInfo",
     "ProcessError",
     "Producer",
     "ProducerRecord",

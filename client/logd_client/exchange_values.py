@@ -23,6 +23,22 @@ class ExchangeInfo:
     binding_count: int
     #: The type by which an "x-delayed-message" exchange routes.
     delayed_type: str | None = None
+    #: The name of the policy that applies to it.
+    policy: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyInfo:
+    """A policy, with the numbers of queues and exchanges that it applies to."""
+
+    vhost: str
+    name: str
+    pattern: str
+    definition: Mapping[str, Any]
+    priority: int
+    apply_to: str
+    queue_count: int
+    exchange_count: int
 
 
 @dataclass(frozen=True, slots=True)

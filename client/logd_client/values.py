@@ -383,6 +383,8 @@ class ConfigEntry:
     source: str
     dynamic: bool
     doc: str = ""
+    #: For a queue of AMQP clients: "declaration", "operator" or "policy NAME"; otherwise empty.
+    origin: str = ""
 
 
 @dataclass(frozen=True, slots=True)

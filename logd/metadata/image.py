@@ -55,6 +55,8 @@ class TopicImage:
     name: str
     partitions: tuple[PartitionImage, ...]
     overrides: Overrides
+    #: The settings in which a queue's policy prevails. Replay derives them, and replies lack them.
+    from_policy: Overrides = ()
     #: `replication_factor` once it is known; 0: not yet.
     _factor: int = field(default=0, init=False, repr=False, compare=False)
 
@@ -86,7 +88,9 @@ class TopicImage:
         partitions = list(self.partitions)
         for number, state in states.items():
             partitions[number] = state
-        topic = TopicImage(self.topic_id, self.name, tuple(partitions), self.overrides)
+        topic = TopicImage(
+            self.topic_id, self.name, tuple(partitions), self.overrides, self.from_policy
+        )
         if all(state.factor == self.partitions[number].factor for number, state in states.items()):
             object.__setattr__(topic, "_factor", self._factor)
         return topic
@@ -95,6 +99,7 @@ class TopicImage:
         """Whether the configuration is the same, with all that defaults depend on."""
         return (
             self.overrides == other.overrides
+            and self.from_policy == other.from_policy
             and self.replication_factor == other.replication_factor
         )
 

@@ -14,7 +14,9 @@ from logd_wire.errors import (
 )
 
 from logd.metadata.image import ClusterImage, TopicImage
-from logd.model.declarations import DECLARED
+from logd.metadata.levels import can_reach
+from logd.metadata.records import POLICY_VERSION, DeclarationKept
+from logd.model.declarations import DECLARED, implied_declaration
 from logd.model.names import INTERNAL_PREFIX, check_topic_name, collision_key
 from logd.model.queue_config import QUEUE_NAME, is_queue, parse_queue_config
 from logd.model.vhosts import STORED_PREFIX, STORED_VHOST_PREFIX, VHOST_PREFIX
@@ -93,6 +95,20 @@ def check_queue_topic(image: ClusterImage, topic: TopicImage, before: TopicImage
             hint="spread the messages over more queues; if it has no such consumers, delete its "
             "setting queue.losses.max first",
         )
+
+
+def kept_declaration(image: ClusterImage, altered: TopicImage) -> tuple[DeclarationKept, ...]:
+    """Store a queue's declaration before an operator's change makes its settings imply another.
+
+    That raises the level only where AMQP's clients would otherwise be refused.
+    """
+    queue = image.topology.queue_by_id(altered.topic_id)
+    if queue is None or queue.declaration:
+        return ()
+    before, after = map(implied_declaration, (queue.overrides, altered.overrides))
+    locks_out = before.by_amqp and before != after._replace(by_amqp=True)
+    may_store = can_reach(image, POLICY_VERSION) if locks_out else image.level >= POLICY_VERSION
+    return (DeclarationKept(queue.queue_id, before),) if may_store and before != after else ()
 
 
 def _check_name_is_not_kept(image: ClusterImage, topic: TopicImage) -> None:

@@ -19,9 +19,10 @@ from logd_wire.deferred import dataclass
 
 from logd.model.access import Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
+from logd.model.policies import Policy
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
 from logd.model.schemas import Schema
-from logd.model.topology import Binding, Exchange
+from logd.model.topology import Binding, Declaration, Exchange
 from logd.model.vhost_access import VirtualHost
 from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
 
@@ -31,6 +32,8 @@ BASE_VERSION: Final = 6
 METADATA_VERSION: Final = 18
 #: Adds the password hashes, tags and permissions of users, and definitions of virtual hosts.
 PERMISSIONS_VERSION: Final = 18
+#: Adds policies, and the declared arguments of queues and exchanges.
+POLICY_VERSION: Final = 18
 #: Adds `NodeRemoved.replaced`.
 VACANCY_VERSION: Final = 17
 #: Adds the eviction of sick nodes.
@@ -423,6 +426,8 @@ class ExchangeDeclared:
 
     @property
     def version(self) -> int:
+        if self.exchange.other_arguments:
+            return POLICY_VERSION
         return DELAY_VERSION if self.exchange.is_delayed else _version_of(self.exchange.name)
 
 
@@ -458,6 +463,35 @@ class MemoryQueueDeleted:
     version: ClassVar[int] = QUEUE_VERSION
 
     queue_id: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class DeclarationKept:
+    """What a queue was declared with, where its settings do not imply it."""
+
+    version: ClassVar[int] = POLICY_VERSION
+
+    queue_id: bytes
+    declaration: Declaration
+
+
+@dataclass(frozen=True, slots=True)
+class PolicySet:
+    """A policy was added or replaced."""
+
+    version: ClassVar[int] = POLICY_VERSION
+
+    policy: Policy
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyDeleted:
+    """A policy was deleted."""
+
+    version: ClassVar[int] = POLICY_VERSION
+
+    vhost: str
+    name: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -573,6 +607,9 @@ TopologyRecord = (
     | MemoryQueueDeleted
     | BindingAdded
     | BindingRemoved
+    | DeclarationKept
+    | PolicySet
+    | PolicyDeleted
 )
 AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet
 MetadataRecord = (

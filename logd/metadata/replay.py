@@ -103,6 +103,10 @@ class _Draft:
     def freeze(self) -> ClusterImage:
         for topic_id in tuple(self._changed):
             self._topic(topic_id)
+        for queue in self._topology.changed_durable_queues():
+            topic = self._topic(TopicId(queue.queue_id))
+            if topic.from_policy != queue.from_policy:
+                self._topics.own[topic.topic_id] = replace(topic, from_policy=queue.from_policy)
         return ClusterImage(
             self._cluster_id,
             self._nodes.now,

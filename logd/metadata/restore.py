@@ -159,6 +159,7 @@ def _obstacle(image: ClusterImage, source_id: bytes) -> str:
         "queue": [*image.topology.queues],
         "exchange": [name for name in image.topology.exchanges if name not in BUILT_IN],
         "a binding from": [*image.topology.outgoing],
+        "policy": [name for names in image.topology.policies.values() for name in names],
         "subject": [*image.schemas.subjects],
     }
     for what, names in found.items():

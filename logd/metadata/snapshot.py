@@ -16,11 +16,13 @@ from logd.metadata.records import (
     AclsChanged,
     BindingAdded,
     ClusterFormed,
+    DeclarationKept,
     ExchangeDeclared,
     LevelRaised,
     MemoryQueueDeclared,
     MetadataRecord,
     PartitionsAdded,
+    PolicySet,
     ProducerIdsAllocated,
     TopicCreated,
     UserSet,
@@ -60,6 +62,9 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     yield from _of_access(image.access)
     yield from image.group_configs.values()
     yield from schema_records(image.schemas)
+    # Before the queues, so that no policy has to go through them all.
+    for policies in image.topology.policies.values():
+        yield from map(PolicySet, policies.values())
     for topic in image.topics.values():
         yield from _of_topic(topic)
     yield from _of_topology(image.topology)
@@ -74,6 +79,8 @@ def _of_topology(topology: Topology) -> Iterator[MetadataRecord]:
             yield MemoryQueueDeclared(
                 queue.queue_id, queue.name, queue.node_id, queue.overrides, queue.owner
             )
+        if queue.declaration:
+            yield DeclarationKept(queue.queue_id, queue.declaration)
     for source in topology.outgoing:
         yield from map(BindingAdded, topology.bindings_from(source))
 

@@ -22,7 +22,7 @@ from logd.metadata.elections import without_eligible
 from logd.metadata.image import ClusterImage, NodeImage, TopicImage
 from logd.metadata.levels import within_level
 from logd.metadata.placement import Assignment, assigned_partitions, place_partitions
-from logd.metadata.queue_topics import check_queue_topic
+from logd.metadata.queue_topics import check_queue_topic, kept_declaration
 from logd.metadata.reassignment import unblocked
 from logd.metadata.records import (
     MetadataRecord,
@@ -217,7 +217,8 @@ def alter_topic(
         after = replay(image, records).topics[topic.topic_id]
     check_queue_topic(image, after, topic)
     if overrides != topic.overrides:
-        records[:0] = level_for(image, settings, after)
+        # A kept declaration needs at least the level that any setting does.
+        records[:0] = kept_declaration(image, after) or level_for(image, settings, after)
     if command.validate_only:
         within_level(image, Outcome(tuple(records), None))
         return Outcome((), after)

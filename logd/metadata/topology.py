@@ -1,4 +1,4 @@
-"""Commands and decisions about exchanges, queues and bindings. All are safe to repeat.
+"""Commands and decisions about exchanges, queues, bindings and policies. All are safe to repeat.
 
 Declaring a name that is taken changes nothing: the caller compares what it then finds in the image.
 """
@@ -15,13 +15,17 @@ from logd.metadata.commands import Command, CreateTopic, Outcome, TopologyChange
 from logd.metadata.image import ClusterImage
 from logd.metadata.queue_topics import check_no_other_topic, topic_name_for
 from logd.metadata.records import (
+    POLICY_VERSION,
     BindingAdded,
     BindingRemoved,
+    DeclarationKept,
     ExchangeDeclared,
     ExchangeDeleted,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
     MetadataRecord,
+    PolicyDeleted,
+    PolicySet,
     RequestDone,
     TopicDeleted,
 )
@@ -29,8 +33,10 @@ from logd.metadata.refusals import check_id
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
-from logd.model.declarations import check_binding, check_exchange
+from logd.model.amqp_values import check_table
+from logd.model.declarations import check_binding, check_exchange, implied_declaration
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
+from logd.model.policies import POLICIES_MAX, Policy, checked_policy
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, QUEUE_NAME
 from logd.model.topic_config import canonical_topic_config
@@ -39,6 +45,8 @@ from logd.model.topology import (
     BUILT_IN,
     EXCHANGES_MAX,
     MEMORY_QUEUES_MAX,
+    NO_ARGUMENTS,
+    Arguments,
     Binding,
     Exchange,
     Topology,
@@ -86,6 +94,8 @@ class DeclareQueue(Command[TopologyChange]):
     node_id: NodeId = NO_NODE
     node_epoch: int = 0
     owner: bytes = b""
+    #: As the client gave them. They are kept from `POLICY_VERSION` on.
+    arguments: Arguments = NO_ARGUMENTS
 
     repeatable = True
 
@@ -122,8 +132,36 @@ class ChangeBinding(Command[TopologyChange]):
     repeatable = True
 
 
+@dataclass(frozen=True, slots=True)
+class SetPolicy(Command[TopologyChange]):
+    """Add a policy, or replace the one of its name."""
+
+    policy: Policy
+    request_id: bytes
+
+    repeatable = True
+
+
+@dataclass(frozen=True, slots=True)
+class DeletePolicy(Command[TopologyChange]):
+    """Delete a policy, if it exists."""
+
+    vhost: str
+    name: str
+    request_id: bytes
+
+    repeatable = True
+
+
 TopologyCommand = (
-    DeclareExchange | DeleteExchange | DeclareQueue | DeleteQueue | ReleaseOwner | ChangeBinding
+    DeclareExchange
+    | DeleteExchange
+    | DeclareQueue
+    | DeleteQueue
+    | ReleaseOwner
+    | ChangeBinding
+    | SetPolicy
+    | DeletePolicy
 )
 
 
@@ -136,23 +174,52 @@ def change_topology(
         return Outcome((), TopologyChange(changed=True))
     match command:
         case DeclareExchange():
-            records = _declare_exchange(image.topology, command.exchange)
+            records = _declare_exchange(image, command.exchange)
         case DeleteExchange():
             records = _delete_exchange(image.topology, command)
         case DeclareQueue():
             records = _declare_queue(image, settings, command)
+            records += records and _keep_arguments(image, command)
         case DeleteQueue():
             records = _delete_queue(image, command.queue_id)
         case ReleaseOwner():
             records = _release(image, command)
         case ChangeBinding():
             records = _change_binding(image.topology, command)
+        case SetPolicy():
+            records = _set_policy(image.topology, command.policy)
+        case DeletePolicy(vhost, name):
+            exists = name in image.topology.policies.get(vhost, ())
+            records = (PolicyDeleted(vhost, name),) if exists else ()
         case _:
             assert_never(command)
     return Outcome(noted(records, request_id, _NO_TOPIC), TopologyChange(bool(records)))
 
 
-def _declare_exchange(topology: Topology, exchange: Exchange) -> _Records:
+def _set_policy(topology: Topology, asked: Policy) -> _Records:
+    policy = checked_policy(
+        asked.vhost, asked.name, asked.pattern, asked.definition, asked.priority, asked.apply_to
+    )
+    before = topology.policies.get(policy.vhost, {}).get(policy.name)
+    if before is None:
+        _check_room("policies", sum(map(len, topology.policies.values())) + 1, POLICIES_MAX)
+    return () if policy == before else (PolicySet(policy),)
+
+
+def _keep_arguments(image: ClusterImage, command: DeclareQueue) -> _Records:
+    """A client's declaration never raises the level for this."""
+    if image.level < POLICY_VERSION or not command.arguments:
+        return ()
+    check_table(command.arguments)
+    implied = implied_declaration(canonical_topic_config(command.config))
+    declaration = implied._replace(arguments=command.arguments)
+    return () if declaration == implied else (DeclarationKept(command.queue_id, declaration),)
+
+
+def _declare_exchange(image: ClusterImage, exchange: Exchange) -> _Records:
+    topology = image.topology
+    if image.level < POLICY_VERSION:
+        exchange = exchange._replace(other_arguments=NO_ARGUMENTS)
     check_exchange(exchange)
     if topology.exchange_named(exchange.name):
         return ()

@@ -2,31 +2,44 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
-from functools import lru_cache
+from collections.abc import Collection
+from dataclasses import fields, replace
 from typing import Any, assert_never
 
 from logd.metadata.image import TopicImage
 from logd.metadata.records import (
     BindingAdded,
     BindingRemoved,
+    DeclarationKept,
     ExchangeDeclared,
     ExchangeDeleted,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
-    Overrides,
+    PolicyDeleted,
+    PolicySet,
     TopologyRecord,
 )
+from logd.model.declarations import config_of, declaration_of, queue_type
 from logd.model.ids import NodeId
-from logd.model.queue_config import QUEUE, QueueConfig, parse_queue_config
+from logd.model.policies import Policy, choose_policy, policy_settings
+from logd.model.queue_config import QUEUE
 from logd.model.topology import Binding, Exchange, QueueRef, Topology, built_in, pattern_prefixes
+from logd.model.vhosts import split_name
 
 _PARTS = tuple(each.name for each in fields(Topology) if each.compare)
 
 
-@lru_cache(maxsize=256)
-def _config(overrides: Overrides) -> QueueConfig:
-    return parse_queue_config(dict(overrides)) or QueueConfig()
+def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
+    """Return the queue with the candidate that applies to it, and the values then in force."""
+    policy = None
+    if candidates and queue.partitions == 1 and declaration_of(queue).by_amqp:
+        policy = choose_policy(candidates, queue_type(queue), queue.plain_name)
+    if policy is queue.policy:
+        return queue
+    own = dict(queue.overrides)
+    settings = tuple(policy_settings(policy, own, durable=queue.durable).items()) if policy else ()
+    config = config_of(queue.overrides + settings)
+    return replace(queue, config=config, policy=policy, from_policy=settings)
 
 
 class TopologyDraft:
@@ -37,6 +50,11 @@ class TopologyDraft:
         self._parts: dict[str, Any] = {name: getattr(topology, name) for name in _PARTS}
         #: The mappings that this draft has copied, by `id`.
         self._copies: dict[int, object] = {}
+        self._changed_queues: set[bytes] = set()
+
+    def changed_durable_queues(self) -> list[QueueRef]:
+        queues = map(self._parts["queues_by_id"].get, self._changed_queues)
+        return [queue for queue in queues if queue and queue.durable]
 
     def freeze(self) -> Topology:
         return Topology(**self._parts) if self._copies else self._before
@@ -49,12 +67,21 @@ class TopologyDraft:
             case ExchangeDeleted():
                 self._unbind(self._drop_exchange(record.name))
             case MemoryQueueDeclared(queue_id, name, node_id, overrides, owner):
-                config = _config(overrides)
+                config = config_of(overrides)
                 self._add_queue(QueueRef(name, queue_id, config, node_id, owner, overrides))
                 self._add("in_memory", node_id, owner, queue_id)
                 self._parts["memory_queue_count"] += 1
             case MemoryQueueDeleted():
                 self.drop_queue(record.queue_id)
+            case DeclarationKept(queue_id, declaration):
+                queue = self._parts["queues_by_id"][queue_id]
+                self._add_queue(replace(queue, declaration=declaration))
+            case PolicySet(policy):
+                self._own("policies", policy.vhost)[policy.name] = policy
+                self._follow_policy(policy.vhost, policy.name)
+            case PolicyDeleted(vhost, name):
+                self._remove("policies", vhost, name)
+                self._follow_policy(vhost, name)
             case BindingAdded():
                 self._bind(record.binding)
             case BindingRemoved():
@@ -67,10 +94,18 @@ class TopologyDraft:
         if (QUEUE, "true") not in topic.overrides:
             self.drop_queue(topic.topic_id)
             return
-        config, count = _config(topic.overrides), len(topic.partitions)
+        config, count = config_of(topic.overrides), len(topic.partitions)
         name = config.name or topic.name
+        before = self._parts["queues_by_id"].get(topic.topic_id)
         self._add_queue(
-            QueueRef(name, topic.topic_id, config, overrides=topic.overrides, partitions=count)
+            QueueRef(
+                name,
+                topic.topic_id,
+                config,
+                overrides=topic.overrides,
+                partitions=count,
+                declaration=before and before.declaration,
+            )
         )
 
     def drop_queue(self, queue_id: bytes) -> None:
@@ -88,7 +123,25 @@ class TopologyDraft:
         for queue_id in [each for ids in self._at("in_memory", node_id).values() for each in ids]:
             self.drop_queue(queue_id)
 
+    def _follow_policy(self, vhost: str, name: str) -> None:
+        """Only the queues that had the changed policy are matched against all the others."""
+        policies = self._at("policies", vhost)
+        changed = policies.get(name)
+        for queue in list(self._parts["queues"].values()):
+            its_vhost, plain = split_name(queue.name)
+            if its_vhost != vhost:
+                continue
+            if queue.policy and queue.policy.name == name:
+                self._add_queue(queue)
+            elif changed and changed.compiled.matches(plain):
+                self._store_queue(_under_policy(queue, {changed, queue.policy or changed}))
+
     def _add_queue(self, queue: QueueRef) -> None:
+        policies = self._at("policies", split_name(queue.name)[0])
+        self._store_queue(_under_policy(queue, policies.values()))
+
+    def _store_queue(self, queue: QueueRef) -> None:
+        self._changed_queues.add(queue.queue_id)
         self._own("queues")[queue.name] = self._own("queues_by_id")[queue.queue_id] = queue
 
     def _drop_exchange(self, name: str) -> list[Binding]:

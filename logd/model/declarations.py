@@ -1,26 +1,37 @@
 """The arguments of AMQP's declarations: their validation, and when two are equivalent.
 
-Every refusal is an InvalidRequestError. Unknown arguments are ignored, as RabbitMQ does.
+Every refusal is an InvalidRequestError. Unknown arguments are kept, and have no effect.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
 from logd.model.amqp_values import SHORT_BYTES_MAX, decode_table, encode_table, plain, to_bytes
 from logd.model.names import check_amqp_name
-from logd.model.queue_config import DEFAULT_EXCHANGE, QUEUE, field_of, parse_queue_config
+from logd.model.queue_config import (
+    DEAD_LETTER_EXCHANGE,
+    DEFAULT_EXCHANGE,
+    QUEUE,
+    QUORUM,
+    QueueConfig,
+    field_of,
+    parse_queue_config,
+)
 from logd.model.settings import format_value
 from logd.model.topic_config import check_topic_setting
 from logd.model.topology import (
     ARGUMENTS_BYTES_MAX,
     DELAYED,
     EXCHANGE_KINDS,
+    NO_ARGUMENTS,
     Arguments,
     Binding,
+    Declaration,
     Exchange,
     QueueRef,
 )
@@ -55,6 +66,15 @@ def queue_settings(
     """Return the settings of a declared queue. An exclusive queue is not `durable`."""
     what = located("queue", name)
     _check_queue_type(what, arguments.get("x-queue-type", "classic"), durable and not auto_delete)
+    settings = _settings(what, arguments, durable=durable, auto_delete=auto_delete)
+    if "x-dead-letter-routing-key" in arguments and DEAD_LETTER_EXCHANGE not in settings:
+        raise _invalid("x-dead-letter-routing-key", what, "it needs x-dead-letter-exchange")
+    return settings
+
+
+def _settings(
+    what: str, arguments: Mapping[str, Any], *, durable: bool, auto_delete: bool
+) -> dict[str, str]:
     settings = dict(DECLARED)
     for argument, (setting, kind) in QUEUE_ARGUMENTS.items():
         if argument not in arguments:
@@ -72,10 +92,7 @@ def queue_settings(
         except InvalidConfigError as error:
             reason = error.message.removeprefix(f"{setting}: ")
             raise _invalid(argument, what, reason, error.hint.partition(", or -1")[0]) from None
-    has_exchange = "x-dead-letter-exchange" in arguments
-    if "x-dead-letter-routing-key" in arguments and not has_exchange:
-        raise _invalid("x-dead-letter-routing-key", what, "it needs x-dead-letter-exchange")
-    if not (durable and has_exchange):
+    if not (durable and DEAD_LETTER_EXCHANGE in settings):
         settings["queue.keep_failed"] = "0"
     if auto_delete:
         settings["queue.auto_delete"] = "true"
@@ -86,22 +103,70 @@ def _check_queue_type(what: str, kind: object, is_lasting: bool) -> None:
     if kind == "stream":
         hint = "a topic is a stream: create one with `logd topic create`"
         raise _invalid("x-queue-type", what, "stream is not offered", hint)
-    if kind not in ("classic", "quorum"):
+    if kind not in ("classic", "quorum", "undefined"):
         raise _invalid("x-queue-type", what, "expected classic or quorum")
     if kind == "quorum" and not is_lasting:
         reason = "a quorum queue is durable, and neither exclusive nor auto-delete"
         raise _invalid("x-queue-type", what, reason)
 
 
+@lru_cache(maxsize=1_024)
+def config_of(settings: tuple[tuple[str, str], ...]) -> QueueConfig:
+    """The values of a queue's settings; of two with one name, the later holds."""
+    return parse_queue_config(dict(settings)) or QueueConfig()
+
+
+@lru_cache(maxsize=1_024)
+def implied_declaration(overrides: tuple[tuple[str, str], ...]) -> Declaration:
+    """The declaration that leads to these settings."""
+    own, config = dict(overrides), config_of(overrides)
+    arguments = {
+        argument: value
+        for argument, (setting, _) in QUEUE_ARGUMENTS.items()
+        if setting in own and (value := getattr(config, field_of(setting))) not in (None, -1)
+    }
+    by_amqp = DECLARED.items() <= own.items() and (
+        "queue.keep_failed" in own or DEAD_LETTER_EXCHANGE in own
+    )
+    return Declaration(binding_arguments(arguments), config.auto_delete, by_amqp)
+
+
+def declaration_of(queue: QueueRef) -> Declaration:
+    """A declaration is stored only once the queue's settings no longer imply it."""
+    return queue.declaration or implied_declaration(queue.overrides)
+
+
+def queue_arguments(queue: QueueRef) -> dict[str, Any]:
+    """The arguments as they were declared, as plain values."""
+    arguments = _decoded(declaration_of(queue).arguments)
+    return arguments | {"x-queue-type": QUORUM} if queue.config.type == QUORUM else arguments
+
+
+def queue_type(queue: QueueRef) -> str:
+    """`classic` or `quorum`."""
+    return QUORUM if queue_arguments(queue).get("x-queue-type") == QUORUM else "classic"
+
+
+def declared_settings(queue: QueueRef) -> dict[str, str]:
+    """The settings that its declaration gives a queue."""
+    arguments, auto_delete, _ = declaration_of(queue)
+    what = located("queue", queue.name)
+    return _settings(what, _decoded(arguments), durable=queue.durable, auto_delete=auto_delete)
+
+
 def check_same_queue(queue: QueueRef, settings: Mapping[str, str], *, durable: bool) -> None:
-    """Compare a declaration with the values in force. Settings without an argument may differ."""
-    what, asked = located("queue", queue.name), parse_queue_config(settings)
-    assert asked is not None, "the settings of a declaration are those of a queue"
+    """Each value has to be the declared one, or the one that an operator has altered it to.
+
+    Policies take no part, and settings without an argument may differ.
+    """
+    what = located("queue", queue.name)
+    asked, own = config_of(tuple(settings.items())), config_of(queue.overrides)
+    declared = config_of(tuple(declared_settings(queue).items()))
     _check_same("durable", what, durable, queue.durable)
-    _check_same("auto_delete", what, asked.auto_delete, queue.config.auto_delete)
-    for argument, (setting, _) in QUEUE_ARGUMENTS.items():
-        field = field_of(setting)
-        _check_same(argument, what, getattr(asked, field), getattr(queue.config, field))
+    fields = {argument: field_of(setting) for argument, (setting, _) in QUEUE_ARGUMENTS.items()}
+    for argument, field in {"auto_delete": "auto_delete", **fields}.items():
+        if getattr(asked, field) != getattr(own, field):
+            _check_same(argument, what, getattr(asked, field), getattr(declared, field))
 
 
 def kind_of(name: str, kind: str, arguments: Mapping[str, Any]) -> str:
@@ -132,6 +197,22 @@ def alternate_of(name: str, arguments: Mapping[str, Any]) -> str:
     return alternate or DEFAULT_EXCHANGE
 
 
+def other_exchange_arguments(kind: str, arguments: Mapping[str, Any]) -> Arguments:
+    """Return `Exchange.other_arguments` for a declaration."""
+    used = ["alternate-exchange", *["x-delayed-type"] * kind.startswith(DELAYED)]
+    return kept_arguments({name: each for name, each in arguments.items() if name not in used})
+
+
+def exchange_arguments(exchange: Exchange) -> dict[str, Any]:
+    """The arguments as they were declared, as plain values."""
+    arguments = _decoded(exchange.other_arguments)
+    if alternate := exchange.alternate:
+        arguments["alternate-exchange"] = "" if alternate == DEFAULT_EXCHANGE else alternate
+    if exchange.is_delayed:
+        arguments["x-delayed-type"] = exchange.routing
+    return arguments
+
+
 def check_exchange(exchange: Exchange) -> None:
     check_full_name(exchange.name)
     check_amqp_name(exchange.alternate)
@@ -143,13 +224,26 @@ def check_same_exchange(current: Exchange, asked: Exchange) -> None:
     if current.is_delayed and asked.is_delayed:
         _check_same("x-delayed-type", what, asked.routing, current.routing)
     names = ("type", "durable", "auto_delete", "internal", "alternate-exchange")
-    for name, *values in zip(names, asked[1:], current[1:], strict=True):
+    for name, *values in zip(names, asked[1:6], current[1:6], strict=True):
         received, held = (None if value == "" else value for value in values)
         _check_same(name, what, received, held)
 
 
 def binding_arguments(arguments: Mapping[str, Any]) -> Arguments:
     return Arguments(encode_table(dict(sorted(arguments.items()))) if arguments else b"")
+
+
+def kept_arguments(arguments: Mapping[str, Any]) -> Arguments:
+    """The stored form. Of an oversized table, only the arguments with an effect are kept."""
+    if len(encoded := binding_arguments(arguments)) <= ARGUMENTS_BYTES_MAX:
+        return encoded
+    known = arguments.keys() & {*QUEUE_ARGUMENTS, "x-queue-type"}
+    encoded = binding_arguments({name: arguments[name] for name in known})
+    return encoded if len(encoded) <= ARGUMENTS_BYTES_MAX else NO_ARGUMENTS
+
+
+def _decoded(arguments: Arguments) -> dict[str, Any]:
+    return dict(plain(decode_table(arguments)[0])) if arguments else {}
 
 
 def check_binding(binding: Binding, source: Exchange | None) -> None:

@@ -89,9 +89,9 @@ class _Walk:
                     pending.append(binding.destination)
                 else:
                     self._names[binding.destination] = None
-            if not matched and exchange.alternate:
-                is_default = exchange.alternate == DEFAULT_EXCHANGE
-                pending.append(default if is_default else full_name(vhost, exchange.alternate))
+            if not matched and (alternate := self._topology.alternate_of(exchange)):
+                is_default = alternate == DEFAULT_EXCHANGE
+                pending.append(default if is_default else full_name(vhost, alternate))
         return postponed
 
     def _matched(self, exchange: Exchange) -> list[Binding]:

@@ -279,13 +279,15 @@ class TopicConfig:
 
 
 class TopicConfigEntry(NamedTuple):
-    """One value in force, as text, with its `source`: `topic`, `node` or `default`."""
+    """One value in force, as text, with its `source`: `topic`, `policy`, `node` or `default`."""
 
     name: str
     value: str
     source: str
     dynamic: bool
     doc: str
+    #: For a queue of AMQP clients: `declaration`, `operator` or `policy NAME`.
+    origin: str = ""
 
 
 def parse_topic_config(

@@ -13,7 +13,8 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import UnknownTopicError
 
 from logd.model.ids import NO_NODE, NodeId
-from logd.model.queue_config import QueueConfig
+from logd.model.policies import ALTERNATE, EXCHANGE, Policy, choose_policy
+from logd.model.queue_config import DEFAULT_EXCHANGE, QueueConfig
 from logd.model.vhosts import located, plain_name, split_name
 
 EXCHANGE_KINDS: Final = ("direct", "fanout", "topic", "headers")
@@ -30,6 +31,7 @@ ARGUMENTS_BYTES_MAX: Final = 4_096
 
 #: An encoded field table, sorted by name; empty: no arguments.
 Arguments = NewType("Arguments", bytes)
+NO_ARGUMENTS: Final = Arguments(b"")
 
 
 class Exchange(NamedTuple):
@@ -44,6 +46,8 @@ class Exchange(NamedTuple):
     internal: bool = False
     #: Takes what no binding matches. Empty: none; `amq.default`: the default exchange.
     alternate: str = ""
+    #: The declared arguments that have no effect.
+    other_arguments: Arguments = NO_ARGUMENTS
 
     @property
     def routing(self) -> str:
@@ -60,13 +64,22 @@ class Binding(NamedTuple):
     #: The name of a queue, or of an exchange if `to_exchange`.
     destination: str
     key: str = ""
-    arguments: Arguments = Arguments(b"")
+    arguments: Arguments = NO_ARGUMENTS
     to_exchange: bool = False
 
     @property
     def weight(self) -> int:
         """Long arguments and keys of many words take the memory of several bindings."""
         return 1 + len(self.arguments) // 256 + self.key.count(".") // 8
+
+
+class Declaration(NamedTuple):
+    """What a queue was created with. No operator's change alters it."""
+
+    arguments: Arguments
+    auto_delete: bool
+    #: False for a job queue, to which no policy applies.
+    by_amqp: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,15 +89,21 @@ class QueueRef:
     name: str
     #: The topic id of a durable queue.
     queue_id: bytes
+    #: The values in force: `overrides` and `from_policy`.
     config: QueueConfig
     #: NO_NODE for a durable queue.
     node_id: NodeId = NO_NODE
     #: The id of the connection that has it exclusively; empty: none.
     owner: bytes = b""
-    #: The settings from which `config` is parsed.
+    #: Its own settings: as declared, or as an operator has altered them.
     overrides: tuple[tuple[str, str], ...] = ()
     #: With more than one, it takes messages from the default exchange, and has no AMQP consumers.
     partitions: int = 1
+    #: None while `overrides` imply it: see `declarations.declaration_of`.
+    declaration: Declaration | None = None
+    policy: Policy | None = None
+    #: The settings in which the policy prevails.
+    from_policy: tuple[tuple[str, str], ...] = ()
 
     @property
     def durable(self) -> bool:
@@ -137,8 +156,13 @@ class Topology:
     prefixes: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     bindings_weight: int = 0
     memory_queue_count: int = 0
+    #: By virtual host and name.
+    policies: Mapping[str, Mapping[str, Policy]] = field(default_factory=dict)
     routes: RouteCache = field(default_factory=RouteCache, compare=False, repr=False)
     _by_vhost: dict[str, list[str]] = field(
+        default_factory=dict, init=False, compare=False, repr=False
+    )
+    _exchange_policies: dict[str, Policy | None] = field(
         default_factory=dict, init=False, compare=False, repr=False
     )
 
@@ -163,6 +187,21 @@ class Topology:
         if (found := self.exchange_named(name)) is None:
             raise not_found("exchange", name)
         return found
+
+    def exchange_policy(self, name: str) -> Policy | None:
+        """The policy that applies to an exchange. The default exchange has none."""
+        vhost, plain = split_name(name)
+        if plain and vhost in self.policies and name not in self._exchange_policies:
+            policies = self.policies[vhost].values()
+            self._exchange_policies[name] = choose_policy(policies, EXCHANGE, plain)
+        return self._exchange_policies.get(name)
+
+    def alternate_of(self, exchange: Exchange) -> str:
+        """The declared alternate exchange, or else that of its policy."""
+        policy = self.exchange_policy(exchange.name)
+        if exchange.alternate or policy is None or ALTERNATE not in policy.definition:
+            return exchange.alternate
+        return policy.definition[ALTERNATE] or DEFAULT_EXCHANGE
 
     def bindings_from(self, source: str) -> Iterator[Binding]:
         for bindings in self.outgoing.get(source, {}).values():

@@ -13,6 +13,7 @@ from logd.node.groups import GroupService
 from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
 from logd.node.metered_scheduler import MeteredScheduler
+from logd.node.policies import PolicyService
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
@@ -49,6 +50,7 @@ class Services:
         self.transactions = TransactionService(broker, access, audit, clock)
         self.queues = QueueService(broker, access, audit)
         self.topology = TopologyService(broker, access, audit, clock)
+        self.policies = PolicyService(broker, access, audit, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
         self.schemas = SchemaService(broker, access, audit, clock, has_threads=hashing is not None)
         self.backups = BackupService(broker, access, audit)

@@ -44,6 +44,7 @@ from logd.model.ignored_settings import unmet_settings
 from logd.model.names import check_topic_name
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
+from logd.model.setting_origins import restored_settings, with_origins
 from logd.model.topic_config import TopicConfig, TopicConfigEntry, topic_config_entries
 from logd.node import limits
 from logd.node.access import Access
@@ -291,6 +292,10 @@ class TopicService:
                 f"{min(both)} is both set and given back to its default", hint="ask for one of them"
             )
         check_drawn_id("request_id", request_id)
+        image = self._broker.image
+        if queue := image.topology.queue_named(image.declared_name(name)):
+            set_config = {**set_config, **restored_settings(queue, delete_config)}
+            delete_config = [each for each in delete_config if each not in set_config]
         if not {*set_config, *delete_config}.isdisjoint(_DEAD_LETTERS):
             set_config, delete_config = await self._with_dead_letters(
                 caller, name, set_config, delete_config
@@ -472,7 +477,9 @@ class TopicService:
         if not self._access.may(caller, Operation.DESCRIBE_CONFIGS, Resource.TOPIC, topic.name):
             return ()
         defaults, replicas = self._broker.config.topic_defaults, topic.replication_factor
-        return topic_config_entries(topic.config, defaults=defaults, replication_factor=replicas)
+        entries = topic_config_entries(topic.config, defaults=defaults, replication_factor=replicas)
+        queue = self._broker.image.topology.queue_by_id(topic.topic_id)
+        return list(with_origins(entries, topic.config, queue)) if queue else entries
 
     async def partitions_of(
         self, topic: TopicImage

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
@@ -184,7 +185,8 @@ class TopologyService:
         name = caller.full_name(name)
         kind = declarations.kind_of(name, kind, arguments)
         alternate = declarations.alternate_of(name, arguments)
-        asked = Exchange(name, kind, durable, auto_delete, internal, alternate)
+        others = declarations.other_exchange_arguments(kind, arguments)
+        asked = Exchange(name, kind, durable, auto_delete, internal, alternate, others)
         declarations.check_exchange(asked)
         _check_not_default(name)
         self._check(caller, Operation.CREATE, name)
@@ -269,7 +271,9 @@ class TopologyService:
                 owner.may_have_queues |= exclusive
                 what = f"declared {located('queue', name)}" if durable else ""
                 with self._audit.changing(caller, what):
-                    await self._create(name, self._declaration(name, settings, durable, owner_id))
+                    command = self._declaration(name, settings, durable, owner_id)
+                    kept = declarations.kept_arguments(arguments)
+                    await self._create(name, replace(command, arguments=kept))
         queue = self._queue(owner, name)
         if queue.owner != owner_id:
             raise _locked(name)

@@ -240,7 +240,7 @@ class AdminHandlers:
         settings = self._topics.settings_of(caller, topic) if topic.config or not brief else ()
         durability = ""
         if brief:
-            settings = [entry for entry in settings if entry.source == "topic"]
+            settings = [entry for entry in settings if entry.source in ("topic", "policy")]
         elif settings:
             durability = durability_in_words(
                 self._topics.config_of(topic), topic.replication_factor

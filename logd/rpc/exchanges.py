@@ -37,7 +37,7 @@ class ExchangeHandlers:
     ) -> admin_pb2.ListExchangesResponse:
         return admin_pb2.ListExchangesResponse(
             exchanges=[
-                _summary(each, len(self._topology.bindings_of(caller, each)))
+                self._summary(each, len(self._topology.bindings_of(caller, each)))
                 for each in self._topology.exchanges(caller)
             ]
         )
@@ -67,7 +67,9 @@ class ExchangeHandlers:
         check_range("skip", request.skip, 0, INT32_MAX)
         exchange = self._topology.describe_exchange(caller, request.name)
         bindings = self._topology.bindings_of(caller, exchange)
-        response = admin_pb2.DescribeExchangeResponse(exchange=_summary(exchange, len(bindings)))
+        response = admin_pb2.DescribeExchangeResponse(
+            exchange=self._summary(exchange, len(bindings))
+        )
         size = 0
         for binding in bindings[request.skip :]:
             response.bindings.append(described := _binding(binding))
@@ -126,6 +128,20 @@ class ExchangeHandlers:
         route.routed = bool(queues)
         return route
 
+    def _summary(self, exchange: Exchange, binding_count: int) -> admin_pb2.ExchangeSummary:
+        topology = self._topology.current
+        policy = topology.exchange_policy(exchange.name)
+        return admin_pb2.ExchangeSummary(
+            name=exchange.name,
+            kind=exchange.kind,
+            durable=exchange.durable,
+            auto_delete=exchange.auto_delete,
+            internal=exchange.internal,
+            alternate=topology.alternate_of(exchange),
+            binding_count=binding_count,
+            policy=policy.name if policy else "",
+        )
+
     def _route(
         self, request: admin_pb2.MessageRequest, properties: bytes, caller: Caller
     ) -> admin_pb2.MessageResponse:
@@ -163,7 +179,3 @@ def _binding(binding: Binding) -> admin_pb2.ExchangeBinding:
         routing_key=binding.key,
         arguments_json=json.dumps(arguments),
     )
-
-
-def _summary(exchange: Exchange, binding_count: int) -> admin_pb2.ExchangeSummary:
-    return admin_pb2.ExchangeSummary(**exchange._asdict(), binding_count=binding_count)

@@ -25,6 +25,7 @@ from logd.rpc.group import GroupHandlers
 from logd.rpc.handshake import HandshakeHandlers
 from logd.rpc.offsets import OffsetHandlers
 from logd.rpc.plain import PlainHandlers
+from logd.rpc.policies import PolicyHandlers
 from logd.rpc.produce import ProduceHandlers
 from logd.rpc.queue import QueueHandlers
 from logd.rpc.quorum import QuorumHandlers
@@ -105,6 +106,7 @@ def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:
 
 def _admin(edge: Edge) -> dict[str, UnaryMethod]:
     admin, quorum, exchanges = AdminHandlers(edge), QuorumHandlers(edge), ExchangeHandlers(edge)
+    policies = PolicyHandlers(edge)
     return {
         "CreateTopic": UnaryMethod(admin_pb2.CreateTopicRequest, admin.create_topic),
         "DeleteTopic": UnaryMethod(admin_pb2.DeleteTopicRequest, admin.delete_topic),
@@ -126,6 +128,11 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "ReplaceNode": UnaryMethod(admin_pb2.ReplaceNodeRequest, quorum.replace_node),
         "RaiseLevel": UnaryMethod(admin_pb2.RaiseLevelRequest, quorum.raise_level),
         "DescribeConfig": UnaryMethod(admin_pb2.DescribeConfigRequest, admin.describe_config),
+        "SetPolicy": UnaryMethod(admin_pb2.SetPolicyRequest, policies.set_policy, waits=True),
+        "DeletePolicy": UnaryMethod(
+            admin_pb2.DeletePolicyRequest, policies.delete_policy, waits=True
+        ),
+        "ListPolicies": UnaryMethod(admin_pb2.ListPoliciesRequest, policies.list_policies),
         "ListExchanges": UnaryMethod(admin_pb2.ListExchangesRequest, exchanges.list_exchanges),
         "ListMemoryQueues": UnaryMethod(
             admin_pb2.ListMemoryQueuesRequest, exchanges.list_memory_queues

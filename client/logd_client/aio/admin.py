@@ -53,6 +53,7 @@ if TYPE_CHECKING:
         ExchangeInfo,
         MemoryQueueInfo,
         MessageRoute,
+        PolicyInfo,
     )
     from logd_client.transaction_info import TransactionInfo
 
@@ -291,6 +292,37 @@ class Admin:
         """The jobs of an existing queue, to inspect and change. This call sends nothing."""
         found: QueueAdmin = import_module("logd_client.aio.queue_admin").QueueAdmin(self, name)
         return found
+
+    async def set_policy(
+        self,
+        name: str,
+        pattern: str,
+        definition: Mapping[str, Any],
+        *,
+        vhost: str = "/",
+        priority: int = 0,
+        apply_to: str = "all",
+    ) -> bool:
+        """Add or replace a policy for the AMQP queues and exchanges whose names match `pattern`.
+        `definition` has RabbitMQ's keys, such as `max-length`. Returns whether anything changed.
+        Raises InvalidRequestError."""
+        call = exchanges_of(self._life.use()).set_policy(
+            definition,
+            name=name,
+            pattern=pattern,
+            vhost=vhost,
+            priority=priority,
+            apply_to=apply_to,
+        )
+        return await self._life.arun(call)
+
+    async def list_policies(self, vhost: str | None = None) -> list[PolicyInfo]:
+        """The policies of one virtual host or of all, by host and name."""
+        return await self._life.arun(exchanges_of(self._life.use()).list_policies(vhost))
+
+    async def delete_policy(self, name: str, *, vhost: str = "/") -> bool:
+        """Delete a policy, and return whether it existed."""
+        return await self._life.arun(exchanges_of(self._life.use()).delete_policy(vhost, name))
 
     async def list_exchanges(self) -> list[ExchangeInfo]:
         """The exchanges of AMQP clients, by name."""

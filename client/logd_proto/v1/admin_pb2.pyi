@@ -1,4 +1,5 @@
 from logd_proto.v1 import common_pb2 as _common_pb2
+from logd_proto.v1 import exchange_pb2 as _exchange_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -212,18 +213,20 @@ class ReplicaProgress(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., end_offset: _Optional[int] = ..., records_left: _Optional[int] = ..., bytes_left: _Optional[int] = ...) -> None: ...
 
 class ConfigEntry(_message.Message):
-    __slots__ = ("name", "value", "source", "dynamic", "doc")
+    __slots__ = ("name", "value", "source", "dynamic", "doc", "origin")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     DYNAMIC_FIELD_NUMBER: _ClassVar[int]
     DOC_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
     name: str
     value: str
     source: str
     dynamic: bool
     doc: str
-    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ..., source: _Optional[str] = ..., dynamic: bool = ..., doc: _Optional[str] = ...) -> None: ...
+    origin: str
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ..., source: _Optional[str] = ..., dynamic: bool = ..., doc: _Optional[str] = ..., origin: _Optional[str] = ...) -> None: ...
 
 class TrimTopicRequest(_message.Message):
     __slots__ = ("name", "partitions")
@@ -648,6 +651,62 @@ class DeclareResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class SetPolicyRequest(_message.Message):
+    __slots__ = ("policy", "request_id")
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    policy: _exchange_pb2.Policy
+    request_id: bytes
+    def __init__(self, policy: _Optional[_Union[_exchange_pb2.Policy, _Mapping]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class SetPolicyResponse(_message.Message):
+    __slots__ = ("changed",)
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    changed: bool
+    def __init__(self, changed: bool = ...) -> None: ...
+
+class DeletePolicyRequest(_message.Message):
+    __slots__ = ("vhost", "name", "request_id")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    name: str
+    request_id: bytes
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+
+class DeletePolicyResponse(_message.Message):
+    __slots__ = ("existed",)
+    EXISTED_FIELD_NUMBER: _ClassVar[int]
+    existed: bool
+    def __init__(self, existed: bool = ...) -> None: ...
+
+class ListPoliciesRequest(_message.Message):
+    __slots__ = ("after_vhost", "after_name")
+    AFTER_VHOST_FIELD_NUMBER: _ClassVar[int]
+    AFTER_NAME_FIELD_NUMBER: _ClassVar[int]
+    after_vhost: str
+    after_name: str
+    def __init__(self, after_vhost: _Optional[str] = ..., after_name: _Optional[str] = ...) -> None: ...
+
+class ListPoliciesResponse(_message.Message):
+    __slots__ = ("policies", "more")
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    policies: _containers.RepeatedCompositeFieldContainer[PolicySummary]
+    more: bool
+    def __init__(self, policies: _Optional[_Iterable[_Union[PolicySummary, _Mapping]]] = ..., more: bool = ...) -> None: ...
+
+class PolicySummary(_message.Message):
+    __slots__ = ("policy", "queue_count", "exchange_count")
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    policy: _exchange_pb2.Policy
+    queue_count: int
+    exchange_count: int
+    def __init__(self, policy: _Optional[_Union[_exchange_pb2.Policy, _Mapping]] = ..., queue_count: _Optional[int] = ..., exchange_count: _Optional[int] = ...) -> None: ...
+
 class ListExchangesRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
@@ -709,7 +768,7 @@ class DescribeExchangeResponse(_message.Message):
     def __init__(self, exchange: _Optional[_Union[ExchangeSummary, _Mapping]] = ..., bindings: _Optional[_Iterable[_Union[ExchangeBinding, _Mapping]]] = ...) -> None: ...
 
 class ExchangeSummary(_message.Message):
-    __slots__ = ("name", "kind", "durable", "auto_delete", "internal", "alternate", "binding_count")
+    __slots__ = ("name", "kind", "durable", "auto_delete", "internal", "alternate", "binding_count", "policy")
     NAME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     DURABLE_FIELD_NUMBER: _ClassVar[int]
@@ -717,6 +776,7 @@ class ExchangeSummary(_message.Message):
     INTERNAL_FIELD_NUMBER: _ClassVar[int]
     ALTERNATE_FIELD_NUMBER: _ClassVar[int]
     BINDING_COUNT_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
     name: str
     kind: str
     durable: bool
@@ -724,7 +784,8 @@ class ExchangeSummary(_message.Message):
     internal: bool
     alternate: str
     binding_count: int
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., durable: bool = ..., auto_delete: bool = ..., internal: bool = ..., alternate: _Optional[str] = ..., binding_count: _Optional[int] = ...) -> None: ...
+    policy: str
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., durable: bool = ..., auto_delete: bool = ..., internal: bool = ..., alternate: _Optional[str] = ..., binding_count: _Optional[int] = ..., policy: _Optional[str] = ...) -> None: ...
 
 class ExchangeBinding(_message.Message):
     __slots__ = ("destination", "to_exchange", "routing_key", "arguments_json")

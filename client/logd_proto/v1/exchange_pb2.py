@@ -24,15 +24,19 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16logd/v1/exchange.proto\x12\x07logd.v1\"q\n\x08\x45xchange\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12\x0f\n\x07\x64urable\x18\x03 \x01(\x08\x12\x13\n\x0b\x61uto_delete\x18\x04 \x01(\x08\x12\x10\n\x08internal\x18\x05 \x01(\x08\x12\x11\n\talternate\x18\x06 \x01(\t\"c\n\x07\x42inding\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x13\n\x0b\x64\x65stination\x18\x02 \x01(\t\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x11\n\targuments\x18\x04 \x01(\x0c\x12\x13\n\x0bto_exchange\x18\x05 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16logd/v1/exchange.proto\x12\x07logd.v1\"\x8a\x01\n\x08\x45xchange\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12\x0f\n\x07\x64urable\x18\x03 \x01(\x08\x12\x13\n\x0b\x61uto_delete\x18\x04 \x01(\x08\x12\x10\n\x08internal\x18\x05 \x01(\x08\x12\x11\n\talternate\x18\x06 \x01(\t\x12\x17\n\x0fother_arguments\x18\x07 \x01(\x0c\"F\n\x0b\x44\x65\x63laration\x12\x11\n\targuments\x18\x01 \x01(\x0c\x12\x13\n\x0b\x61uto_delete\x18\x02 \x01(\x08\x12\x0f\n\x07\x62y_amqp\x18\x03 \x01(\x08\"s\n\x06Policy\x12\r\n\x05vhost\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07pattern\x18\x03 \x01(\t\x12\x17\n\x0f\x64\x65\x66inition_json\x18\x04 \x01(\t\x12\x10\n\x08priority\x18\x05 \x01(\x03\x12\x10\n\x08\x61pply_to\x18\x06 \x01(\t\"c\n\x07\x42inding\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x13\n\x0b\x64\x65stination\x18\x02 \x01(\t\x12\x0b\n\x03key\x18\x03 \x01(\t\x12\x11\n\targuments\x18\x04 \x01(\x0c\x12\x13\n\x0bto_exchange\x18\x05 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'logd.v1.exchange_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_EXCHANGE']._serialized_start=35
-  _globals['_EXCHANGE']._serialized_end=148
-  _globals['_BINDING']._serialized_start=150
-  _globals['_BINDING']._serialized_end=249
+  _globals['_EXCHANGE']._serialized_start=36
+  _globals['_EXCHANGE']._serialized_end=174
+  _globals['_DECLARATION']._serialized_start=176
+  _globals['_DECLARATION']._serialized_end=246
+  _globals['_POLICY']._serialized_start=248
+  _globals['_POLICY']._serialized_end=363
+  _globals['_BINDING']._serialized_start=365
+  _globals['_BINDING']._serialized_end=464
 # @@protoc_insertion_point(module_scope)

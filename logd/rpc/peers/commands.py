@@ -38,6 +38,7 @@ from logd.metadata.restore import Restore
 from logd.metadata.topology import DeclareQueue
 from logd.model.access import Secret
 from logd.model.ids import ClusterId, NodeId, TopicPartitionId
+from logd.model.policies import Policy
 from logd.model.topology import Arguments
 from logd.node.checks import INT32_MAX
 from logd.rpc.peers import values
@@ -104,9 +105,11 @@ _SCHEMA: Final = Schema(
         # The plan of a topic (`validate_only`) has no id.
         (TopicImage, "topic_id"): scalar("topic_id", or_empty(values.id_bytes)),
         (TopicImage, "overrides"): OVERRIDES,
+        (TopicImage, "from_policy"): Converter(lambda _message, _value: None, lambda _message: ()),
         (PartitionImage, "last_known_leader"): last_known_leader(values.node_id),
         # Negative values are accepted.
         (PartitionImage, "loss_epoch"): scalar("loss_epoch"),
+        (Policy, "priority"): scalar("priority"),
         (LogEnd, "last_epoch"): scalar("last_epoch"),
         (LogEnd, "end_offset"): scalar("end_offset"),
         **SCHEMA_BYTES,

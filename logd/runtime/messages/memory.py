@@ -72,6 +72,12 @@ class MemoryQueue:
         self.dispatcher = Dispatcher(Queue(config), self, clock, scheduler=scheduler)
         self.dispatcher.queue.state.on_gone = self._forget
 
+    def configure(self, config: QueueConfig) -> None:
+        if config is not self.config:
+            self.config = config
+            self.dispatcher.queue.configure(config, self.dispatcher.clock.monotonic_ms())
+            self.dispatcher.wake()
+
     def produce(self, batch: bytes, *, is_move: bool) -> None:
         """Raises LogdError."""
         self.dispatcher.check_writable()

@@ -226,8 +226,10 @@ class Messages:
                 if queue_id in in_memory:
                     in_memory.pop(queue_id).close(QueueGoneError())
         for queue_id in chain.from_iterable(topology.in_memory.get(self._own_id, {}).values()):
-            if queue_id not in in_memory:
-                config = topology.queues_by_id[queue_id].config
+            config = topology.queues_by_id[queue_id].config
+            if queue_id in in_memory:
+                in_memory[queue_id].configure(config)
+            else:
                 in_memory[queue_id] = MemoryQueue(
                     config,
                     self.memory,

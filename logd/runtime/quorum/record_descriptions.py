@@ -21,6 +21,7 @@ from logd.metadata.records import (
     BindingAdded,
     BindingRemoved,
     ClusterFormed,
+    DeclarationKept,
     ExchangeDeclared,
     ExchangeDeleted,
     GroupConfigured,
@@ -34,6 +35,8 @@ from logd.metadata.records import (
     NodeUnfenced,
     PartitionChanged,
     PartitionsAdded,
+    PolicyDeleted,
+    PolicySet,
     ProducerIdsAllocated,
     RequestDone,
     SchemaAdded,
@@ -219,7 +222,7 @@ def _access_mode_set(record: AccessModeSet) -> str:
 
 
 def _exchange_declared(record: ExchangeDeclared) -> str:
-    name, kind, _, auto_delete, internal, alternate = record.exchange
+    name, kind, _, auto_delete, internal, alternate, _ = record.exchange
     more = f", alternate exchange {alternate}" if alternate else ""
     return f"{kind} exchange {name}{', auto-delete' * auto_delete}{', internal' * internal}{more}"
 
@@ -237,6 +240,18 @@ def _memory_queue_declared(record: MemoryQueueDeclared) -> str:
 
 def _memory_queue_deleted(record: MemoryQueueDeleted) -> str:
     return f"queue {format_id(record.queue_id)} is deleted"
+
+
+def _declaration_kept(record: DeclarationKept) -> str:
+    return f"the declaration of queue {format_id(record.queue_id)} is kept"
+
+
+def _policy_set(record: PolicySet) -> str:
+    return str(record.policy)
+
+
+def _policy_deleted(record: PolicyDeleted) -> str:
+    return f"policy {record.name!r} in vhost {record.vhost!r} is deleted"
 
 
 def _binding_changed(record: BindingAdded | BindingRemoved) -> str:
@@ -329,6 +344,9 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     ExchangeDeleted: _exchange_deleted,
     MemoryQueueDeclared: _memory_queue_declared,
     MemoryQueueDeleted: _memory_queue_deleted,
+    DeclarationKept: _declaration_kept,
+    PolicySet: _policy_set,
+    PolicyDeleted: _policy_deleted,
     BindingAdded: _binding_changed,
     BindingRemoved: _binding_changed,
     SchemaAdded: _schema_added,

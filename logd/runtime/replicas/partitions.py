@@ -161,7 +161,7 @@ class Partitions:
         """
         if self._config_of is None or self._config_of[0] is not topic:
             config = decided_topic_config(
-                topic.config,
+                dict(topic.overrides + topic.from_policy),
                 defaults=self._config.topic_defaults,
                 replication_factor=topic.replication_factor,
             )

@@ -149,7 +149,9 @@ def _failed(partition: int, node_id: int | None, error: LogdError) -> CompactedP
 
 
 def config_entry(entry: admin_pb2.ConfigEntry) -> ConfigEntry:
-    return ConfigEntry(entry.name, entry.value, entry.source, entry.dynamic, entry.doc)
+    return ConfigEntry(
+        entry.name, entry.value, entry.source, entry.dynamic, entry.doc, entry.origin
+    )
 
 
 def if_known(value: int) -> int | None:

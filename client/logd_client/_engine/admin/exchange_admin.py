@@ -1,4 +1,4 @@
-"""The admin client's calls on exchanges."""
+"""The admin client's calls on exchanges and policies."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from logd_proto.v1 import admin_pb2
+from logd_proto.v1 import admin_pb2, exchange_pb2
 from logd_wire.errors import ConfigError, RecordTooLargeError
 from logd_wire.limits import MIB
 
@@ -18,6 +18,7 @@ from logd_client.exchange_values import (
     ExchangeInfo,
     MemoryQueueInfo,
     MessageRoute,
+    PolicyInfo,
 )
 
 
@@ -30,6 +31,35 @@ class ExchangeAdmin:
     async def list_exchanges(self) -> list[ExchangeInfo]:
         answer = await self._calls.read(methods.LIST_EXCHANGES, admin_pb2.ListExchangesRequest())
         return [_exchange(each) for each in answer.exchanges]
+
+    async def set_policy(self, definition: Mapping[str, Any], **fields: Any) -> bool:
+        try:
+            policy = exchange_pb2.Policy(definition_json=json.dumps({**definition}), **fields)
+        except (TypeError, ValueError, RecursionError) as error:
+            raise ConfigError(
+                f"the policy cannot be sent: {error}",
+                hint="pass Unicode text, a dict as the definition, and an integer as the priority",
+            ) from None
+        request = admin_pb2.SetPolicyRequest(policy=policy, request_id=self._calls.new_id())
+        return bool((await self._calls.change_once(methods.SET_POLICY, request)).changed)
+
+    async def delete_policy(self, vhost: str, name: str) -> bool:
+        try:
+            request = admin_pb2.DeletePolicyRequest(vhost=vhost, name=name)
+        except (TypeError, ValueError):
+            raise ConfigError(f"{name!a:.64} in {vhost!a:.64} cannot name a policy") from None
+        request.request_id = self._calls.new_id()
+        return bool((await self._calls.change_once(methods.DELETE_POLICY, request)).existed)
+
+    async def list_policies(self, vhost: str | None) -> list[PolicyInfo]:
+        found: list[PolicyInfo] = []
+        request = admin_pb2.ListPoliciesRequest()
+        while True:
+            answer = await self._calls.read(methods.LIST_POLICIES, request)
+            found += map(_policy, answer.policies)
+            if not answer.more:
+                return [each for each in found if vhost in (None, each.vhost)]
+            request.after_vhost, request.after_name = found[-1].vhost, found[-1].name
 
     async def memory_queues(
         self, contains: str, skip: int, limit: int
@@ -107,7 +137,27 @@ def _exchange(found: admin_pb2.ExchangeSummary) -> ExchangeInfo:
     flags = found.durable, found.auto_delete, found.internal
     kind, _, delayed_type = found.kind.partition(":")
     return ExchangeInfo(
-        found.name, kind, *flags, found.alternate or None, found.binding_count, delayed_type or None
+        found.name,
+        kind,
+        *flags,
+        found.alternate or None,
+        found.binding_count,
+        delayed_type or None,
+        found.policy or None,
+    )
+
+
+def _policy(found: admin_pb2.PolicySummary) -> PolicyInfo:
+    policy = found.policy
+    return PolicyInfo(
+        policy.vhost,
+        policy.name,
+        policy.pattern,
+        json.loads(policy.definition_json),
+        policy.priority,
+        policy.apply_to,
+        found.queue_count,
+        found.exchange_count,
     )
 
 

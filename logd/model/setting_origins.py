@@ -1,0 +1,39 @@
+"""Where each setting of a queue comes from: a client's declaration, an operator or a policy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from logd.model.declarations import declaration_of, declared_settings
+from logd.model.policies import policy_settings
+from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE
+from logd.model.topic_config import TopicConfigEntry
+from logd.model.topology import QueueRef
+
+
+def with_origins(
+    entries: Iterable[TopicConfigEntry], own: Mapping[str, str], queue: QueueRef
+) -> Iterator[TopicConfigEntry]:
+    """Yield the entries of a queue's `own` settings, with their origins and its policy's values."""
+    policy = queue.policy
+    from_policy = policy_settings(policy, own, durable=queue.durable) if policy else {}
+    declared = declared_settings(queue) if declaration_of(queue).by_amqp else None
+    for entry in entries:
+        name = entry.name
+        if policy and name in from_policy:
+            origin = f"policy {policy.name}"
+            yield entry._replace(value=from_policy[name], source="policy", origin=origin)
+        elif declared and name in own and name.startswith("queue"):
+            is_declared = name in (QUEUE_NAME, QUEUE_TYPE) or declared.get(name) == own[name]
+            yield entry._replace(origin="declaration" if is_declared else "operator")
+        else:
+            yield entry
+
+
+def restored_settings(queue: QueueRef, deleted: Iterable[str]) -> dict[str, str]:
+    """The declared values that return when an operator deletes those that replaced them."""
+    if not declaration_of(queue).by_amqp:
+        return {}
+    own, declared = dict(queue.overrides), declared_settings(queue)
+    both = (name for name in deleted if name in own and name in declared)
+    return {name: declared[name] for name in both if own[name] != declared[name]}
