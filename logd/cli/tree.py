@@ -30,6 +30,7 @@ _PLACES: Final = {
     "schema": "logd.cli.commands.schema:app",
     "queue": "logd.cli.commands.queue:app",
     "exchange": "logd.cli.commands.exchange:app",
+    "policy": "logd.cli.commands.policy:app",
     "worker": "logd.cli.commands.worker:app",
     "outbox": "logd.cli.commands.outbox:app",
     "cluster": "logd.cli.commands.cluster:app",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -136,6 +136,16 @@ def policy_settings(policy: Policy, own: Mapping[str, str], *, durable: bool) ->
     if is_protected(own):
         settings.pop(_LIMITS["expires"], None)
     return settings
+
+
+def caveats(policy: Policy) -> Iterator[str]:
+    """Sentences on where a valid policy does less than it seems to."""
+    for key in policy.definition:
+        if key in WITHOUT_EFFECT:
+            yield f"{key} is kept, and has no effect"
+        for target in _TARGETS[policy.apply_to]:
+            if key in _FOREIGN_KEYS[target]:
+                yield f"as in RabbitMQ, a policy with {key} applies to no {target} queue"
 
 
 def parse_definition(text: str) -> dict[str, Any]:

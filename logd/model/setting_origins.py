@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from logd.model.declarations import declaration_of, declared_settings
+from logd.model.declarations import declaration_of, declared_settings, queue_arguments
 from logd.model.policies import policy_settings
-from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE
+from logd.model.queue_config import CONSUMER_TIMEOUT, QUEUE_NAME, QUEUE_TYPE
 from logd.model.topic_config import TopicConfigEntry
 from logd.model.topology import QueueRef
 
@@ -17,7 +17,7 @@ def with_origins(
     """Yield the entries of a queue's `own` settings, with their origins and its policy's values."""
     policy = queue.policy
     from_policy = policy_settings(policy, own, durable=queue.durable) if policy else {}
-    declared = declared_settings(queue) if declaration_of(queue).by_amqp else None
+    declared = _declared(queue)
     for entry in entries:
         name = entry.name
         if policy and name in from_policy:
@@ -32,8 +32,15 @@ def with_origins(
 
 def restored_settings(queue: QueueRef, deleted: Iterable[str]) -> dict[str, str]:
     """The declared values that return when an operator deletes those that replaced them."""
-    if not declaration_of(queue).by_amqp:
-        return {}
-    own, declared = dict(queue.overrides), declared_settings(queue)
+    own, declared = dict(queue.overrides), _declared(queue)
     both = (name for name in deleted if name in own and name in declared)
     return {name: declared[name] for name in both if own[name] != declared[name]}
+
+
+def _declared(queue: QueueRef) -> dict[str, str]:
+    """Empty for a job queue."""
+    settings = declared_settings(queue) if declaration_of(queue).by_amqp else {}
+    timeout_ms = queue_arguments(queue).get("x-consumer-timeout")
+    if type(timeout_ms) is int and timeout_ms > 0:
+        settings[CONSUMER_TIMEOUT] = str(timeout_ms)
+    return settings

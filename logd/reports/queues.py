@@ -56,8 +56,15 @@ def queue_document(info: TopicInfo, counts: QueueCounts) -> dict[str, Any]:
         for name, value in sorted(info.config.items())
         if name.startswith("queue.") or name == "retention.ms"
     }
+    sources = {it.name: it.origin or it.source for it in info.config_entries if it.name in config}
     partitions = [{key: getattr(part, key) for key in PARTITION_KEYS} for part in info.partitions]
-    return {"name": info.name, **asdict(counts), "partitions": partitions, "config": config}
+    return {
+        "name": info.name,
+        **asdict(counts),
+        "partitions": partitions,
+        "config": config,
+        "sources": sources,
+    }
 
 
 def stats_document(

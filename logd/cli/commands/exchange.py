@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 app = group("Show the exchanges of AMQP clients; route and publish messages.", name="exchange")
 
 _STDIN_BYTES_MAX = 2**20
-_HEADER = ("EXCHANGE", "TYPE", "BINDINGS", "FEATURES", "ALTERNATE")
+_HEADER = ("EXCHANGE", "TYPE", "BINDINGS", "FEATURES", "ALTERNATE", "POLICY")
 
 LIST_HELP = """List exchanges with the number of their bindings.
 
@@ -192,4 +192,11 @@ def _row(info: ExchangeInfo) -> tuple[object, ...]:
     from logd.reports.exchanges import features
 
     kind = f"{info.type} ({info.delayed_type})" if info.delayed_type else info.type
-    return _name(info), kind, info.binding_count, features(info), info.alternate_exchange
+    return (
+        _name(info),
+        kind,
+        info.binding_count,
+        features(info),
+        info.alternate_exchange,
+        info.policy,
+    )

@@ -92,11 +92,12 @@ def emit_description(
 ) -> None:
     """Counts, totals, leaders, the settings that concern a queue, and skipped ticks by schedule."""
     document = queue_document(info, counts)
+    settings = [(*each, document["sources"].get(each[0])) for each in document["config"].items()]
     tables = [
         _table("jobs", ("name", *COUNTED, *COUNTED_LAST), [document]),
         _table("since its creation", list(document["totals"]), [document["totals"]]),
         _table("partitions", PARTITION_KEYS, document["partitions"]),
-        ("settings (-1: no limit)", ["SETTING", "VALUE"], list(document["config"].items())),
+        ("settings (-1: no limit)", ["SETTING", "VALUE", "SOURCE"], settings),
     ]
     if skipped:
         document["skipped_ticks"] = skipped

@@ -150,7 +150,7 @@ def _config_table(info: TopicInfo, *, wide: bool, defaults: bool) -> TitledTable
         entry = entries.get(name)
         if entry and entry.source == "default" and not defaults:
             continue
-        rows.append([name, value, entry.source if entry else None, entry.doc if entry else None])
+        rows.append([name, value, entry and (entry.origin or entry.source), entry and entry.doc])
     header = ["KEY", "VALUE", "SOURCE", "MEANING"]
     columns = 4 if wide else 3
     return f"{info.shown_name}: config", header[:columns], [row[:columns] for row in rows]

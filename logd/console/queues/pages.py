@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
+from logd_client import ConfigEntry
 from logd_client.exchange_values import MemoryQueueInfo
 from logd_client.queue_values import KeyCount, QueueCounts
 from logd_wire.errors import AuthError, ErrorCode, LogdError
@@ -69,7 +70,9 @@ async def _counts(request: PageRequest, names: Sequence[str]) -> dict[str, Queue
 
 async def queue(request: PageRequest) -> Response:
     named, state = NamedQueue(request), request.text("state") or "waiting"
-    counts, seen = await asyncio.gather(named.counts(), activity(request))
+    counts, seen, settings = await asyncio.gather(
+        named.counts(), activity(request), _settings(request, named.name)
+    )
     if state not in TONES:
         raise Problem(400, f"`state` is {state[:40]!r}.", hint=f"Use {', '.join(TONES)}.")
     context: dict[str, Any] = {"state": state, "where": list(filter(None, conditions(request)))}
@@ -88,12 +91,23 @@ async def queue(request: PageRequest) -> Response:
         queue=named,
         counts=counts,
         rates=seen.queues.get(named.name),
+        settings=settings,
         charts=[chart("Jobs per second", series, unit="/s"), chart("Waiting jobs", backlog)],
         running=[each for each in operations if each.state == "running" and each.kind != "count"],
         tones=TONES,
         by=grouped_by(request),
         **context,
     )
+
+
+async def _settings(request: PageRequest, name: str) -> list[ConfigEntry]:
+    """The queue's settings that are not defaults. The page can do without them."""
+    try:
+        topic = await asyncio.wait_for(request.admin.describe_topic(name), _COUNTS_S)
+    except (LogdError, TimeoutError):
+        return []
+    of_queue = (each for each in topic.config_entries if each.name.startswith("queue."))
+    return [each for each in of_queue if each.source != "default"]
 
 
 async def _contents(
