@@ -95,6 +95,12 @@ GRPC = {
     "Admin/RemoveNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=1),
     "Admin/ReplaceNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=1),
     "Admin/RaiseLevel": needs("ALTER cluster", level=9),
+    "Admin/SetPolicy": needs(
+        "ALTER cluster",
+        policy={"vhost": "/", "name": "p", "definition_json": '{"expires": 1}', "apply_to": "all"},
+    ),
+    "Admin/DeletePolicy": needs("ALTER cluster", vhost="/", name="p"),
+    "Admin/ListPolicies": needs("DESCRIBE cluster"),
     "Admin/ListExchanges": needs(LOGIN),
     "Admin/ListMemoryQueues": needs(LOGIN),
     "Admin/DescribeExchange": needs("DESCRIBE topic amq.topic", name="amq.topic"),

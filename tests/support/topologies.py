@@ -8,7 +8,7 @@ from itertools import count
 from logd.metadata import METADATA_VERSION, AddVoter
 from logd.metadata.topology import ChangeBinding, DeclareExchange, DeclareQueue
 from logd.model.amqp_properties import encode_properties
-from logd.model.declarations import binding_arguments, queue_settings
+from logd.model.declarations import binding_arguments, kept_arguments, queue_settings
 from logd.model.routing import route
 from logd.model.topology import Binding, Exchange
 from tests.unit.metadata.samples import machine_with_nodes, registration, run, unfence
@@ -43,7 +43,8 @@ class Declarer:
         """`node` None: a durable queue."""
         settings = queue_settings(name, arguments or {}, durable=node is None, auto_delete=False)
         where = () if node is None else (node, self.machine.image.nodes[node].node_epoch, owner)
-        self.run(DeclareQueue(self.new_id(), name, settings, *where))
+        kept = kept_arguments(arguments or {})
+        self.run(DeclareQueue(self.new_id(), name, settings, *where, arguments=kept))
         return self.topology.queue_named(name)
 
     def bind(self, source, destination, key="", arguments=None, *, bound=True):

@@ -15,6 +15,7 @@ from logd.metadata.access import DefineUser
 from logd.metadata.records import BindingAdded, ClusterFormed
 from logd.metadata.topology import ChangeBinding, DeclareExchange, DeclareQueue
 from logd.model.access import ANONYMOUS, Mode
+from logd.model.declarations import queue_settings
 from logd.model.topology import Binding, Exchange
 from logd.model.vhost_access import VhostPermission, VirtualHost
 from logd.node.caller import Caller
@@ -39,7 +40,10 @@ async def furnish(cluster):
     await cluster.create_topic("t")
     await write(cluster, "t", numbered(3))
     await broker.submit(DeclareExchange(Exchange("events", "topic"), next(IDS)))
-    await broker.submit(DeclareQueue(next(IDS), "mail:high", {}))
+    settings = queue_settings("mail:high", {}, durable=True, auto_delete=False)
+    await broker.submit(DeclareQueue(next(IDS), "mail:high", settings))
+    await cluster.admin().alter_topic_config("mail:high", {"queue.ttl.ms": 5})
+    await cluster.admin().set_policy("cap", "^mail", {"max-length": 7})
     await broker.submit(DeclareQueue(next(IDS), "brief", {}, 1, broker.image.nodes[1].node_epoch))
     for queue in ("mail:high", "brief"):
         await broker.submit(ChangeBinding(Binding("events", queue, "a.#"), True, next(IDS)))
@@ -67,6 +71,8 @@ def test_a_restore_continues_from_an_interruption_before_any_call(backups):
                 assert stored(new, "t") == stored(old, "t")
                 assert after.topology.exchanges == before.topology.exchanges
                 assert list(after.topology.queues) == ["mail:high"]
+                queue = after.topology.queues["mail:high"]
+                assert (queue, queue.config.max_length) == (before.topology.queues["mail:high"], 7)
                 bound = [each.destination for each in after.topology.bindings_from("events")]
                 assert bound == ["mail:high"]
                 assert after.access.users == before.access.users

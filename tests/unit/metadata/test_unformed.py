@@ -43,6 +43,7 @@ from logd.metadata.restore import Restore, RestoreStep
 from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema, SetNormalize
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
+from logd.model.policies import Policy
 from logd.model.schemas import Compatibility
 from logd.model.topology import Binding, Exchange
 from logd.model.vhost_access import VirtualHost
@@ -88,6 +89,8 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),
+        topology.SetPolicy(Policy("/", "p", "", '{"expires": 1}'), id_of("r")),
+        topology.DeletePolicy("/", "p", id_of("r")),
         topology.DeclareQueue(id_of("q"), "q", {}),
         topology.DeleteQueue(id_of("q")),
         topology.ReleaseOwner(NodeId(1), id_of("o")),

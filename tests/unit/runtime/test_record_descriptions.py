@@ -14,6 +14,7 @@ from logd.metadata.records import (
     BindingAdded,
     BindingRemoved,
     ClusterFormed,
+    DeclarationKept,
     ExchangeDeclared,
     ExchangeDeleted,
     GroupConfigured,
@@ -27,6 +28,8 @@ from logd.metadata.records import (
     NodeUnfenced,
     PartitionChanged,
     PartitionsAdded,
+    PolicyDeleted,
+    PolicySet,
     ProducerIdsAllocated,
     RequestDone,
     TopicConfigured,
@@ -38,8 +41,9 @@ from logd.metadata.records import (
     VotersChanged,
 )
 from logd.model.access import Mode, User
-from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
-from logd.model.topology import Binding, Exchange
+from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, format_id
+from logd.model.policies import Policy
+from logd.model.topology import Binding, Declaration, Exchange
 from logd.model.vhost_access import VirtualHost
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from logd.runtime.quorum.record_descriptions import RecordDescription, describe_payload
@@ -124,6 +128,17 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         "exchange-declared",
         "topic exchange x, internal, alternate exchange y",
     ),
+    (
+        DeclarationKept(ID, Declaration(b"", False)),
+        "declaration-kept",
+        f"the declaration of queue {format_id(ID)} is kept",
+    ),
+    (
+        PolicySet(Policy("/", "p", "^a", '{"expires": 1}', 2, "queues")),
+        "policy-set",
+        """policy 'p' in vhost '/': {"expires": 1} for queues that match '^a', priority 2""",
+    ),
+    (PolicyDeleted("/", "p"), "policy-deleted", "policy 'p' in vhost '/' is deleted"),
     (ExchangeDeleted("x"), "exchange-deleted", "exchange x is deleted"),
     (
         MemoryQueueDeclared(ID, "q", TWO, (), ID),
