@@ -78,6 +78,7 @@ _FOREIGN_KEYS: Final = {
 }
 #: The setting whose rules the value of each key has to meet.
 _CHECKED_AS: Final = {**_LIMITS, **_TEXTS, ALTERNATE: DEAD_LETTER_EXCHANGE}
+POLICY_KEYS: Final = frozenset({*_CHECKED_AS, *WITHOUT_EFFECT})
 
 
 @dataclass(frozen=True)
@@ -200,7 +201,7 @@ def checked_policy(  # noqa: PLR0917 - the fields of a policy
 def check_policy_key(key: str, value: Any) -> None:
     """Raise InvalidRequestError unless a definition can have this entry."""
     allowed = WITHOUT_EFFECT.get(key)
-    if allowed is None and key not in _CHECKED_AS:
+    if key not in POLICY_KEYS:
         hint = did_you_mean(key, _CHECKED_AS) or f"use {', '.join(sorted(_CHECKED_AS))}"
         raise InvalidRequestError(f"the policy key {key[:64]!r} is not supported", hint=hint)
     is_number = key in _LIMITS or isinstance(allowed, range)

@@ -69,7 +69,7 @@ class MessageService:
         self._access = access
         self._topology = topology
         self._clock = clock
-        self._quorum_queues = QuorumQueues(broker, clock)
+        self.quorum_queues = QuorumQueues(broker, clock)
         self.consumer_timeouts = ConsumerTimeouts(broker)
 
     def session(self, caller: Caller, client: Client) -> MessageSession:
@@ -80,7 +80,7 @@ class MessageService:
             broker=self._broker,
             access=self._access,
             topology=self._topology,
-            quorum_queues=self._quorum_queues,
+            quorum_queues=self.quorum_queues,
             clock=self._clock,
         )
 

@@ -96,7 +96,8 @@ class ExchangeHandlers:
                 arguments=arguments,
             )
         elif queue.name:
-            await self._topology.declare_queue(
+            is_new = caller.full_name(queue.name) not in self._topology.current.queues
+            declared = await self._topology.declare_queue(
                 caller,
                 owner,
                 queue.name,
@@ -104,6 +105,9 @@ class ExchangeHandlers:
                 auto_delete=queue.auto_delete,
                 arguments=arguments,
             )
+            quorum_queues = self._messages.quorum_queues
+            if quorum_queues.is_meant(declared, arguments.get("x-queue-type"), is_new=is_new):
+                await quorum_queues.declared(declared, is_new=is_new)
         elif binding.source and binding.destination:
             route = binding.source, binding.destination, binding.routing_key
             asked = Binding(*route, binding_arguments(arguments), binding.to_exchange)
