@@ -171,6 +171,7 @@ _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
     "clients": (partial(install_packages, ("-r", str(_REQUIREMENTS))), "clients"),
     **{name: (partial(install_packages, each), name) for name, each in _JOB_LIBRARIES.items()},
     "confluent-avro": (partial(install_packages, ("confluent-kafka[avro]",)), "confluent-avro"),
+    "flower": (partial(install_packages, ("flower",)), "flower"),
     "kafka": (install_kafka, f"kafka-{KAFKA_VERSION}"),
     "kcat": (install_kcat, "debian"),
     "nats": (install_nats, "nats"),

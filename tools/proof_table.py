@@ -252,6 +252,11 @@ PROOFS: tuple[Proof, ...] = (
         ),
     ),
     Proof(
+        "flower",
+        "Flower's broker page shows a queue's counts, also after the queue's node is killed",
+        tests("tests/acceptance/test_flower.py"),
+    ),
+    Proof(
         "forks",
         "Django under gunicorn --preload and Celery's prefork pool send through the clients of "
         "their parent; 1 000 forks beside a producer and a member lose and double nothing",

@@ -17,7 +17,7 @@ from logd.amqp.server import AmqpServer
 from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
 from logd.app.socket_file import free_socket_file
 from logd.app.tls import NodeTls
-from logd.http.endpoints import Endpoints
+from logd.http.endpoints import ADMIN_LIMITS, Endpoints
 from logd.http.server import HttpServer
 from logd.http.watch import NodeWatch
 from logd.kafka.edge import KafkaEdge
@@ -264,7 +264,7 @@ async def admin_listener(
     if not listeners.admin:
         yield config
         return
-    server = HttpServer(Endpoints(watch), tls=tls.contexts("admin"))
+    server = HttpServer(Endpoints(watch), ADMIN_LIMITS, tls=tls.contexts("admin"))
     address = await server.start(listeners.wanted("admin"), or_any_port=listeners.admin_is_default)
     taken = listeners.admin_is_default and address != listeners.admin
     why = f" ({listeners.admin} is taken; listeners.admin chooses another)" if taken else ""

@@ -3,15 +3,18 @@
 /healthz  /livez    200 while the process answers at all
 /readyz             200, or 503 with the reasons; `?exclude=NAME` leaves one out
 /metrics            for Prometheus
+/api/...            the reading routes of RabbitMQ's management API
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from importlib import import_module
 from typing import Final
 from urllib.parse import parse_qs
 
+from logd.http.connection import HttpLimits
 from logd.http.exposition import process_metrics, render
 from logd.http.guard import Guard
 from logd.http.messages import Request, Response, json_response, text_response
@@ -21,7 +24,10 @@ from logd.runtime.pacing import paced
 _METHODS: Final = ("GET", "HEAD")
 #: Under this name every path is counted that is none of ours.
 _ANY_OTHER_PATH: Final = "other"
-_INDEX: Final = "logd admin port: /healthz /livez /readyz /metrics"
+_INDEX: Final = "logd admin port: /healthz /livez /readyz /metrics /api/overview"
+_API: Final = "/api"
+#: No route uses a body. A request with one is let in to be told the command that replaces it.
+ADMIN_LIMITS: Final = HttpLimits(body_bytes_max=4_096, body_s=5.0)
 
 
 class Endpoints:
@@ -36,6 +42,7 @@ class Endpoints:
             "/livez": self._alive,
             "/readyz": self._ready,
             "/metrics": self._metrics,
+            _API: self._management,
         }
         self._requests: dict[tuple[str, int], int] = {}
         # One scrape at a time: many at once would take the processor from the node's work.
@@ -43,17 +50,20 @@ class Endpoints:
 
     async def __call__(self, request: Request) -> Response:
         """Answer one request."""
-        route = self._routes.get(request.path)
+        is_api = request.path.lstrip("/").partition("/")[0] == "api"
+        route = self._routes.get(path := _API if is_api else request.path)
         if refusal := self._guard.host_refusal(request):
             response = refusal
+        elif request.body != b"" and not is_api:
+            response = text_response(413, "send no body", ("Connection", "close"))
         elif route is None:
             response = text_response(404, "there is nothing here; see /")
-        elif request.method not in _METHODS:
+        elif request.method not in _METHODS and not is_api:
             allowed = ", ".join(_METHODS)
             response = text_response(405, "read only: GET or HEAD", ("Allow", allowed))
         else:
             response = await route(request)
-        key = (request.path if route is not None else _ANY_OTHER_PATH, response.status)
+        key = (path if route is not None else _ANY_OTHER_PATH, response.status)
         self._requests[key] = self._requests.get(key, 0) + 1
         return response
 
@@ -70,6 +80,11 @@ class Endpoints:
             reasons = [reason._replace(message="") for reason in reasons]
         document = {"ready": not reasons, "reasons": [reason._asdict() for reason in reasons]}
         return json_response(503 if reasons else 200, document)
+
+    async def _management(self, request: Request) -> Response:
+        module = import_module("logd.http.management")
+        response: Response = await module.respond(self._watch, request)
+        return response
 
     async def _metrics(self, request: Request) -> Response:
         if refusal := await self._guard.metrics_refusal(request):

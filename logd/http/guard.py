@@ -1,7 +1,8 @@
 """Who may read what on the admin port of a cluster in mode `enforced`.
 
 On loopback, nobody logs in, and the Host header keeps web pages out (DNS rebinding). Beyond
-loopback, `/metrics` needs a login, and the probes answer anybody without details.
+loopback, `/metrics` needs a login, and the probes answer anybody without details. `/api` needs a
+login in both places.
 """
 
 from __future__ import annotations
@@ -13,11 +14,22 @@ from logd_wire.errors import AuthenticationError, AuthError, OverloadedError
 
 from logd.http.messages import Request, Response, text_response
 from logd.http.watch import NodeWatch
-from logd.model.access import Mode, Operation
+from logd.model.access import ANONYMOUS, Mode, Operation
 from logd.model.addresses import is_loopback
+from logd.node.caller import Caller
+from logd.node.logins.origin import Origin
 
 _NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
+#: No public name server can point these at loopback. Docker's name for its host is `.internal`.
+_LOCAL_HOST: Final = r"(?i)((.*\.)?localhost\.?|.*\.internal|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
+FOREIGN_HOST: Final = "without a login, Host has to be localhost or an IP address"
 CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="logd", charset="UTF-8"')
+
+
+def may_be_rebound(request: Request, origin: Origin, caller: Caller) -> bool:
+    """Whether the request may be from a web page that has pointed its own name at loopback."""
+    is_stranger = caller.principal == ANONYMOUS and not origin.private
+    return is_stranger and not re.fullmatch(_LOCAL_HOST, request.host)
 
 
 class Guard:

@@ -8,9 +8,8 @@ from typing import Final
 from logd_wire.errors import ErrorCode
 
 from logd.http.connection import HttpLimits
-from logd.http.guard import CHALLENGE
+from logd.http.guard import CHALLENGE, FOREIGN_HOST, may_be_rebound
 from logd.http.messages import Request, Response
-from logd.model.access import ANONYMOUS
 from logd.model.addresses import is_loopback
 from logd.model.node_config import NodeConfig
 from logd.node.incidents import presentable
@@ -25,8 +24,6 @@ _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _CONNECTIONS_MAX: Final = 1_024
 #: A form of a web page can send none of these.
 _BODY_TYPES: Final = r"(?i)(application/((.*\+)?json|octet-stream))?\s*(;.*)?"
-#: No public name server can point these at loopback. Docker's name for its host is `.internal`.
-_LOCAL_HOST: Final = r"(?i)((.*\.)?localhost\.?|.*\.internal|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 #: The `error_code` of the cluster's errors; any other is 50001.
 _CODES: Final = {
     ErrorCode.INVALID_REQUEST: 422,
@@ -87,10 +84,8 @@ class RegistryEndpoints:
         private = request.origin.private or self._insecure
         origin = request.origin._replace(private=private, closed=self._closed)
         caller = (await self._logins.with_header(origin, request.authorization)).caller
-        # A page that has rebound its own name to loopback reads without an Origin header.
-        is_guarded = self._on_loopback and caller.principal == ANONYMOUS and not private
-        if is_guarded and not re.fullmatch(_LOCAL_HOST, request.host):
-            return refusal(403, "without a login, Host has to be localhost or an IP address")
+        if self._on_loopback and may_be_rebound(request, origin, caller):
+            return refusal(403, FOREIGN_HOST)
         if request.body is None:
             return refusal(
                 413, f"the request is too large: its body exceeds {BODY_BYTES_MAX} bytes"

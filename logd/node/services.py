@@ -14,6 +14,7 @@ from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
 from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.policies import PolicyService
+from logd.node.monitoring import MonitoringService
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
@@ -53,6 +54,7 @@ class Services:
         self.policies = PolicyService(broker, access, audit, clock)
         self.messages = MessageService(broker, access, self.topology, clock)
         self.schemas = SchemaService(broker, access, audit, clock, has_threads=hashing is not None)
+        self.monitoring = MonitoringService(broker, access, clock)
         self.backups = BackupService(broker, access, audit)
         self.cluster = ClusterService(
             broker,

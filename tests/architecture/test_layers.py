@@ -26,6 +26,7 @@ PACKAGES = [
     "logd/amqp",
     "logd/schemas",
     "logd/registry",
+    "logd/management",
     "logd/node/logins",
     "logd/runtime/cluster",
     "logd/runtime/groups",

@@ -1,0 +1,1 @@
+"""The reading routes of RabbitMQ's management API. See decision 123."""

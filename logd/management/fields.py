@@ -1,0 +1,56 @@
+"""The fields that the management API adds to definitions: nodes, counts and rates."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from logd.model.ids import NO_NODE, NodeId
+from logd.model.queue_stats import QueueStats
+from logd.model.rabbitmq_json import JsonObject, queue_json
+from logd.model.topology import QueueRef
+
+_IDLE_MS: Final = 5_000
+
+
+def node_name(node_id: NodeId) -> str:
+    return f"logd@{node_id}"
+
+
+def queue_fields(
+    queue: QueueRef, node_id: NodeId, stats: QueueStats | None, wall_ms: int
+) -> JsonObject:
+    """Without `stats` the queue is down, and has no counts."""
+    fields, policy, limit = queue_json(queue), queue.policy, queue.config.delivery_limit
+    fields["exclusive"] = bool(queue.owner)
+    fields["policy"] = policy.name if policy else None
+    fields["effective_policy_definition"] = policy.definition if policy else {}
+    fields["delivery_limit"] = limit if limit >= 0 else "unlimited"
+    fields["state"] = "down" if stats is None else "running"
+    if node_id != NO_NODE:
+        fields["node"] = node_name(node_id)
+    if stats is not None:
+        fields.update(counts(stats), consumers=stats.consumers, message_stats=message_stats(stats))
+        if stats.idle_ms >= _IDLE_MS:
+            since = time.gmtime((wall_ms - stats.idle_ms) // 1000)
+            fields["idle_since"] = time.strftime("%Y-%m-%dT%H:%M:%S.000+00:00", since)
+    return fields
+
+
+def counts(stats: QueueStats) -> JsonObject:
+    return {
+        "messages": stats.ready + stats.unacknowledged,
+        "messages_ready": stats.ready,
+        "messages_unacknowledged": stats.unacknowledged,
+    }
+
+
+def message_stats(stats: QueueStats) -> JsonObject:
+    return {
+        "publish": stats.published,
+        "publish_details": {"rate": round(stats.publish_rate, 1)},
+        "deliver_get": stats.delivered,
+        "deliver_get_details": {"rate": round(stats.deliver_rate, 1)},
+        "ack": stats.acknowledged,
+        "ack_details": {"rate": round(stats.acknowledge_rate, 1)},
+    }

@@ -1,0 +1,63 @@
+"""The management API needs a login, and shows only what its user may see."""
+
+from logd.management.health import CHECKS
+from logd.management.routes import ROUTES
+from logd.model.access import Mode
+from logd.model.topology import Binding
+from logd.testing import run
+from tests.integration.node.test_messages import Client
+from tests.support.logins import basic, denials, set_user
+from tests.support.management import Api
+from tests.support.rights import ROOT, secure, services_of
+
+TARGETS = [path.format(vhost="%2F", name="mine") for path in (*ROUTES, *CHECKS, "users")]
+
+
+async def as_ann(cluster, *rights, **options):
+    client, topology = Client(cluster), services_of(cluster).topology
+    for name in ("mine", "secret", "amq.vhost/secret/q"):
+        await client.send(await client.declare(name), b"m")
+    for source, queue in (("mine", "secret"), ("secret", "mine")):
+        await topology.declare_exchange(ROOT, source, "direct")
+        await topology.bind(ROOT, topology.new_owner(), Binding(source, queue))
+    api = Api(cluster, authorization=basic())
+    await set_user(api.node)
+    await secure(cluster, *rights, **options)
+    return api
+
+
+def test_every_route_needs_a_login():
+    async def scenario(cluster):
+        await as_ann(cluster, "DESCRIBE topic *", "DESCRIBE cluster")
+        wrong = Api(cluster, authorization=basic("ann", "wrong"))
+        in_plaintext = Api(cluster, authorization=basic(), peer="ipv4:192.0.2.1:1")
+        for api in (Api(cluster), wrong, in_plaintext):
+            assert {await api.status(target) for target in TARGETS} == {401}
+
+    run(scenario)
+
+
+def test_a_user_sees_only_what_it_may_describe():
+    async def scenario(cluster):
+        api = await as_ann(cluster, "DESCRIBE topic mine")
+        for target in TARGETS:
+            status, document = await api.ask(target)
+            assert status != 500 and "secret" not in str(document), target
+        assert await api.names("queues") == await api.names("exchanges") == ["mine"]
+        assert (await api.get("queues/%2F/mine"))["messages"] == 1
+        assert (await api.get("queues?page=1"))["total_count"] == 1
+        assert (await api.get("overview"))["queue_totals"]["messages"] == 1
+        assert await api.get("whoami") == {"name": "ann", "tags": []}
+        for target in ("queues/%2F/secret", "queues/%2F/missing", "exchanges/%2F/secret", "nodes"):
+            assert await api.status(target) == 403
+
+    run(scenario)
+
+
+def test_mode_report_names_the_right_that_an_autoscaler_lacks():
+    async def scenario(cluster):
+        api = await as_ann(cluster, mode=Mode.REPORT)
+        assert await api.status("queues/%2F/secret") == 200
+        assert denials(api.node) == [("User:ann", "secret")]
+
+    run(scenario)

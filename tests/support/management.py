@@ -1,0 +1,53 @@
+"""Requests to the management API of a real or a simulated node."""
+
+import json
+from contextlib import closing
+from http.client import HTTPConnection
+
+from logd.http.endpoints import Endpoints
+from logd.http.messages import Request
+from logd.http.sync_times import SyncTimes
+from logd.http.watch import NodeWatch
+from logd.node.logins.origin import Origin
+
+
+def over_http(address, target, method="GET", body=None, **headers):
+    """The status and the document of `/api/TARGET`."""
+    with closing(HTTPConnection(address, timeout=60)) as client:
+        client.request(method, f"/api/{target}", body, headers)
+        response = client.getresponse()
+        assert ("WWW-Authenticate" in response.headers) == (response.status == 401)
+        return response.status, json.load(response)
+
+
+class Api:
+    """The admin port of a simulated node, without its socket."""
+
+    def __init__(self, cluster, node=1, authorization=None, peer="ipv4:127.0.0.1:1"):
+        self.node = cluster.processes[node].node
+        watch = NodeWatch(self.node.config, self.node.ports, SyncTimes(), version="")
+        watch.serves(self.node, ())
+        self._endpoints = Endpoints(watch)
+        self._request = Request("GET", "", "", "localhost", authorization, Origin(peer))
+
+    async def ask(self, target):
+        path, _, query = target.partition("?")
+        response = await self._endpoints(self._request._replace(path=f"/api/{path}", query=query))
+        return response.status, json.loads(response.body)
+
+    async def status(self, target):
+        return (await self.ask(target))[0]
+
+    async def get(self, target):
+        status, document = await self.ask(target)
+        assert status == 200, document
+        return document
+
+    async def names(self, target):
+        found = await self.get(target)
+        return [each["name"] for each in (found["items"] if "page=" in target else found)]
+
+
+def counts(queue):
+    names = ("messages", "messages_ready", "messages_unacknowledged", "consumers")
+    return [queue.get(name) for name in names]
