@@ -116,6 +116,7 @@ nav:
       - reference/security.md
       - reference/rabbitmq-users.md
       - reference/schema-registry.md
+      - reference/management-api.md
       - reference/values-as-json.md
       - reference/input-files.md
       - reference/on-disk-format.md

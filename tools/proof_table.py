@@ -252,9 +252,10 @@ PROOFS: tuple[Proof, ...] = (
         ),
     ),
     Proof(
-        "flower",
-        "Flower's broker page shows a queue's counts, also after the queue's node is killed",
-        tests("tests/acceptance/test_flower.py"),
+        "management",
+        "Flower's broker page shows a queue's counts, also after the queue's node is killed; "
+        "RabbitMQ 4 gives the same answers as the management API",
+        tests("tests/acceptance/test_management_api.py"),
     ),
     Proof(
         "forks",

@@ -28,6 +28,7 @@ spec:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: amqp, port: 5671, targetPort: amqp}
     - {name: schema-registry, port: 8081, targetPort: schema-registry}
+    - {name: admin, port: 7180, targetPort: admin}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

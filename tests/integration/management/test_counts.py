@@ -118,7 +118,8 @@ def test_a_full_disk_is_an_alarm_at_every_node_and_queues_are_still_counted():
     async def scenario(cluster):
         queue, leader, client = await at_follower(cluster)
         await client.send(queue, b"m")
-        cluster.processes[leader].files.capacity_bytes = 0
+        files = cluster.processes[leader].files
+        files.capacity -= files.free_bytes() - 100_000
         await asyncio.sleep(20)
         for api in (Api(cluster, node) for node in (1, 2, 3)):
             status, check = await api.ask("health/checks/alarms")
