@@ -24,6 +24,7 @@ each with a `name` for programs and a `message` for people. Send clients elsewhe
 | `/readyz?exclude=disk_full` | The same without that reason, for load balancers. Replicas fill \
 together, and clients must still connect to read and delete. `exclude` can be repeated. |
 | `/metrics` | The metrics below, in Prometheus's format, or OpenMetrics if `Accept` asks for it. |
+| `/api/...` | The reading routes of [RabbitMQ's management API](management-api.md). |
 
 The port also answers during start and stop, so a long recovery does not look like a dead process.
 It is read-only. Keep it on the loopback interface, or [secure it](security.md), unless the

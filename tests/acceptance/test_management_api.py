@@ -9,11 +9,11 @@ import pika
 import pytest
 
 from bench import install
+from tests.support.logins import basic
 from tests.support.management import over_http
 from tests.support.nodes import RealNode, free_port
-from tests.support.logins import basic
-from tests.support.rabbitmq import rabbitmq
 from tests.support.quorum import RealCluster, wait_for
+from tests.support.rabbitmq import rabbitmq
 from tools.processes import HOST, Processes
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]

@@ -8,14 +8,18 @@ from types import SimpleNamespace
 from urllib.parse import quote
 
 import pytest
+import typer
 from logd.model.policies import checked_policy
 
+from logd.cli.main import app
 from logd.management.calls import Call, RefusalError
 from logd.management.lists import MATCHING_NS_MAX, select
+from logd.management.unsupported import COMMANDS
 from logd.model.amqp_values import Typed
 from logd.model.declarations import binding_arguments
 from logd.model.topology import Binding, Exchange
 from logd.testing import run
+from tests.architecture.test_reference import commands
 from tests.integration.node.test_messages import Client
 from tests.support.logins import node_at
 from tests.support.management import Api, over_http
@@ -95,6 +99,11 @@ def test_definitions_are_shown_with_their_policy():
             ]
 
     run(scenario)
+
+
+def test_the_commands_in_refusals_exist():
+    known = {path for path, _ in commands(typer.main.get_command(app), "logd")}
+    assert not {f"logd {each}".removesuffix(" --help") for _, each in COMMANDS} - known
 
 
 REFUSALS = {
