@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd.cli.exits import UsageProblem
 from logd.model.amqp_values import DEPTH_MAX
-from logd.model.vhosts import DEFAULT_VHOST, check_vhost
+from logd.model.vhosts import check_vhost
 
 #: The lists whose entries belong to a virtual host.
 IN_VHOST: Final = (
@@ -113,7 +113,7 @@ class Document:
             for entry in placed:
                 entry.fields["vhost"] = name
             own = {key: top[key] for key in _OF_SINGLE_VHOST if key in top}
-            if own or name != DEFAULT_VHOST:
+            if own:
                 self._entries["vhosts"] = [Entry("vhosts", 0, {"name": name, **own})]
             known.update(own)
         #: Fields at the top of the file that RabbitMQ's format does not have.

@@ -21,7 +21,7 @@ _LONG_RUNNING = frozenset({"serve", "console", "bench", "worker"})
 #: The modules of `logd_client` that each command imports before it runs.
 _CLIENT_MODULES = {
     "produce": ("producer",),
-    **dict.fromkeys(("transaction", "schema"), ("admin",)),
+    **dict.fromkeys(("transaction", "schema", "definitions"), ("admin",)),
     **dict.fromkeys(("consume", "get"), ("admin", "consumer")),
     **dict.fromkeys(("topic", "group", "cluster", "config", "node", "raft", "dev"), ("admin",)),
     **dict.fromkeys(("user", "acl", "security", "whoami", "queue", "exchange"), ("admin",)),

@@ -1,0 +1,34 @@
+"""The two calls of an import or export that `Admin` has no method for."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from logd_client import Admin
+from logd_client._transport import methods
+from logd_proto.v1.admin_pb2 import DeclareRequest
+from logd_wire.errors import AuthError
+
+from logd.cli.backups.calls import Calls
+from logd.metadata import ClusterImage
+from logd.model.amqp_values import encode_table
+
+
+def read_image(admin: Admin) -> ClusterImage:
+    """Return the metadata with every change that was answered before."""
+    try:
+        return admin._life.run(Calls(admin._life.use()).connect(), "definitions")
+    except AuthError as error:
+        who, is_forbidden, _ = error.message.partition(" may not ")
+        if is_forbidden:
+            error.message = f"{who} may not import or export definitions"
+            error.hint = "log in as a super user: definitions have the hashes of passwords"
+        raise
+
+
+def declare(admin: Admin, vhost: str, arguments: Mapping[str, Any], **declared: Any) -> None:
+    """`declared` is `exchange`, `queue` or `binding`, with the fields of that declaration."""
+    request = DeclareRequest(vhost=vhost, arguments=encode_table(arguments), **declared)
+    call = admin._life.use().calls.change_again(methods.DECLARE, request)
+    admin._life.run(call, "definitions")

@@ -1,0 +1,98 @@
+"""`logd definitions import`: check all of a file, make the changes, and report."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+
+from logd_client import Admin
+from logd_wire.words import counted
+
+from logd.cli.connection.connect import open_admin
+from logd.cli.definitions import access
+from logd.cli.definitions.cluster import declare, read_image
+from logd.cli.definitions.document import SECTIONS, BadDefinitions, Document
+from logd.cli.definitions.plan import Plan
+from logd.cli.definitions.policies import omit_parameters, plan_policies
+from logd.cli.definitions.topology import TopologyPlanner
+from logd.cli.exits import ExitCode, UsageProblem, complain
+from logd.cli.input.text_files import NotText, read_text
+from logd.cli.options import Invocation
+from logd.cli.terminal.output import TitledTable, emit
+from logd.cli.terminal.status_line import StatusLine
+from logd.metadata import ClusterImage
+from logd.metadata.records import POLICY_VERSION
+
+
+def import_file(
+    invocation: Invocation, path: str, vhost: str | None, *, dry_run: bool, strict: bool
+) -> ExitCode:
+    with open_admin(invocation) as admin:
+        try:
+            document = Document(read_text("/dev/stdin" if path == "-" else path), vhost)
+            image = read_image(admin)
+            plan = _plan(admin, image, document)
+        except (BadDefinitions, NotText) as error:
+            raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
+        is_refused = strict and bool(plan.omitted)
+        is_applied = not (dry_run or is_refused)
+        if plan.changes and image.level < POLICY_VERSION:
+            invocation.say(f"the import raises the cluster's level to {POLICY_VERSION}")
+            if is_applied:
+                admin.raise_level(POLICY_VERSION)
+        if is_applied:
+            _apply(invocation, plan)
+    _report(invocation, plan, is_applied=is_applied)
+    if is_refused:
+        complain("the file cannot be carried over in full, so --strict has changed nothing")
+        return ExitCode.FAILED
+    verb = "made" if is_applied else "dry run: would make"
+    invocation.say(f"{verb} {counted(len(plan.changes), 'change')}")
+    return ExitCode.OK
+
+
+def _plan(admin: Admin, image: ClusterImage, document: Document) -> Plan:
+    plan = Plan()
+    access.plan(admin, document, plan)
+    plan_policies(admin, image.topology, document, plan)
+    TopologyPlanner(image, partial(declare, admin), plan).add(document)
+    omit_parameters(document, plan)
+    for key in document.unknown:
+        plan.omit(repr(key[:64]), "RabbitMQ's format has no such list")
+    return plan
+
+
+def _apply(invocation: Invocation, plan: Plan) -> None:
+    line = StatusLine(invocation, tells=True)
+    try:
+        plan.apply(line.write)
+    except BaseException:
+        line.clear()
+        complain("the import is incomplete; run the same command again to continue")
+        raise
+    line.clear()
+
+
+def _report(invocation: Invocation, plan: Plan, *, is_applied: bool) -> None:
+    changed = Counter((each.entry.section, each.action) for each in plan.changes)
+    rows = [
+        (section, changed[section, "create"], changed[section, "update"], plan.unchanged[section])
+        for section in SECTIONS
+    ]
+    rows = [row for row in rows if any(row[1:])]
+    tables: list[TitledTable] = [("Entries", ("LIST", "CREATE", "UPDATE", "UNCHANGED"), rows)]
+    if updates := [(str(each.entry),) for each in plan.changes if each.action == "update"]:
+        tables.append(("Updates", ("ENTRY",), updates))
+    if plan.omitted:
+        tables.append(("Not carried over", ("ENTRY", "REASON"), plan.omitted))
+    document = {
+        "applied": is_applied,
+        "changes": [{"entry": str(each.entry), "action": each.action} for each in plan.changes],
+        "unchanged": plan.unchanged.total(),
+        "not_carried_over": [{"entry": entry, "reason": reason} for entry, reason in plan.omitted],
+    }
+    names = [str(each.entry) for each in plan.changes]
+    emit(invocation, document=document, tables=tables, names=names, wrap=True)
+    if plan.omitted:
+        entries = len({entry for entry, _ in plan.omitted})
+        invocation.say(f"not carried over in full: {entries:,} of the file's entries")
