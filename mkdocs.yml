@@ -74,6 +74,7 @@ nav:
   - Migrating:
       - migrating/kafka.md
       - migrating/rabbitmq.md
+      - migrating/rabbitmq-move.md
       - migrating/celery.md
       - migrating/bullmq.md
   - Operating:
@@ -86,6 +87,7 @@ nav:
       - operating/faults.md
       - operating/mistakes.md
       - operating/backups.md
+      - operating/definitions.md
       - operating/recovery.md
       - operating/restoring-together.md
       - operating/console.md

@@ -173,6 +173,12 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_amqp_kills.py",
     ),
     of_nodes(
+        "rabbitmq-move",
+        "the guide's commands move a real RabbitMQ 4 with 100 000 messages to three secured nodes "
+        "and back: a pika and a Celery application change only their address, and lose nothing",
+        "test_rabbitmq_move.py",
+    ),
+    of_nodes(
         "schemas",
         "20 clients register schemas at three nodes under 20 kills of the controller: every "
         "answered id resolves to its schema on every node, and no incompatible version gets in",
