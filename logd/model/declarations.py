@@ -243,7 +243,13 @@ def kept_arguments(arguments: Mapping[str, Any]) -> Arguments:
 
 
 def _decoded(arguments: Arguments) -> dict[str, Any]:
-    return dict(plain(decode_table(arguments)[0])) if arguments else {}
+    return dict(_plain_items(arguments)) if arguments else {}
+
+
+@lru_cache(maxsize=2_048)
+def _plain_items(arguments: Arguments) -> tuple[tuple[str, Any], ...]:
+    """Cached, because each listing of the management API shows the arguments of all queues."""
+    return tuple(plain(decode_table(arguments)[0]).items())
 
 
 def check_binding(binding: Binding, source: Exchange | None) -> None:

@@ -278,20 +278,23 @@ class Access:
 
     def may_monitor(self, caller: Caller, name: str) -> bool:
         """Whether the management API may show the queue or exchange of this full name."""
-        return self.may_see(caller, name) or (
-            self._is_shown_by_tags(caller, split_name(name)[0])
+        return self.may_see(caller, name) or self.is_shown_by_tags(caller, name)
+
+    def is_shown_by_tags(self, caller: Caller, name: str) -> bool:
+        return (
+            self._tags_show_vhost(caller, split_name(name)[0])
             and not is_job_queue(self._broker.image.topology.queue_named(name))
             and not self._is_denied(caller, Operation.DESCRIBE, name)
         )
 
     def may_monitor_vhost(self, caller: Caller, vhost: str) -> bool:
         sees_all = self.may(caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME)
-        return sees_all or self._is_shown_by_tags(caller, vhost)
+        return sees_all or self._tags_show_vhost(caller, vhost)
 
     def is_policymaker(self, caller: Caller, vhost: str) -> bool:
         return self._has_tag_in(caller, POLICY_MAKING, vhost)
 
-    def _is_shown_by_tags(self, caller: Caller, vhost: str) -> bool:
+    def _tags_show_vhost(self, caller: Caller, vhost: str) -> bool:
         sees_all = not MONITORING.isdisjoint(self.tags(caller))
         return sees_all or self._has_tag_in(caller, MANAGING, vhost)
 

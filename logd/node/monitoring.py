@@ -12,6 +12,7 @@ from logd.model.ids import NodeId
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.queue_stats import QueueStats
 from logd.model.topology import BUILT_IN, Binding, Exchange, QueueRef, not_found
+from logd.model.vhost_access import MONITORING
 from logd.model.vhosts import beside, full_name, plain_name, split_name
 from logd.model.vitals import Sickness
 from logd.node.access import Access
@@ -50,7 +51,7 @@ class MonitoringService:
         return self._access.tags(caller)
 
     def nodes(self, caller: Caller) -> list[NodeImage]:
-        if {"monitoring", "administrator"}.isdisjoint(self.tags(caller)):
+        if MONITORING.isdisjoint(self.tags(caller)):
             self._access.check_cluster(caller, Operation.DESCRIBE)
         return [node for _, node in sorted(self._broker.image.nodes.items())]
 
@@ -132,7 +133,7 @@ class MonitoringService:
 
     def _check(self, caller: Caller, name: str) -> None:
         """The refusal is audited, and does not tell whether the name exists."""
-        if not (self.tags(caller) and self._may_see(caller, name)):
+        if not self._access.is_shown_by_tags(caller, name):
             check_right(self._access, caller, Operation.DESCRIBE, name)
 
 

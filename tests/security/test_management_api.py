@@ -2,6 +2,7 @@
 
 from logd.management.health import CHECKS
 from logd.management.routes import ROUTES
+from logd.metadata.access import DefineUser
 from logd.model.access import Mode
 from logd.model.topology import Binding
 from logd.testing import run
@@ -50,6 +51,26 @@ def test_a_user_sees_only_what_it_may_describe():
         assert await api.get("whoami") == {"name": "ann", "tags": []}
         for target in ("queues/%2F/secret", "queues/%2F/missing", "exchanges/%2F/secret", "nodes"):
             assert await api.status(target) == 403
+
+    run(scenario)
+
+
+def test_the_tag_monitoring_shows_declared_queues_and_no_job_queue():
+    async def scenario(cluster):
+        api, services = await as_ann(cluster), services_of(cluster)
+        await services.topology.declare_queue(ROOT, services.topology.new_owner(), "declared")
+        await services.security.define_user(
+            ROOT, DefineUser("ann", sets_tags=True, tags=("monitoring",))
+        )
+        await Client(cluster).declare("jobs", {"keep_done": 10, "losses.max": 3})
+        assert await api.names("queues?name=declared") == ["declared"]
+        assert await api.names("queues?name=jobs") == []
+        for target, status in {
+            "queues/%2F/declared": 200,
+            "nodes": 200,
+            "queues/%2F/jobs": 403,
+        }.items():
+            assert await api.status(target) == status
 
     run(scenario)
 
