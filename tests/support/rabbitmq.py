@@ -1,6 +1,6 @@
 """A real RabbitMQ 4 on loopback, with its management API and its shovel.
 
-`.ci/install --proofs` installs it. `LOGD_TEST_RABBITMQ` names another conda-forge environment.
+`.ci/install --proofs` installs it. `RABBITMQ_PREFIX` names another conda-forge environment.
 """
 
 import base64
@@ -16,7 +16,7 @@ from urllib.parse import quote
 from tests.support.needs import need
 from tools.processes import HOST, Processes, free_ports
 
-_PREFIX = Path(os.environ.get("LOGD_TEST_RABBITMQ", "/opt/rabbitmq"))
+_PREFIX = Path(os.environ.get("RABBITMQ_PREFIX", "/opt/rabbitmq"))
 _PLUGINS = "rabbitmq_management,rabbitmq_shovel,rabbitmq_shovel_management"
 
 
