@@ -16,7 +16,8 @@ from logd_wire.records import Headers
 from logd.amqp.frames import BODY, HEADER, OVERHEAD, body_frames
 from logd.amqp.methods import END, METHOD
 from logd.model.amqp_properties import with_delivery_count
-from logd.model.messages import PROPERTIES, Message, to_message
+from logd.model.messages import Message, to_message
+from logd.model.trailers import PROPERTIES
 from logd.runtime.messages.subscription import Delivery
 
 KEPT_BYTES_MAX: Final = 4 * MIB
@@ -68,8 +69,12 @@ class DeliveryEncoder:
         for tag, delivery in enumerate(deliveries, first_tag):
             record, again = delivery.record, delivery.earlier
             kept = None if again else find((record.key, record.headers))
-            route, properties = kept or self._envelope(delivery, queue_name)
-            size = len(body := record.value or b"")
+            if kept:
+                (route, properties), body = kept, record.value or b""
+            else:
+                message = message_of(delivery, queue_name)
+                (route, properties), body = self._envelope(delivery, message), message.body
+            size = len(body)
             start = method(METHOD, channel, method_bytes + len(route), 60, 60, consumer, tag, again)
             header = _THEN_HEADER(END, HEADER, channel, 12 + len(properties), 60, 0, size)
             if 0 < size <= body_max:
@@ -80,8 +85,8 @@ class DeliveryEncoder:
                 parts += body_frames(channel, body, frame_max)
         return b"".join(parts)
 
-    def _envelope(self, delivery: Delivery, queue_name: str) -> _Envelope:
-        exchange, key, properties, _ = message_of(delivery, queue_name)
+    def _envelope(self, delivery: Delivery, message: Message) -> _Envelope:
+        exchange, key, properties, _ = message
         envelope = b"%c%b%c%b" % (len(exchange), exchange, len(key), key), properties
         headers = delivery.record.headers
         # Other properties than the stored ones depend on the queue, the time or earlier deliveries.

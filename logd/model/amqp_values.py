@@ -14,7 +14,8 @@ from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import KIB
 
 DEPTH_MAX: Final = 32
-TABLE_BYTES_MAX: Final = 128 * KIB
+#: A frame limits what clients send. This leaves room for the headers that a node adds.
+TABLE_BYTES_MAX: Final = 256 * KIB
 SHORT_BYTES_MAX: Final = 255
 
 Table = dict[str, Any]

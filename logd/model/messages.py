@@ -1,7 +1,7 @@
 """An AMQP message as a record of a queue, and as a dead letter.
 
 The value is the body and the key is the routing key. Headers hold the exchange, unless it is the
-default one, and the properties as they were sent.
+default one, and the properties as they were sent. `trailers` has the form for large properties.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire import job_headers
 from logd_wire.errors import InvalidRequestError, RecordTooLargeError
-from logd_wire.limits import HEADER_BYTES_MAX, RECORD_BYTES_MAX
+from logd_wire.limits import HEADER_BYTES_MAX, KIB, RECORD_BYTES_MAX
 from logd_wire.records import Headers, RecordView, WireRecord
 
 from logd.model.amqp_properties import (
@@ -39,12 +39,19 @@ from logd.model.amqp_values import (
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, Topology
+from logd.model.trailers import (
+    BCC,
+    PROPERTIES,
+    TRAILER_BYTES_MAX,
+    TRAILER_BYTES_MIN,
+    packed,
+    unpacked,
+)
 from logd.model.vhosts import beside
 
-PROPERTIES: Final = "amqp-properties"
 EXCHANGE: Final = "amqp-exchange"
-#: A dead letter is routed by its BCC keys too, which no consumer sees.
-BCC: Final = "amqp-bcc"
+#: Of a published message: what the largest frame holds.
+PROPERTIES_BYTES_MAX: Final = 128 * KIB
 #: Marks properties whose history of deaths comes from a client. The first death replaces that.
 _REPUBLISHED: Final = "amqp-republished"
 _HISTORY: Final = (
@@ -76,6 +83,21 @@ class Message(NamedTuple):
 
 def to_record(message: Message, handling: Handling, at_ms: int) -> WireRecord:
     """Return the record, to be passed through `ranked`; raises RecordTooLargeError."""
+    record = _unchecked_record(message, handling, at_ms)
+    size, body_size = len(message.properties), len(message.body)
+    if size + body_size < TRAILER_BYTES_MIN and not handling.bcc:
+        return record
+    # The node may have filled in the address of direct reply-to.
+    if size <= PROPERTIES_BYTES_MAX + SHORT_BYTES_MAX and (stored := _storable(record)):
+        return stored
+    raise RecordTooLargeError(
+        f"message size {body_size} with {size} bytes of properties is too large",
+        hint=f"the limits are {RECORD_BYTES_MAX} bytes in all, and {PROPERTIES_BYTES_MAX} for "
+        "properties",
+    )
+
+
+def _unchecked_record(message: Message, handling: Handling, at_ms: int) -> WireRecord:
     exchange, key, properties, body = message
     headers: Headers = ((EXCHANGE, exchange),) if exchange else ()
     if handling is not USUAL:
@@ -86,16 +108,7 @@ def to_record(message: Message, handling: Handling, at_ms: int) -> WireRecord:
         if handling.bcc is not None:
             properties = without_bcc(properties)
             headers += ((BCC, encode_table({"": list(handling.bcc)})),)
-    record = WireRecord(0, at_ms, key, body, ((PROPERTIES, properties), *headers))
-    may_be_large = handling.bcc or len(properties) + len(body) > HEADER_BYTES_MAX - _ENVELOPE_BYTES
-    if may_be_large and not _fits(record):
-        raise RecordTooLargeError(
-            f"message size {len(body)} with {len(message.properties)} bytes of properties is too "
-            "large",
-            hint=f"the limits are {RECORD_BYTES_MAX} bytes in all, and {HEADER_BYTES_MAX} for "
-            "properties",
-        )
-    return record
+    return WireRecord(0, at_ms, key, body, ((PROPERTIES, properties), *headers))
 
 
 def ranked(record: WireRecord, priority: int, queue: QueueRef) -> WireRecord:
@@ -118,20 +131,24 @@ def delayed(record: WireRecord) -> WireRecord:
 
     Raises InvalidRequestError and RecordTooLargeError.
     """
-    (_, properties), *others = record.headers
+    whole = unpacked(record)
+    (_, properties), *others = whole.headers
     delay_ms, properties = take_delay(properties or b"")
     if not delay_ms:
         return record
-    made = record._replace(
-        headers=((PROPERTIES, properties), *others, (job_headers.DELAY, b"%d" % delay_ms))
-    )
-    if not _fits(made):
+    headers = ((PROPERTIES, properties), *others, (job_headers.DELAY, b"%d" % delay_ms))
+    if (made := _storable(whole._replace(headers=headers))) is None:
         raise RecordTooLargeError(
-            f"message size {len(record.value or b'')} with {len(properties)} bytes of properties "
+            f"message size {len(whole.value or b'')} with {len(properties)} bytes of properties "
             "leaves no room for a delay",
             hint="send 50 bytes less",
         )
     return made
+
+
+def _storable(record: WireRecord) -> WireRecord | None:
+    """The record, with a trailer if it needs one; None if it is too large even so."""
+    return record if _fits(record) or _fits(record := packed(record)) else None
 
 
 def _fits(record: WireRecord) -> bool:
@@ -145,22 +162,23 @@ def to_message(record: RecordView, queue_name: str) -> Message:
 
     A record of another producer comes from the default exchange, with its headers as strings.
     """
-    headers, key, body = dict(record.headers), record.key or b"", record.value or b""
+    whole = unpacked(record)
+    headers, key = dict(whole.headers), record.key or b""
     properties, exchange = headers.get(PROPERTIES), headers.get(EXCHANGE) or b""
     is_short = len(key) <= SHORT_BYTES_MAX and len(exchange) <= SHORT_BYTES_MAX
-    if properties and is_short and len(properties) <= HEADER_BYTES_MAX:
+    if properties and is_short and len(properties) <= TRAILER_BYTES_MAX:
         try:
             check_properties(properties)
         except MalformedError:
             pass
         else:
-            return Message(exchange, key, properties, body)
+            return Message(exchange, key, properties, whole.value or b"")
     values = {
         "headers": dict(_fields(record.headers)),
         "delivery_mode": _PERSISTENT,
         "timestamp": max(record.timestamp, 0) // 1000,
     }
-    return Message(b"", to_bytes(queue_name), encode_properties(values), body)
+    return Message(b"", to_bytes(queue_name), encode_properties(values), record.value or b"")
 
 
 def _fields(headers: Headers) -> Iterator[tuple[str, str | bytes | None]]:
@@ -233,6 +251,7 @@ class _Letter:
         values = decode_properties(message.properties)
         self.priority: int = values.get("priority", 0)
         self.headers: Table = values.setdefault("headers", {})
+        record = unpacked(record)
         stored = dict(record.headers)
         if _REPUBLISHED in stored or stored.get(PROPERTIES) != message.properties:
             for name in _HISTORY:
@@ -258,13 +277,12 @@ class _Letter:
         self.with_history: WireRecord | None = None
         exchange = source.config.dead_letter_exchange or ""
         self._exchange = beside(source.name, exchange)
-        with suppress(RecordTooLargeError, MalformedError):
+        with suppress(MalformedError):
             dead = Message(to_bytes(exchange), to_bytes(self.key), properties, message.body)
-            made = to_record(dead, Handling(bcc=bcc or None), at_ms)
+            made = _unchecked_record(dead, Handling(bcc=bcc or None), at_ms)
             # A worker of the target finds a job's task by this header.
             task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
-            made = made._replace(headers=(*made.headers, *task))
-            self.with_history = made if _fits(made) else None
+            self.with_history = _storable(made._replace(headers=(*made.headers, *task)))
 
     def route(self, topology: Topology) -> tuple[QueueRef, ...]:
         properties = self._message.properties if self.with_history is None else self._properties

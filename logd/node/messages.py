@@ -19,9 +19,10 @@ from logd_wire.limits import MIB
 from logd.metadata import ClusterImage
 from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
-from logd.model.messages import Message, delayed, ranked, to_record
+from logd.model.messages import Message, delayed, to_record
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, not_found
+from logd.model.trailers import TRAILER_BYTES_MIN, TRAILER_LEVEL, trailer_sizes
 from logd.model.vhost_access import IMPERSONATOR
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
@@ -35,7 +36,7 @@ from logd.node.quorum_queues import QuorumQueues
 from logd.node.topology import TopologyService
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.ports import Clock
-from logd.runtime.records.large_level import LARGE_LEVEL, admit_jobs
+from logd.runtime.records.large_level import LARGE_LEVEL, admit_messages
 from logd.runtime.signal import Signal
 
 #: What the objects of a message take beside its bytes.
@@ -186,7 +187,7 @@ class MessageSession:
         """Send a message that was routed just now to one queue or more, unless it has to wait."""
         if routed.priority and self.quorum_queues.lack_type(routed.queues):
             return False
-        if routed.size > _SURELY_SMALL_BYTES and self._broker.image.level < LARGE_LEVEL:
+        if routed.size > TRAILER_BYTES_MIN and self._may_need_level(routed):
             return False
         size = routed.size * len(routed.queues)
         if self._blocked or size > _AT_ONCE_BYTES_MAX or not self.budget.try_acquire(size):
@@ -206,6 +207,12 @@ class MessageSession:
                 messages.send(parcel.pending, parcel)
         return True
 
+    def _may_need_level(self, routed: RoutedMessage) -> bool:
+        level = self._broker.image.level
+        if level < LARGE_LEVEL and routed.size > _SURELY_SMALL_BYTES:
+            return True
+        return level < TRAILER_LEVEL and any(trailer_sizes(each) for each, _ in routed.variants())
+
     async def send(self, messages: Sequence[RoutedMessage], *, together: bool = False) -> None:
         """Wait for room, not for the results. `together`: a queue gets its messages in one batch.
 
@@ -223,7 +230,7 @@ class MessageSession:
                     await self._clock.sleep_ms(0)
                 has_priority = any(routed.priority for routed in some)
                 queue = await self.quorum_queues.with_type(target) if has_priority else target
-                await admit_jobs(self._broker, (ranked(m.record, m.priority, queue) for m in some))
+                await admit_messages(self._broker, [each.record_for(queue) for each in some])
                 await self._admit(some)
                 parcel = RoutedParcel((queue,), together=together)
                 for routed in some:

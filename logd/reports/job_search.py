@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from logd_wire.errors import ConfigError
 
 from logd.model.amqp_values import to_bytes
-from logd.reports.messages import readable_headers, task_of
+from logd.reports.messages import headers_of_job, readable_headers, task_of
 from logd.reports.search import TextSearch
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def _field(job: JobInfo, field: str) -> bytes:
     if field == "data":
         return job.record.value or b""
     name = field.removeprefix("header.")
-    return job.header(name) or dict(readable_headers(job.record.headers)).get(name) or b""
+    return job.header(name) or dict(readable_headers(headers_of_job(job))).get(name) or b""
 
 
 def _everything(job: JobInfo) -> Iterator[bytes | None]:
@@ -72,5 +72,5 @@ def _everything(job: JobInfo) -> Iterator[bytes | None]:
     yield from filter(None, (job.raw_progress, job.raw_result))
     if job.record is not None:
         yield job.record.key
-        for name, value in readable_headers(job.record.headers):
+        for name, value in readable_headers(headers_of_job(job)):
             yield from (to_bytes(name), value)

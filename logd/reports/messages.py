@@ -11,7 +11,8 @@ from logd_wire import job_headers
 
 from logd.model.amqp_properties import decode_properties
 from logd.model.amqp_values import MalformedError, Typed, decode_table, plain, to_bytes
-from logd.model.messages import BCC, EXCHANGE, PROPERTIES
+from logd.model.messages import EXCHANGE
+from logd.model.trailers import BCC, PROPERTIES, unpacked
 from logd.reports.times import format_time
 
 if TYPE_CHECKING:
@@ -42,6 +43,11 @@ class Message:
     properties: dict[str, Any]
     headers: dict[str, Any]
     others: Headers
+
+
+def headers_of_job(job: JobInfo) -> Headers:
+    """The headers of its record, with properties that are stored behind the value."""
+    return unpacked(job.record).headers if job.record else ()
 
 
 def message_of(headers: Headers) -> Message | None:
@@ -98,7 +104,7 @@ def readable_headers(headers: Headers) -> Headers:
 
 def task_of(job: JobInfo) -> str:
     """The job's task. That of a message is where its library puts it, or else its `type`."""
-    if job.name or job.record is None or (message := message_of(job.record.headers)) is None:
+    if job.name or job.record is None or (message := message_of(headers_of_job(job))) is None:
         return job.name
     task = message.headers.get("task")
     if not (task and isinstance(task, str)):
@@ -108,7 +114,7 @@ def task_of(job: JobInfo) -> str:
 
 def priority_of(job: JobInfo) -> int:
     """The priority that the job was given. A queue stores that of a message as a rank."""
-    message = message_of(job.record.headers) if job.record and job.new_priority is None else None
+    message = message_of(headers_of_job(job)) if job.record and job.new_priority is None else None
     return job.priority if message is None else int(message.properties.get("priority", 0))
 
 

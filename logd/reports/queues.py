@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import exact_json
 
-from logd.reports.messages import message_of, task_of
+from logd.reports.messages import headers_of_job, message_of, task_of
 from logd.reports.records import envelope
 
 if TYPE_CHECKING:
@@ -96,7 +96,7 @@ def job_document(job: JobInfo) -> dict[str, Any]:
 
 
 def _message_document(job: JobInfo) -> dict[str, Any] | None:
-    if job.record is None or (message := message_of(job.record.headers)) is None:
+    if job.record is None or (message := message_of(headers_of_job(job))) is None:
         return None
     return {
         "exchange": message.exchange,

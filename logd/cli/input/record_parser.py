@@ -30,7 +30,7 @@ _KEY_TITLE = rb'(?i)"?(key|id|name|user|username|customer|email|[a-z]+[_ ](id|ke
 #: Whole cells of text, then one whose quotes do not close.
 _OPEN_CELL = rb'(?:\xef\xbb\xbf)?(?:(?:"(?:[^"]|"")*+"|[^"\0,;:|\t]*+)[,;:|\t])*+"(?:[^"\0]|"")*+$'
 #: Headers that mark a record as a job or an AMQP message.
-_QUEUE_HEADERS = frozenset({job_headers.NAME, "amqp-properties"})
+_QUEUE_HEADERS = frozenset({job_headers.NAME, "amqp-properties", "amqp-trailer"})
 _VALUE_TITLES = rb'(?i)[a-z_ ",;:|\t]+'
 
 

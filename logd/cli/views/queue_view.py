@@ -13,7 +13,7 @@ from logd_wire.words import printable
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import TitledTable, emit
 from logd.model.units import format_duration
-from logd.reports.messages import as_bytes, message_of, priority_of, task_of
+from logd.reports.messages import as_bytes, headers_of_job, message_of, priority_of, task_of
 from logd.reports.queues import (
     COUNTED,
     COUNTED_LAST,
@@ -152,7 +152,7 @@ def emit_job(invocation: Invocation, job: JobInfo) -> None:
     """Everything about one job."""
     fields = _fields(job)
     known = [{"field": key, "value": value} for key, value in fields.items() if value is not None]
-    headers = job.record.headers if job.record else ()
+    headers = headers_of_job(job)
     properties: list[tuple[str, bytes | None]] = []
     if message := message_of(headers):
         given = {"exchange": message.exchange or "amq.default", **message.properties}

@@ -13,7 +13,7 @@ from logd_wire.errors import SerializationError
 from logd.console.queues.flow import tree_around
 from logd.console.queues.links import TONES, NamedQueue, job_page
 from logd.console.web import PageRequest, Response
-from logd.reports.messages import as_bytes, message_of
+from logd.reports.messages import as_bytes, headers_of_job, message_of
 
 #: A history is searched in the log behind its job. In a larger partition a page waits only briefly
 #: for that, and not at all if many records follow the job.
@@ -45,7 +45,7 @@ async def job(request: PageRequest) -> Response:
 
 def _headers(found: JobInfo) -> dict[str, Any]:
     """The job's `headers`, and of an AMQP message also its `properties`."""
-    stored = found.record.headers if found.record else ()
+    stored = headers_of_job(found)
     if (message := message_of(stored)) is None:
         return {"message": None, "headers": stored}
     properties, headers = (

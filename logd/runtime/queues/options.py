@@ -22,6 +22,7 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
+from logd.model.trailers import body_bytes
 from logd.model.work import DELAY_MS_MAX, Placement
 from logd.queues.arrivals import Options, used
 from logd.runtime.queues.job_terms import TERM_HEADERS
@@ -76,7 +77,7 @@ def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = 
     if config.uses_keys:
         options.keys = [_hashed(key) for _, key, _ in iter_keys(batch)]
     if config.max_length_bytes >= 0:
-        options.sizes = [len(each.value or b"") for each in iter_records(batch)]
+        options.sizes = list(map(body_bytes, iter_records(batch)))
     return options
 
 

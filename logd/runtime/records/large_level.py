@@ -5,7 +5,7 @@ An older node takes a batch above 8 MiB for damage, and fails a job above 1 MiB 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Collection, Iterable
 from typing import Final, Protocol
 
 from logd_wire import RecordView
@@ -14,6 +14,7 @@ from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
 from logd.metadata import ClusterImage
 from logd.metadata.commands import ClusterLevel, RaiseLevel
+from logd.model.trailers import TRAILER_LEVEL, trailer_sizes
 
 LARGE_LEVEL: Final = 11
 
@@ -35,12 +36,19 @@ async def admit_jobs(metadata: Metadata, records: Iterable[RecordView]) -> None:
             await reach_level(metadata, f"a message of {size} bytes")
 
 
-async def reach_level(metadata: Metadata, what: str) -> None:
+async def admit_messages(metadata: Metadata, records: Collection[RecordView]) -> None:
+    """As `admit_jobs`, for AMQP messages, whose properties may be large too."""
+    if metadata.image.level < TRAILER_LEVEL and any(map(trailer_sizes, records)):
+        await reach_level(metadata, "a message with over 64 KiB of properties", TRAILER_LEVEL)
+    await admit_jobs(metadata, records)
+
+
+async def reach_level(metadata: Metadata, what: str, level: int = LARGE_LEVEL) -> None:
     """Raise the level for `what`, or RecordTooLargeError that names the nodes in the way."""
-    if metadata.image.level >= LARGE_LEVEL:
+    if metadata.image.level >= level:
         return
     try:
-        await metadata.submit(RaiseLevel(LARGE_LEVEL))
+        await metadata.submit(RaiseLevel(level))
     except LogdError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise

@@ -12,6 +12,7 @@ from logd_wire.limits import MIB
 
 from logd.amqp import frames, methods
 from logd.amqp.memory import Unfinished
+from logd.model.amqp_properties import encode_properties, headers_of
 from tests.support.amqp_edge import amqp_node, frame, publishing
 from tests.support.kafka import batch, kafka_node, producing
 from tests.support.rpc_server import eventually
@@ -61,6 +62,29 @@ async def test_sixteen_mebibytes_pass_and_become_a_dead_letter(tmp_path, durable
         client.send("basic.reject", tag, False)
         await client.expect("basic.deliver")
         assert await body_of(client) == BODY
+
+
+@pytest.mark.parametrize("durable", [True, False])
+@pytest.mark.founded_at(17)
+async def test_a_frame_of_properties_is_redelivered_and_becomes_a_dead_letter(tmp_path, durable):
+    trace = "x" * (frames.FRAME_BYTES_MAX - 40)
+    async with amqp_node(tmp_path) as running:
+        client = await confirming(running, "dead", durable=durable)
+        arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+        arguments["x-max-length-bytes"] = 4
+        await client.call("queue.declare", "q", False, durable, False, False, False, arguments)
+        properties = encode_properties({"headers": {"trace": trace}})
+        client.write(publishing("q", b"body", properties=properties))
+        await client.expect("basic.ack")
+        assert running.node.broker.image.level == 18
+        await client.consume("dead")
+        await client.consume("q")
+        for tag, added in enumerate(["trace", "x-delivery-count", "x-death"], 1):
+            await client.expect("basic.deliver")
+            headers = headers_of((await client.frame())[1][12:])
+            assert headers["trace"] == trace and added in headers
+            assert (await client.frame())[1] == b"body"
+            client.send("basic.reject", tag, tag == 1)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ from logd.amqp import methods
 from logd.amqp.deliveries import KEPT_BYTES_MAX, DeliveryEncoder, message_of
 from logd.amqp.frames import with_content
 from logd.model.amqp_properties import USUAL, encode_properties
-from logd.model.messages import PROPERTIES, Message, to_record
+from logd.model.messages import Message, to_record
+from logd.model.trailers import PROPERTIES
 from logd.runtime.messages.subscription import Delivery
 
 

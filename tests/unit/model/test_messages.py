@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from logd_wire import decode_batch, encode_batch
 from logd_wire.errors import RecordTooLargeError
 from logd_wire.limits import MIB
 from logd_wire.records import WireRecord
@@ -15,6 +16,7 @@ from logd.model.messages import (
     Message,
     dead_letter,
     dead_letter_targets,
+    delayed,
     ranked,
     to_message,
     to_record,
@@ -39,9 +41,29 @@ def test_a_message_comes_back_and_its_options_become_headers():
 
 
 def test_a_message_has_to_fit_a_record():
-    for large in ({"body": bytes(64 * MIB)}, {"headers": {"a": bytes(65_536)}}):
+    for large in ({"body": bytes(64 * MIB)}, {"headers": {"a": bytes(132_000)}}):
         with pytest.raises(RecordTooLargeError):
             record_of(**large)
+
+
+@pytest.mark.parametrize("size", [*range(65_150, 65_550, 40), 131_000])
+def test_properties_that_fit_a_frame_are_kept_with_what_the_node_adds(size):
+    world = Declarer()
+    a, end = world.queue("a", {DLX: ""}), world.queue("end", {"x-max-priority": 5})
+    sent = record_of(headers={"trace": "x" * size, "BCC": ["end"], "x-delay": 5}, expiration="9")
+    (record,) = decode_batch(encode_batch([delayed(sent)]))
+    assert dead_letter_targets(world.topology, a, record, "expired") == [end]
+    (letter,) = decode_batch(encode_batch([dead_letter(a, end, record, "expired", 0)]))
+    message = to_message(letter, "end")
+    headers = headers_of(message.properties)
+    assert (message.body, len(headers["trace"]), "BCC" in headers) == (b"body", size, False)
+    assert (plain(headers["x-delay"]), headers["x-death"][0]["queue"]) == (-5, "a")
+
+
+@pytest.mark.parametrize("sizes", [None, b"x", b"5,0", b"66000,0", b"99000,0"])
+def test_a_false_trailer_leaves_the_body_whole(sizes):
+    record = WireRecord(0, 0, b"", bytes(70_000), (("amqp-trailer", sizes),))
+    assert to_message(record, "q").body == record.value
 
 
 def test_the_record_of_another_producer_is_a_message():
