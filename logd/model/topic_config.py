@@ -251,6 +251,14 @@ class TopicConfig:
     sets_message_bytes: bool = False
     #: None: the topic is no queue.
     queue: QueueConfig | None = None
+    #: Whether the topic or the node sets `retention.ms`.
+    sets_retention_ms: bool = False
+
+    @property
+    def expires_early(self) -> bool:
+        """Whether finished jobs give way on a short disk: nobody has asked to keep them."""
+        keeps_none = self.queue is not None and self.queue.keep_done.jobs == 0
+        return keeps_none and self.deletes and not self.sets_retention_ms
 
     @property
     def deletes(self) -> bool:
@@ -333,6 +341,7 @@ def _parsed(overrides: _Items, defaults: _Items, replication_factor: int) -> Top
     messages, ms = (_parse_one(name, texts[name][0]) for name in ("flush.messages", "flush.ms"))
     if messages < INT64_MAX or ms < INT64_MAX:
         values[FLUSH] = values[FLUSH].within(0 if messages < INT64_MAX else ms)
+    values["sets_retention_ms"] = texts["retention.ms"][1] != "default"
     values["sets_message_bytes"] = texts["max.message.bytes"][1] != "default"
     return TopicConfig(**values, queue=parse_queue_config(dict(overrides)))
 

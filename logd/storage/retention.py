@@ -71,6 +71,8 @@ class Bounds(NamedTuple):
     limit_offset: int
     #: The first offset that a queue needs.
     needed_from: float = math.inf
+    #: Every closed segment of this queue counts as expired.
+    is_short_of_space: bool = False
 
 
 def expired(
@@ -95,6 +97,8 @@ def expired(
             break
         reason = _by_extent(segment, config, size, bounds.limit_offset - next_offset)
         reason = reason or _by_age(context, segment, config, moment)
+        if reason is None and bounds.is_short_of_space and following is not None:
+            reason = "the disk is short of space"
         if reason is None:
             break
         result.append(DeletedSegment(segment.base_offset, next_offset, segment.size, reason))
@@ -150,6 +154,8 @@ def may_have_expired(
         next_offset = segments[1].base_offset
     if next_offset > min(bounds.limit_offset, bounds.needed_from):
         return False
+    if bounds.is_short_of_space and len(segments) > 1:
+        return True
     if _by_extent(segment, config, bounds.size, bounds.limit_offset - next_offset):
         return True
     if config.retention_ms < 0 or moment.brake:

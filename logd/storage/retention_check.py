@@ -89,4 +89,5 @@ class RetentionCheck:
     def _bounds(self, limit_offset: int) -> Bounds:
         log = self._log
         needed_from = log.cleaning.needed.first if log.config.is_queue else math.inf
-        return Bounds(self._segments.size_bytes, log.written_end, limit_offset, needed_from)
+        size, is_short = self._segments.size_bytes, log.cleaning.is_short_of_space
+        return Bounds(size, log.written_end, limit_offset, needed_from, is_short)

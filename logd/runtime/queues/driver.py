@@ -74,6 +74,8 @@ _CHECKPOINT_GRACE_MS: Final = 60_000
 #: A checkpoint follows a purge so much later. By then a node with a full disk has closed the
 #: segment of the purged jobs, which the checkpoint would otherwise keep alive.
 _AFTER_PURGE_MS: Final = 2_000
+#: Checkpoints for a short disk are a millisecond apart for so many bytes of state.
+_WANTED_BYTES_PER_MS: Final = 256
 
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
@@ -92,6 +94,9 @@ class _SinceCheckpoint:
     log_bytes: int = 0
     under_way: bool = False
     follows_purge: bool = False
+    #: How many jobs had left the queue by then, and whether a short disk waits for the next one.
+    gone: int = 0
+    is_wanted: bool = False
     #: The latest `State.work`, and when a tick first saw it.
     seen_work: int = 0
     changed_ms: int = 0
@@ -113,6 +118,10 @@ class _Writing:
 
     def next_parts(self) -> list[bytes]:
         return list(islice(self.parts, self.at_once))
+
+
+def _jobs_gone(state: State) -> int:
+    return state.totals.added - len(state.alive)
 
 
 class QueueDriver(Leadership[Dispatcher]):
@@ -242,6 +251,14 @@ class QueueDriver(Leadership[Dispatcher]):
             if options.may_have_duplicates:
                 return dispatcher.take_turn_early
         return None
+
+    def release_records(self, *, has_rolled: bool) -> None:
+        if self._machine is not None:
+            gone = _jobs_gone(self._machine.queue.state)
+            # After a roll, the last checkpoint would keep the closed segment alive.
+            if gone and (has_rolled or gone != self._since.gone):
+                self._since.is_wanted = True
+                self.stir()
 
     def on_written(self, batch: Buffer, appended: Appended, options: Options | None) -> None:
         dispatcher = self._machine
@@ -423,11 +440,13 @@ class QueueDriver(Leadership[Dispatcher]):
 
     def _checkpoint_due_ms(self, state: State) -> int | None:
         since = self._since
-        if state.work == since.work or since.under_way:
+        if since.under_way or (state.work == since.work and not since.is_wanted):
             return None
         work = state.work - since.work + since.log_bytes // _LOG_BYTES_PER_WORK
         bytes_per_work = _COMPACT_BYTES_PER_WORK if self._is_compact else _PLAIN_BYTES_PER_WORK
         by_age_ms = since.at_ms + self._checkpoint_interval_ms()
+        if since.is_wanted:
+            by_age_ms = min(by_age_ms, since.at_ms + state_bytes(state) // _WANTED_BYTES_PER_MS)
         if work >= CHECKPOINT_WORK:
             size = state_bytes(state)
             if work >= size // bytes_per_work:
@@ -445,7 +464,7 @@ class QueueDriver(Leadership[Dispatcher]):
         """Take a snapshot at once, and encode it on a thread while the queue goes on."""
         dispatcher.turn(everything=True)
         state, before = dispatcher.queue.state, self._since
-        self._since = _SinceCheckpoint(now_ms, state.work, under_way=True)
+        self._since = _SinceCheckpoint(now_ms, state.work, under_way=True, gone=_jobs_gone(state))
         self._since.follows_purge, dispatcher.purged_ms = dispatcher.purged_ms is not None, None
         compact = self._is_compact
         pieces = checkpoint.dump(state, compact=compact)

@@ -97,7 +97,7 @@ class DiskDriver:
         self._queue = DiskQueue(self._apart)
         writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self.shortage = writing.shortage
-        #: Set by each round that ends below `free_bytes_min`; whoever waits for it clears it.
+        #: Set by a round that ends below `free_bytes_min` or `room_watched`. Its waiter clears it.
         self.ran_short = asyncio.Event()
         #: What may be written before the disk counts as full; for a thread of the disk.
         self.spare_bytes: Callable[[], int] = lambda: free_bytes() - free_bytes_min
@@ -312,7 +312,8 @@ class DiskDriver:
         """No round is under way: begin one, rest, or end."""
         follows_round = self._round_from_ms is not None
         self._round_from_ms = None
-        if follows_round and self.shortage.is_below_floor:
+        shortage = self.shortage
+        if follows_round and (shortage.is_below_floor or shortage.room < shortage.room_watched):
             self.ran_short.set()
         if self._ended.done():
             return

@@ -65,6 +65,10 @@ class Decider(Protocol):
         `on_written`, and the decision that it appends shares their sync."""
         ...
 
+    def release_records(self, *, has_rolled: bool) -> None:
+        """The disk is short of space: tell the log soon which records are finished with."""
+        ...
+
 
 class WrittenLog(Protocol):
     """A log under this driver, as its owner presents it."""

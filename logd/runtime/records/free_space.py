@@ -30,6 +30,8 @@ class Shortage:
     is_below_floor: bool = False
     #: The bytes that the last round left above the floor.
     room: int = 0
+    #: With less room than this, the `Reclaimer` wants to look again.
+    room_watched: int = 0
 
     def is_full(self, now_ms: int) -> bool:
         return self.is_below_floor or self.is_out_of_space(now_ms)

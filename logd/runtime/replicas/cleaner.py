@@ -147,6 +147,7 @@ class Cleaner:
         self.bytes_after = 0
 
     def start(self, spawn: Spawn) -> None:
+        self._partitions.reclaimer.on_short = self._wake.set
         self._task = spawn(self._run(), "cleaner")
 
     async def stop(self) -> None:
@@ -309,7 +310,7 @@ class Cleaner:
 
     async def _clean(self, partition: Partition) -> None:
         self._running = partition.id
-        log = partition.log
+        log, start_offset, trouble = partition.log, partition.view.start_offset, ""
         try:
             plan = await self._driver.call(partial(self._plan, partition, log), partition)
             if plan is None:
@@ -319,14 +320,15 @@ class Cleaner:
                 self._troubles.pop(partition.id, None)
                 self._note(partition, result)
             else:
-                self._note_trouble(
-                    partition,
-                    "it was changed meanwhile, or a replica fell behind, or there is no room",
-                )
+                trouble = "it was changed meanwhile, or a replica fell behind, or there is no room"
         except (CleaningError, LogdError) as error:
-            self._note_trouble(partition, str(error))
+            trouble = str(error)
         finally:
             self._running = None
+        # On a short disk, retention often deletes the segments of a pass. That is no fault.
+        is_overtaken = partition.config.expires_early and partition.view.start_offset > start_offset
+        if trouble and not is_overtaken:
+            self._note_trouble(partition, trouble)
 
     def _plan(self, partition: Partition, log: PartitionLog) -> CleaningPlan | None:
         """On the writer, where any exception but a LogdError stops the node."""

@@ -1,7 +1,8 @@
 """Gives disk space back: by retention, and by unlinking what was trimmed or deleted.
 
 With room to spare, each step waits for its interval or delay, so that readers can finish and a
-mistaken setting can be taken back. On a full disk nothing waits.
+mistaken setting can be taken back. On a full disk nothing waits. Before it is full, acknowledged
+messages give way: see `early_retention`.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from logd.runtime.ports import Clock
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import report_removed, retain
 from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.early_retention import AMPLE_BYTES, is_short, may_expire_early
 from logd.runtime.replicas.queue_needs import QueueNeeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
@@ -28,8 +30,9 @@ from logd.storage import DataDirectory, LogKey, Moment
 
 _logger = logging.getLogger("logd.partitions")
 
-#: The pause between two looks at the partitions: on a full disk, and with room to spare.
+#: The pause between looks at the partitions: on a full disk, a short one, and with room to spare.
 TICK_MS: Final = 1_000
+_SHORT_MS: Final = 500
 _RELAXED_MS: Final = 5_000
 #: On a full disk a queue's active segment is closed at this size, so that a purge can free it.
 _QUEUE_SEGMENT_BYTES: Final = MIB
@@ -67,9 +70,14 @@ class Reclaimer:
         #: The partitions whose settings have changed since the last regular check.
         self._reconfigured: set[TopicPartitionId] = set()
         self._must_measure = False
+        #: Acknowledged messages are giving way, or their files are yet to be unlinked.
+        self._is_short = False
+        #: Called when the cleaner may find such messages.
+        self.on_short: Callable[[], None] = lambda: None
 
     def reconfigured(self, partition: Partition) -> None:
         self._reconfigured.add(partition.id)
+        partition.log.cleaning.is_short_of_space = False
         self._must_measure = True
 
     async def wait_unless_full(self, delay_ms: int) -> None:
@@ -87,17 +95,53 @@ class Reclaimer:
             await self.enforce_retention()
 
     async def _watch(self) -> None:
+        self._driver.shortage.room_watched = AMPLE_BYTES
         while True:
             if self._full.is_set():
                 await self._clock.sleep_ms(TICK_MS)
             else:
-                deadline_ms = self._clock.monotonic_ms() + _RELAXED_MS
+                pause_ms = _SHORT_MS if self._is_short else _RELAXED_MS
+                deadline_ms = self._clock.monotonic_ms() + pause_ms
                 await take_wake(self._driver.ran_short, deadline_ms, self._clock)
+            with suppress(StorageFullError):
+                await self._expire_early()
             with suppress(StorageFullError):
                 if await self._is_full():
                     await self._make_room()
                 else:
                     await self._tidy()
+
+    async def _expire_early(self) -> None:
+        shortage = self._driver.shortage
+        if self._is_short or not shortage.room:
+            # The writer measures the free space in each round, and may not have had one yet.
+            await self._driver.call(lambda: None)
+        room = 0 if shortage.is_full(self._steady.wall_ms()) else shortage.room
+        shortage.room_watched = min(room * 7 // 8, AMPLE_BYTES)
+        queues = [each for each in self._partitions.values() if each.config.queue is not None]
+        is_short_here, self._is_short = is_short(room, queues), False
+        for partition in queues:
+            log = partition.log
+            log.cleaning.is_short_of_space = is_early = may_expire_early(partition) and (
+                is_short_here or self._has_full_replica(partition)
+            )
+            # A follower's leader may have removed segments before this node has run short.
+            hurries = partition.config.expires_early and room < AMPLE_BYTES
+            if is_early or (hurries and log.retention.deletion.is_pending):
+                self._is_short = True
+                await self._give_way(partition, room if is_short_here else 0)
+        if self._is_short:
+            self.on_short()
+
+    async def _give_way(self, partition: Partition, room: int) -> None:
+        moment, log = self._steady.check(), partition.log
+        await self._retain(partition, moment)
+        is_short_of_space = log.cleaning.is_short_of_space
+        rolls = is_short_of_space and _should_roll(partition, room)
+        if (rolls or log.retention.deletion.is_pending) and self._is_open(partition):
+            await self._driver.call(partial(_hurry, partition, moment.now_ms, rolls), partition)
+        if is_short_of_space and partition.decider is not None:
+            partition.decider.release_records(has_rolled=rolls)
 
     async def _is_full(self) -> bool:
         shortage = self._driver.shortage
@@ -149,9 +193,9 @@ class Reclaimer:
         for partition in list(self._partitions.values()):
             await self._drop_purged(partition)
             await self._retain(partition, moment)
-            has_work = partition.log.retention.deletion.is_pending or _should_roll(partition)
-            if has_work and self._is_open(partition):
-                await self._driver.call(partial(_hurry, partition, moment.now_ms), partition)
+            rolls = _should_roll(partition)
+            if (rolls or partition.log.retention.deletion.is_pending) and self._is_open(partition):
+                await self._driver.call(partial(_hurry, partition, moment.now_ms, rolls), partition)
         if self._driver.journal is not None:
             await self._driver.call(self._driver.journal.seal)
         await self.empty_quarantine_while_full()
@@ -192,10 +236,10 @@ class Reclaimer:
         return self._partitions.get(partition.id) is partition and not partition.log.closed
 
 
-def _should_roll(partition: Partition) -> bool:
+def _should_roll(partition: Partition, room: int = 0) -> bool:
     if partition.config.queue is None or partition.log.failed:
         return False
-    return partition.log.retention.active_bytes >= _QUEUE_SEGMENT_BYTES
+    return partition.log.retention.active_bytes >= max(_QUEUE_SEGMENT_BYTES, room // 16)
 
 
 def _unlink(partition: Partition, now_ms: int) -> None:
@@ -203,9 +247,9 @@ def _unlink(partition: Partition, now_ms: int) -> None:
     partition.log.unlink_deleted(now_ms)
 
 
-def _hurry(partition: Partition, now_ms: int) -> None:
+def _hurry(partition: Partition, now_ms: int, rolls: bool) -> None:
     """On the writer."""
     partition.log.retention.deletion.hurry(now_ms)
-    if _should_roll(partition):
+    if rolls and _should_roll(partition):
         with suppress(StorageFullError):
             partition.log.roll()

@@ -80,6 +80,8 @@ class CleaningControl:
         self.state: CleanState = load_state(context.files, context.directory, context.identity)
         #: Counts only for a queue. Any thread may replace it, by what is committed and durable.
         self.needed = PinnedOffsets()
+        #: What a queue does not need may go ahead of its retention.
+        self.is_short_of_space = False
         self._queue = QueuePlanner(context, self.state)
 
     def status(self, moment: Moment, limit_offset: int, *, asked: bool = False) -> CleaningStatus:
@@ -90,7 +92,9 @@ class CleaningControl:
         inputs = self._log.cleaning_inputs()
         shape = self._shape(inputs, limit_offset)
         if inputs.config.is_queue:
-            return self._queue.choose(shape, inputs.config, moment, self.needed, asked=asked)[0]
+            return self._queue.choose(
+                shape, inputs.config, moment, self.needed, asked=asked, early=self.is_short_of_space
+            )[0]
         status = cleaning_status(self._context, shape, inputs.config, moment, asked=asked)
         committed_end = min(limit_offset, inputs.durable_end)
         if status.verdict is Verdict.ABOVE_LIMIT and shape.limit_offset < committed_end:
@@ -121,7 +125,9 @@ class CleaningControl:
         edges = None
         if inputs.config.is_queue:
             needed = self.needed
-            status, sources = self._queue.choose(shape, inputs.config, moment, needed, asked=asked)
+            status, sources = self._queue.choose(
+                shape, inputs.config, moment, needed, asked=asked, early=self.is_short_of_space
+            )
             shape = shape._replace(segments=(*sources, inputs.segments[-1]))
             edges = [
                 edge

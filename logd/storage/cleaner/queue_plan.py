@@ -27,6 +27,8 @@ from logd.storage.segment import Segment
 PASS_BYTES: Final = 16 * MIB
 #: Neighbours below this share of `segment.bytes` are merged when a pass runs anyway.
 _SMALL_SHARE: Final = 1 / 8
+#: Before it expires, a segment is rewritten only if at most this share of it is needed.
+_EARLY_SHARE: Final = 1 / 8
 
 
 class _Kept(NamedTuple):
@@ -53,12 +55,18 @@ class QueuePlanner:
         needed: PinnedOffsets,
         *,
         asked: bool,
+        early: bool = False,
     ) -> tuple[CleaningStatus, list[Segment]]:
-        """Return the status and the sources of the next pass; may read digests."""
+        """Return the status and the sources of the next pass; may read digests.
+
+        `early`: the disk is short of space, so nearly unneeded segments are due at any age.
+        """
         segments = shape.segments
         size = sum(segment.size for segment in segments)
         bounds = Bounds(size, segments[-1].next_offset, shape.limit_offset)
         old = segments[:-1][: len(expired(self._context, segments, config, bounds, moment))]
+        if early:
+            old = [*old, *self._nearly_unneeded(segments[len(old) : -1], shape, needed)]
         if not asked:
             # Retention deletes the others whole.
             old = [segment for segment in old if segment.next_offset > needed.first]
@@ -85,6 +93,14 @@ class QueuePlanner:
             next_ms=None,
         )
         return status, sources
+
+    def _nearly_unneeded(
+        self, young: Sequence[Segment], shape: LogShape, needed: PinnedOffsets
+    ) -> list[Segment]:
+        # The segment with the last checkpoint goes whole after the next one.
+        end = min(shape.limit_offset, needed.edges[-1])
+        committed = (each for each in young if each.next_offset <= end)
+        return [each for each in committed if self._needed_share(each, needed)[0] <= _EARLY_SHARE]
 
     def _needed_share(self, segment: Segment, needed: PinnedOffsets) -> tuple[float, int | None]:
         """The share of the segment's offsets that is needed, and when it was last cleaned."""
