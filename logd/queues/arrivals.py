@@ -97,6 +97,8 @@ class Options:
     is_forwarded: bool = False
     #: They come from another queue, which gets shorter by them.
     are_dead_letters: bool = False
+    #: Dead letters that the queue had room for, and may have already. Its length refuses none.
+    is_repeated: bool = False
     #: By index, the records with headers of deduplication or removal, until these are read.
     with_terms: dict[int, RecordView] | None = None
     removals: Sequence[bytes] = ()

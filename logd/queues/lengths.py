@@ -2,21 +2,58 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Collection
-from itertools import accumulate, compress
+from collections.abc import Collection, Sized
+from itertools import compress
 
 from logd_wire.errors import OverloadedError
 
 from logd.model.queue_config import QueueConfig
+from logd.model.room import UNLIMITED, Room
+from logd.model.work import LEASES_MAX
 from logd.queues.arrivals import Options
+from logd.queues.decisions import Decisions
+from logd.queues.sessions import Session
 from logd.queues.state import State
 from logd.queues.waiting import START
 
 
 def refuses(config: QueueConfig) -> bool:
-    """Whether a full queue refuses new jobs. Otherwise its first jobs fail."""
-    return config.overflow != "drop-head"
+    """Whether the queue has a limit at which it refuses new jobs, rather than fail its first."""
+    return config.overflow != "drop-head" and max(config.max_length, config.max_length_bytes) >= 0
+
+
+def never_holds(config: QueueConfig, jobs: int, size_bytes: int) -> bool:
+    """Whether this exceeds the limits of an empty queue."""
+    return 0 <= config.max_length < jobs or 0 <= config.max_length_bytes < size_bytes
+
+
+def room_in(queue: Decisions, config: QueueConfig) -> Room:
+    if not refuses(config):
+        return Room()
+    waiting, wanted = queue.state.waiting, _wanted(queue, config)
+    passed = min(wanted, len(waiting))
+    jobs = size_bytes = UNLIMITED
+    if config.max_length >= 0:
+        jobs = config.max_length - len(waiting) + passed
+    if config.max_length_bytes >= 0:
+        leaving = sum(map(waiting.sizes.get, waiting.first(passed))) if passed else 0
+        size_bytes = config.max_length_bytes - waiting.size_bytes + leaving
+    return Room(wanted - passed, jobs, size_bytes)
+
+
+def _wanted(queue: Decisions, config: QueueConfig) -> int:
+    """How many jobs the sessions have room for, if nothing else can hold a job back."""
+    state = queue.state
+    is_limited = config.rate or config.concurrency >= 0 or config.limits_keys
+    if is_limited or state.paused or state.throttled_until_ms:
+        return 0
+
+    def held(session: Session) -> Sized:
+        return holder.jobs if (holder := state.holders.get(session.id)) else ()
+
+    tiers = queue.sessions.tiers(config, held)
+    wanted = sum(max(each.window - len(held(each)), 0) for tier in tiers for each in tier)
+    return min(wanted, LEASES_MAX - state.leased)
 
 
 def _excess(state: State, config: QueueConfig) -> tuple[int, int]:
@@ -53,7 +90,7 @@ def overflow(state: State, config: QueueConfig, at_most: int) -> list[int]:
 
 
 def check_room(
-    state: State, config: QueueConfig, batch: Options, ahead: Collection[Options]
+    queue: Decisions, config: QueueConfig, batch: Options, ahead: Collection[Options]
 ) -> None:
     """Raise OverloadedError, whose `next_offset` is how many jobs of the batch would fit.
 
@@ -62,17 +99,13 @@ def check_room(
     """
     if not refuses(config):
         return
-    due, ahead = _undelayed(batch), [_undelayed(each) for each in ahead]
-    room = due.size
-    if config.max_length >= 0:
-        room = config.max_length - len(state.waiting) - sum(each.size for each in ahead)
-    if config.max_length_bytes >= 0:
-        used = state.waiting.size_bytes + sum(sum(each.sizes) for each in ahead)
-        room = min(room, bisect_right([*accumulate(due.sizes)], config.max_length_bytes - used))
-    if (room := max(room, 0)) < due.size:
+    due, left = _undelayed(batch), room_in(queue, config)
+    for each in map(_undelayed, ahead):
+        left = left.less(each.size, each.sizes)
+    if (room := left.takes(due.size, due.sizes)) < due.size:
         if due is not batch:
             room = list(compress(range(batch.size), _waits(batch)))[room]
-        if 0 <= config.max_length < due.size or 0 <= config.max_length_bytes < sum(due.sizes):
+        if never_holds(config, due.size, sum(due.sizes)):
             raise OverloadedError(
                 f"the queue has room for {room} of the batch's {batch.size} jobs, and "
                 "could not hold them all if it were empty",

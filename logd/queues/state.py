@@ -347,7 +347,12 @@ class State(Jobs):
     def _moved(self, step: steps.Moved) -> None:
         if self.move is None:
             raise ValueError("no move is under way")
-        self.pending_dead_letters.discard(self.move.offsets)
+        ended = dict.fromkeys(self.move.offsets)
+        for target in step.targets:
+            discard_keys(ended, target.offsets)
+            for offset in target.offsets:
+                self.pending_dead_letters.mark_reached(offset, target.queue_id)
+        self.pending_dead_letters.discard(list(ended))
         self.move = None
         self.failed.remove(step.offsets)
         self._forget(step.offsets)

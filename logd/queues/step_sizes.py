@@ -65,14 +65,14 @@ def _bytes_of_member(member: Member) -> int:
     return 32 + 2 * len(member.policies) + 18 * len(member.queues) + (16 + texts) * member.is_open
 
 
-def _bytes_of_move(step: Moving | Forwarding) -> int:
+def _bytes_of_move(step: Moving | Moved | Forwarding) -> int:
     return 10 * len(step.offsets) + sum([28 + 8 * len(to.offsets) for to in step.targets])
 
 
 #: By the type of a step, the size of its fields of variable length.
 _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     **dict.fromkeys(
-        (Leased, Returned, Moved, Cancelled, Rescheduled, Woken),
+        (Leased, Returned, Cancelled, Rescheduled, Woken),
         lambda step: 10 * len(step.offsets),
     ),
     **dict.fromkeys((Revived, Discarded), lambda step: 20 * len(step.offsets)),
@@ -80,6 +80,7 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Adopted: lambda step: _bytes_of_member(step.member),
     Notified: lambda step: 48 * len(step.notices),
     **dict.fromkeys((Held, Released, Detached), lambda step: 20 * len(step.offsets)),
+    Moved: _bytes_of_move,
     Moving: _bytes_of_move,
     Forwarding: _bytes_of_move,
     Settled: lambda step: 24 * len(step.offsets) + sum(map(len, step.results)),

@@ -179,6 +179,8 @@ class Moved(NamedTuple):
 
     at_ms: int
     offsets: tuple[int, ...]
+    #: These have taken jobs that stay pending for other targets. Level 18.
+    targets: tuple[MoveTarget, ...] = ()
 
 
 class Revived(NamedTuple):

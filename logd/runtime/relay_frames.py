@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol
 
 from logd_wire.errors import LogdError
 
+from logd.model.room import Room
 from logd.model.work import SessionOptions, WorkAttach, WorkRequest, WorkResponse
 
 
@@ -22,6 +23,13 @@ class Append(NamedTuple):
     is_move: bool = False
     partition: int = 0
     metadata_index: int = 0
+    is_repeated: bool = False
+
+
+class AskRoom(NamedTuple):
+    """A call for how many messages a queue takes before it refuses one."""
+
+    queue_id: bytes
 
 
 class Count(NamedTuple):
@@ -68,10 +76,10 @@ class Done(NamedTuple):
     consumers: int = 0
 
 
-UnaryCall = Append | Count | Purge | Follow
+UnaryCall = Append | AskRoom | Count | Purge | Follow
 RelayCall = UnaryCall | Attach | Say | Cancel
-#: A unary call gets one `Done`, and an attach many responses. An error is the last answer.
-RelayAnswer = Done | WorkResponse | LogdError
+#: A unary call gets one answer, and an attach many responses. An error is the last answer.
+RelayAnswer = Done | Room | WorkResponse | LogdError
 
 
 class RelayStream(Protocol):

@@ -1204,20 +1204,22 @@ class RelayRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., calls: _Optional[_Iterable[_Union[RelayCall, _Mapping]]] = ..., part: _Optional[bytes] = ...) -> None: ...
 
 class RelayCall(_message.Message):
-    __slots__ = ("number", "append", "count", "purge", "follow", "attach", "say", "cancel")
+    __slots__ = ("number", "append", "count", "purge", "follow", "attach", "say", "cancel", "ask_room")
     class Append(_message.Message):
-        __slots__ = ("queue_id", "batch", "is_move", "partition", "metadata_index")
+        __slots__ = ("queue_id", "batch", "is_move", "partition", "metadata_index", "is_repeated")
         QUEUE_ID_FIELD_NUMBER: _ClassVar[int]
         BATCH_FIELD_NUMBER: _ClassVar[int]
         IS_MOVE_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         METADATA_INDEX_FIELD_NUMBER: _ClassVar[int]
+        IS_REPEATED_FIELD_NUMBER: _ClassVar[int]
         queue_id: bytes
         batch: bytes
         is_move: bool
         partition: int
         metadata_index: int
-        def __init__(self, queue_id: _Optional[bytes] = ..., batch: _Optional[bytes] = ..., is_move: bool = ..., partition: _Optional[int] = ..., metadata_index: _Optional[int] = ...) -> None: ...
+        is_repeated: bool
+        def __init__(self, queue_id: _Optional[bytes] = ..., batch: _Optional[bytes] = ..., is_move: bool = ..., partition: _Optional[int] = ..., metadata_index: _Optional[int] = ..., is_repeated: bool = ...) -> None: ...
     class OfQueue(_message.Message):
         __slots__ = ("queue_id",)
         QUEUE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1264,6 +1266,7 @@ class RelayCall(_message.Message):
     ATTACH_FIELD_NUMBER: _ClassVar[int]
     SAY_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
+    ASK_ROOM_FIELD_NUMBER: _ClassVar[int]
     number: int
     append: RelayCall.Append
     count: RelayCall.OfQueue
@@ -1272,7 +1275,8 @@ class RelayCall(_message.Message):
     attach: RelayCall.Attach
     say: RelayCall.Say
     cancel: RelayCall.Cancel
-    def __init__(self, number: _Optional[int] = ..., append: _Optional[_Union[RelayCall.Append, _Mapping]] = ..., count: _Optional[_Union[RelayCall.OfQueue, _Mapping]] = ..., purge: _Optional[_Union[RelayCall.OfQueue, _Mapping]] = ..., follow: _Optional[_Union[RelayCall.Follow, _Mapping]] = ..., attach: _Optional[_Union[RelayCall.Attach, _Mapping]] = ..., say: _Optional[_Union[RelayCall.Say, _Mapping]] = ..., cancel: _Optional[_Union[RelayCall.Cancel, _Mapping]] = ...) -> None: ...
+    ask_room: RelayCall.OfQueue
+    def __init__(self, number: _Optional[int] = ..., append: _Optional[_Union[RelayCall.Append, _Mapping]] = ..., count: _Optional[_Union[RelayCall.OfQueue, _Mapping]] = ..., purge: _Optional[_Union[RelayCall.OfQueue, _Mapping]] = ..., follow: _Optional[_Union[RelayCall.Follow, _Mapping]] = ..., attach: _Optional[_Union[RelayCall.Attach, _Mapping]] = ..., say: _Optional[_Union[RelayCall.Say, _Mapping]] = ..., cancel: _Optional[_Union[RelayCall.Cancel, _Mapping]] = ..., ask_room: _Optional[_Union[RelayCall.OfQueue, _Mapping]] = ...) -> None: ...
 
 class RelayResponse(_message.Message):
     __slots__ = ("answers", "part")
@@ -1283,7 +1287,7 @@ class RelayResponse(_message.Message):
     def __init__(self, answers: _Optional[_Iterable[_Union[RelayAnswer, _Mapping]]] = ..., part: _Optional[bytes] = ...) -> None: ...
 
 class RelayAnswer(_message.Message):
-    __slots__ = ("number", "done", "work", "error")
+    __slots__ = ("number", "done", "work", "error", "room")
     class Done(_message.Message):
         __slots__ = ("jobs", "consumers")
         JOBS_FIELD_NUMBER: _ClassVar[int]
@@ -1291,15 +1295,26 @@ class RelayAnswer(_message.Message):
         jobs: int
         consumers: int
         def __init__(self, jobs: _Optional[int] = ..., consumers: _Optional[int] = ...) -> None: ...
+    class Room(_message.Message):
+        __slots__ = ("wanted", "jobs", "size_bytes")
+        WANTED_FIELD_NUMBER: _ClassVar[int]
+        JOBS_FIELD_NUMBER: _ClassVar[int]
+        SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+        wanted: int
+        jobs: int
+        size_bytes: int
+        def __init__(self, wanted: _Optional[int] = ..., jobs: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
     WORK_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    ROOM_FIELD_NUMBER: _ClassVar[int]
     number: int
     done: RelayAnswer.Done
     work: _queue_pb2.WorkResponse
     error: _common_pb2.Error
-    def __init__(self, number: _Optional[int] = ..., done: _Optional[_Union[RelayAnswer.Done, _Mapping]] = ..., work: _Optional[_Union[_queue_pb2.WorkResponse, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ...) -> None: ...
+    room: RelayAnswer.Room
+    def __init__(self, number: _Optional[int] = ..., done: _Optional[_Union[RelayAnswer.Done, _Mapping]] = ..., work: _Optional[_Union[_queue_pb2.WorkResponse, _Mapping]] = ..., error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., room: _Optional[_Union[RelayAnswer.Room, _Mapping]] = ...) -> None: ...
 
 class TransactionPart(_message.Message):
     __slots__ = ("topic_id", "partition", "producer_id", "epoch")

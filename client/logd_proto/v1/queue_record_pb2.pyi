@@ -182,12 +182,14 @@ class QueueStep(_message.Message):
         targets: _containers.RepeatedCompositeFieldContainer[QueueStep.MoveTarget]
         def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ..., targets: _Optional[_Iterable[_Union[QueueStep.MoveTarget, _Mapping]]] = ...) -> None: ...
     class Moved(_message.Message):
-        __slots__ = ("at_ms", "offsets")
+        __slots__ = ("at_ms", "offsets", "targets")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        TARGETS_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+        targets: _containers.RepeatedCompositeFieldContainer[QueueStep.MoveTarget]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., targets: _Optional[_Iterable[_Union[QueueStep.MoveTarget, _Mapping]]] = ...) -> None: ...
     class Revived(_message.Message):
         __slots__ = ("at_ms", "offsets", "states")
         AT_MS_FIELD_NUMBER: _ClassVar[int]

@@ -13,6 +13,7 @@ from logd_wire import read_header
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
+from logd.model.room import Room
 from logd.model.work import TIMEOUT_MS_MAX, TIMEOUT_MS_MIN, WorkResponse
 from logd.rpc.api import ServerStream
 from logd.rpc.errors import to_proto
@@ -37,7 +38,7 @@ def _calls() -> OneOf[RelayCall]:
 
 @cache
 def _answers() -> OneOf[RelayAnswer]:
-    return OneOf(Schema({}, {}), {Done: "done", WorkResponse: "work"})
+    return OneOf(Schema({}, {}), {Done: "done", Room: "room", WorkResponse: "work"})
 
 
 def _size(item: RelayCall | RelayAnswer) -> int:

@@ -5,23 +5,26 @@
 The `Moving` step fixes the jobs, their targets and a producer epoch before anything is sent. A new
 leader that finds the step repeats the move. Each move has its own epoch, so its targets recognise
 the batch of a repeated move, and refuse one of an earlier move.
+
+`dead_letter_lines` plans only what the targets have room for. If one refuses the first attempt all
+the same, its letters stay pending. After any other failure the target may have the batch, so it is
+repeated until it is taken.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
-from itertools import islice
-from typing import Final
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 
 from logd_wire import WireRecord, decode_batch, encode_batch
-from logd_wire.errors import LogdError
-from logd_wire.limits import KIB
+from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedError, StorageFullError
 
-from logd.model.messages import dead_letter, dead_letter_targets
+from logd.metadata.commands import RaiseLevel
+from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
-from logd.queues.lengths import refuses
 from logd.queues.steps import Moved, MoveTarget, Moving
+from logd.runtime.messages.dead_letter_lines import LINES_LEVEL, DeadLetterLines, Records
 from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import Relay, backoff_ms
 from logd.runtime.pacing import Pacer
@@ -29,26 +32,31 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE, ROLE_HEADERS
-from logd.runtime.records.large_level import Metadata, admit_jobs
+from logd.runtime.records.large_level import Metadata, admit_messages
 from logd.runtime.relay_frames import Append
 
 _logger = logging.getLogger("logd.jobs")
 
-#: A move has one frame of records. With a history of deaths added to each, it still fits a batch.
-MOVE_JOBS_MAX: Final = 256
-#: A move ends with the job that takes its list of targets beyond this size.
-_PLAN_BYTES: Final = 256 * KIB
 
-
-async def read_records(
-    dispatcher: Dispatcher, offsets: Sequence[int]
-) -> Mapping[int, WireRecord | None]:
+async def read_records(dispatcher: Dispatcher, offsets: Sequence[int]) -> Records:
     """The records at the first offsets; None for one that is unreadable."""
     try:
         batch, _ = await dispatcher.frame(offsets)
     except UNREADABLE:
         return {offsets[0]: None}
     return dict(zip(offsets, decode_batch(batch), strict=False))
+
+
+@dataclass(slots=True)
+class _Progress:
+    """What this leader knows of the move that is under way."""
+
+    #: An earlier leader has planned it, and may have sent any of its batches.
+    is_inherited: bool
+    #: The ids of the targets that were sent their batch, and of those that need no more attempts.
+    tried: set[bytes] = field(default_factory=set)
+    answered: set[bytes] = field(default_factory=set)
+    taken: list[MoveTarget] = field(default_factory=list)
 
 
 class DeadLetterMover:
@@ -68,15 +76,18 @@ class DeadLetterMover:
         self._relay = relay
         self._metadata = metadata
         self._new_producer = new_producer
+        self._lines = DeadLetterLines(queue_id, dispatcher, relay, self._read)
+        self._progress = _Progress(is_inherited=True)
         self._running = False
 
     def before_turn(self) -> None:
         pass
 
     def on_closed(self) -> None:
-        """Nothing to do: the task ends when it finds the dispatcher closed."""
+        self._lines.changed.set()
 
     def on_owed(self) -> None:
+        self._lines.changed.set()
         if self._state.pending_dead_letters and not self._running:
             self._running = True
             self._relay.spawn(self._run(), "dead letters")
@@ -88,93 +99,125 @@ class DeadLetterMover:
                 await (self._run_move(self._state.move) if self._state.move else self._plan())
                 failures = 0
             except LogdError:
+                if not self._state.move:
+                    self._lines.clear()
                 await self._relay.clock.sleep_ms(backoff_ms(failures := failures + 1))
+        self._lines.clear()
         self._running = False
 
-    async def _read(self, offsets: Sequence[int]) -> Mapping[int, WireRecord | None]:
+    async def _read(self, offsets: Sequence[int]) -> Records:
         records = await read_records(self._dispatcher, offsets)
         return {at: each and Fields(each).copy(ROLE_HEADERS) for at, each in records.items()}
 
     async def _plan(self) -> None:
         state = self._state
-        records = await self._read(list(islice(state.pending_dead_letters, MOVE_JOBS_MAX)))
+        if (plan := await self._lines.plan()) is None:
+            return
+        if plan.is_partial:
+            await self._raise_level()
         producer_id, epoch = state.mover[0], state.mover[1] + 1
         if producer_id < 0 or epoch > EPOCH_MAX:
             producer_id, epoch = await self._new_producer()
-        topology = self._relay.image().topology
-        source = topology.queue_by_id(self._queue_id)
-        offsets, size = list[int](), 0
-        by_target: dict[bytes, list[int]] = {}
-        for offset, record in records.items():
-            if offset not in state.pending_dead_letters:
-                continue
-            reason = state.pending_dead_letters[offset].decode()
-            targets = (
-                dead_letter_targets(topology, source, record, reason) if source and record else ()
+        if all(map(state.pending_dead_letters.is_routed, plan.offsets)):
+            self._progress = _Progress(is_inherited=False)
+            at_ms = self._dispatcher.clock.wall_ms()
+            self._dispatcher.queue.move(
+                Moving(at_ms, plan.offsets, producer_id, epoch, plan.targets)
             )
-            offsets.append(offset)
-            for target in targets:
-                by_target.setdefault(target.queue_id, []).append(offset)
-            size += 32 * len(targets)
-            # A queue that refuses what does not fit may never have room for more than one.
-            if size > _PLAN_BYTES or any(refuses(each.config) for each in targets):
-                break
-        if offsets:
-            plan = tuple(MoveTarget(target, tuple(some)) for target, some in by_target.items())
-            wall_ms = self._dispatcher.clock.wall_ms()
-            self._dispatcher.queue.move(Moving(wall_ms, tuple(offsets), producer_id, epoch, plan))
+        else:
+            # An operator has removed one of the letters meanwhile.
+            self._lines.clear()
+
+    async def _raise_level(self) -> None:
+        if self._metadata.image.level < LINES_LEVEL:
+            await self._metadata.submit(RaiseLevel(LINES_LEVEL))
 
     async def _run_move(self, move: Moving) -> None:
         await self._dispatcher.commit()
         records: dict[int, WireRecord | None] = {}
         while len(records) < len(move.offsets):
             records |= await self._read(move.offsets[len(records) :])
-        taken: set[int] = set()
-        refused: set[int] = set()
         for each in move.targets:
-            topology = self._relay.image().topology
-            source, target = (
-                topology.queue_by_id(self._queue_id),
-                topology.queue_by_id(each.queue_id),
-            )
-            if source and target:
-                some = {offset: records[offset] for offset in each.offsets}
-                (taken if await self._send(move, source, target, some) else refused).update(some)
-        self._dispatcher.queue.move(Moved(move.at_ms, tuple(sorted(taken - refused))))
+            if each.queue_id not in self._progress.answered:
+                await self._send(move, each, records)
+                self._progress.answered.add(each.queue_id)
+        await self._finish(move, self._still_waiting(move, records))
+
+    def _still_waiting(self, move: Moving, records: Records) -> set[int]:
+        """The letters of a move that a further target is to get."""
+        if not (self._progress.is_inherited and self._lines.can_ask):
+            return self._lines.waiting(move.offsets)
+        sent = {(each.queue_id, offset) for each in move.targets for offset in each.offsets}
+        return {
+            offset
+            for offset, record in records.items()
+            for target in self._lines.targets_of(offset, record)
+            if (target.queue_id, offset) not in sent
+        }
+
+    async def _finish(self, move: Moving, waiting: set[int]) -> None:
+        queue, taken = self._dispatcher.queue, tuple(self._progress.taken)
+        reached = tuple(
+            MoveTarget(each.queue_id, some)
+            for each in taken
+            if (some := tuple(filter(waiting.__contains__, each.offsets)))
+        )
+        if reached:
+            await self._raise_level()
+        arrived = {offset for each in taken for offset in each.offsets}
+        if unmoved := waiting - arrived:
+            # What the narrower move leaves out stays pending.
+            rest = tuple(offset for offset in move.offsets if offset not in unmoved)
+            queue.move(move._replace(offsets=rest, targets=taken))
+        ended, pending = set(move.offsets) - waiting, self._state.pending_dead_letters
+        gone = [at for at in ended - self._lines.refused if at in arrived or pending.reached(at)]
+        self._lines.refused -= ended
+        queue.move(Moved(move.at_ms, tuple(sorted(gone)), reached))
         self._dispatcher.wake()
 
-    async def _send(
-        self,
-        move: Moving,
-        source: QueueRef,
-        target: QueueRef,
-        some: Mapping[int, WireRecord | None],
-    ) -> bool:
-        """Whether the target has the jobs. Raises LogdError where trying again may help."""
-        reasons, topology = self._state.pending_dead_letters, self._relay.image().topology
+    async def _send(self, move: Moving, to: MoveTarget, records: Records) -> None:
+        """Send one target its batch, and note the result. Raises LogdError to be called again."""
+        progress, lines, topology = self._progress, self._lines, self._relay.image().topology
+        source, target = topology.queue_by_id(self._queue_id), topology.queue_by_id(to.queue_id)
+        if not (source and target):
+            lines.remove(to)
+            return
+        is_first = not progress.is_inherited and to.queue_id not in progress.tried
+        try:
+            batch = await self._batch(move, source, target, {at: records[at] for at in to.offsets})
+            call = Append(to.queue_id, batch, True, is_repeated=lines.can_ask and not is_first)
+            channel = self._relay.channel_to(to.queue_id)
+            progress.tried.add(to.queue_id)
+            await channel.ask(call)
+            progress.taken.append(to)
+        except LogdError as error:
+            is_full = isinstance(error, OverloadedError | StorageFullError)
+            is_unsent = error.retriable and to.queue_id not in progress.tried
+            may_split = error.code is ErrorCode.BATCH_TOO_LARGE and len(to.offsets) > 1
+            if is_first and lines.can_ask and (is_full or is_unsent or may_split):
+                lines.defer(to, error)
+                return
+            if error.retriable:
+                raise
+            _logger.warning("dead letters of %a stay failed jobs: %s", source.name, error)
+            lines.refused.update(to.offsets)
+        lines.remove(to)
+
+    async def _batch(
+        self, move: Moving, source: QueueRef, target: QueueRef, some: Records
+    ) -> bytes:
+        reason, topology = self._state.pending_dead_letters.reason, self._relay.image().topology
         letters = [
-            dead_letter(
-                source, target, record, reasons[offset].decode(), move.at_ms, topology=topology
-            )
+            dead_letter(source, target, record, reason(offset), move.at_ms, topology=topology)
             async for offset, record in Pacer(self._relay.clock, MOVED_AT_ONCE).each(some.items())
             if record
         ]
         if len(letters) < len(some):
-            return False
-        try:
-            await admit_jobs(self._metadata, letters)
-            batch = encode_batch(
-                [letter._replace(offset=index) for index, letter in enumerate(letters)],
-                producer_id=move.producer_id,
-                producer_epoch=move.producer_epoch,
-                base_sequence=0,
-            )
-            await self._relay.channel_to(target.queue_id).ask(
-                Append(target.queue_id, batch, is_move=True)
-            )
-        except LogdError as error:
-            if error.retriable:
-                raise
-            _logger.warning("dead letters of %a stay failed jobs: %s", source.name, error)
-            return False
-        return True
+            raise DataLossError("one of them is unreadable", retriable=False)
+        await admit_messages(self._metadata, letters)
+        return encode_batch(
+            [letter._replace(offset=index) for index, letter in enumerate(letters)],
+            producer_id=move.producer_id,
+            producer_epoch=move.producer_epoch,
+            base_sequence=0,
+        )

@@ -14,6 +14,8 @@ from logd_wire.errors import LogdError, NotLeaderError, UnknownTopicError
 
 from logd.model.ids import LogIndex, TopicId, TopicPartitionId
 from logd.model.queue_stats import QueueStats
+from logd.model.room import Room
+from logd.queues.lengths import room_in
 from logd.queues.steps import JobState
 from logd.runtime import relay_frames as calls
 from logd.runtime.messages.memory import MemoryQueue
@@ -25,7 +27,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Done
 
 #: The calls that wait for something, and then have one answer.
-WaitingCall = calls.Count | calls.Purge | calls.Follow
+WaitingCall = calls.AskRoom | calls.Count | calls.Purge | calls.Follow
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +75,7 @@ class LocalQueues:
         """`reply` gets a LogdError, or anything else once the batch is committed. A refusal may
         also be raised."""
         if memory_queue := self.in_memory.get(call.queue_id):
-            memory_queue.produce(call.batch, is_move=call.is_move)
+            memory_queue.produce(call.batch, is_move=call.is_move, is_repeated=call.is_repeated)
             reply(None)
         elif call.metadata_index > 0:
             # A parent would take a queue that this node does not know yet for a deleted one.
@@ -83,9 +85,17 @@ class LocalQueues:
             self.queues.submit(partition, call.batch, -1, -1, reply, is_forwarded=True)
         else:
             partition = self._partition(call.queue_id)
-            self.queues.submit(partition, call.batch, -1, -1, reply, are_dead_letters=call.is_move)
+            self.queues.submit(
+                partition,
+                call.batch,
+                -1,
+                -1,
+                reply,
+                are_dead_letters=call.is_move,
+                is_repeated=call.is_repeated,
+            )
 
-    async def answer(self, call: WaitingCall) -> Done:
+    async def answer(self, call: WaitingCall) -> Done | Room:
         match call:
             case calls.Count():
                 dispatcher = await self.dispatcher(call.queue_id)
@@ -96,6 +106,10 @@ class LocalQueues:
                     await asyncio.sleep(wait_ms / 1000)
                 await dispatcher.commit()
                 return Done(queue.count(JobState.WAITING), len(queue.sessions.consumers))
+            case calls.AskRoom():
+                dispatcher = await self.dispatcher(call.queue_id)
+                dispatcher.check_writable()
+                return room_in(dispatcher.queue, dispatcher.config)
             case calls.Purge():
                 dispatcher = await self.dispatcher(call.queue_id)
                 dispatcher.check_writable()

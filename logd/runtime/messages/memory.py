@@ -78,7 +78,7 @@ class MemoryQueue:
             self.dispatcher.queue.configure(config, self.dispatcher.clock.monotonic_ms())
             self.dispatcher.wake()
 
-    def produce(self, batch: bytes, *, is_move: bool) -> None:
+    def produce(self, batch: bytes, *, is_move: bool, is_repeated: bool = False) -> None:
         """Raises LogdError."""
         self.dispatcher.check_writable()
         queue = self.dispatcher.queue
@@ -87,7 +87,8 @@ class MemoryQueue:
             return
         options, records = options_of(batch, self.config, header), self._decoder.decode(batch)
         options.ids = ()
-        check_room(queue.state, self.config, options, ())
+        if not is_repeated:
+            check_room(queue, self.config, options, ())
         budget, size = self._budget, sum(map(_size_of, records))
         # Dead letters may fill the budget themselves, and free it only by moving.
         if is_move and not self._records and budget.held < 2 * budget.bytes_max:

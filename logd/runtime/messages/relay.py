@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections.abc import Callable
-from typing import Final
+from typing import Final, TypeVar
 
 from logd_wire.errors import (
     LogdError,
@@ -23,15 +23,25 @@ from logd_wire.errors import (
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicId
+from logd.model.room import Room
 from logd.model.work import WorkResponse
 from logd.runtime.messages.alarms import Alarms
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.relay_server import RelayServerStream
 from logd.runtime.peers import PeerTransport
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.relay_frames import Cancel, Done, RelayAnswer, RelayCall, RelayStream, UnaryCall
+from logd.runtime.relay_frames import (
+    AskRoom,
+    Cancel,
+    Done,
+    RelayAnswer,
+    RelayCall,
+    RelayStream,
+    UnaryCall,
+)
 from logd.runtime.signal import until_either_ends, within
 
+AnswerT = TypeVar("AnswerT")
 OnAnswer = Callable[[RelayAnswer], None]
 
 #: How long one attempt may take, and how long a queue that cannot be reached is tried.
@@ -93,6 +103,13 @@ class RelayChannel:
 
     async def ask(self, call: UnaryCall, timeout_ms: int = ATTEMPT_MS) -> Done:
         """Raises LogdError."""
+        return await self._ask(call, Done, timeout_ms)
+
+    async def room(self, queue_id: bytes) -> Room:
+        """Raises LogdError."""
+        return await self._ask(AskRoom(queue_id), Room, ATTEMPT_MS)
+
+    async def _ask(self, call: UnaryCall, kind: type[AnswerT], timeout_ms: int) -> AnswerT:
         future: asyncio.Future[RelayAnswer] = asyncio.get_running_loop().create_future()
         number = self.start(
             call, lambda answer: None if future.done() else future.set_result(answer)
@@ -103,7 +120,7 @@ class RelayChannel:
             raise no_answer() from None
         finally:
             self.cancel(number)
-        if not isinstance(answer, Done):
+        if not isinstance(answer, kind):
             raise error_of(answer)
         return answer
 

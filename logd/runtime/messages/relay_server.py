@@ -1,7 +1,7 @@
 """The answering end of the relay: it runs the calls of one node on this node's queues.
 
     Append                -> a callback, no task  -> Done
-    Count, Purge, Follow  -> a task               -> Done
+    other unary calls     -> a task               -> Done or Room
     Attach                -> a task with a `Link` -> a WorkResponse for each reply of the queue
     Say, Cancel           -> act on the call with the same number, and have no answer
 

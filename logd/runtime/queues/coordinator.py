@@ -186,6 +186,7 @@ class QueueCoordinator:
         admit: Admit | None = None,
         is_forwarded: bool = False,
         are_dead_letters: bool = False,
+        is_repeated: bool = False,
     ) -> None:
         """As `Partition.submit`. A batch with ids is answered once its duplicates are committed.
 
@@ -197,6 +198,7 @@ class QueueCoordinator:
         header = produced_header(records) or verify_produced_batch(records)
         options = options_of(records, config, header)
         options.is_forwarded, options.are_dead_letters = is_forwarded, are_dead_letters
+        options.is_repeated = is_repeated
         if options.with_terms:
             admit_terms(options, partition.topic, admit)
         if options.placements and self._image().level < CONTROLS_VERSION:
@@ -228,10 +230,10 @@ class QueueCoordinator:
         assert config is not None
         driver = self._drivers.running.get((partition.topic, partition.id.partition))
         incoming = driver.incoming if driver else {}
-        if refuses(config) and not is_forwarded:
+        if refuses(config) and not (is_forwarded or options.is_repeated):
             if driver is None or driver.machine is None or not driver.leads:
                 raise not_open_yet(partition.name)
-            check_room(driver.machine.queue.state, config, options, incoming)
+            check_room(driver.machine.queue, config, options, incoming)
         if options.deduplications and not is_forwarded and driver and driver.machine:
             check_claims(driver.machine.queue.state.deduplication, options)
         state = driver.machine.queue.state if driver and driver.machine else None

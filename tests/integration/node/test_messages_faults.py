@@ -249,8 +249,8 @@ def test_a_move_that_a_checkpoint_has_halfway_reaches_each_target_once():
         await client.send(queue, b"a", b"b")
         await asyncio.sleep(5)
         state = (await client.messages._local.dispatcher(queue.queue_id)).queue.state
-        assert state.move and state.checkpoint
-        assert await client.drain(first) == [b"a"]
+        assert len(state.pending_dead_letters) == 2 and state.checkpoint
+        assert await client.drain(first) == [b"a", b"b"]
         await cluster.crash()
         await cluster.restart()
         client = Client(cluster)
@@ -259,6 +259,6 @@ def test_a_move_that_a_checkpoint_has_halfway_reaches_each_target_once():
             taken = await consumer.receive()
             assert values(taken) == [value]
             consumer.ack(taken)
-        assert await client.drain(first) == [b"b"]
+        assert await client.drain(first) == []
 
     run(scenario)
