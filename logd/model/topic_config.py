@@ -256,9 +256,10 @@ class TopicConfig:
 
     @property
     def expires_early(self) -> bool:
-        """Whether finished jobs give way on a short disk: nobody has asked to keep them."""
-        keeps_none = self.queue is not None and self.queue.keep_done.jobs == 0
-        return keeps_none and self.deletes and not self.sets_retention_ms
+        """Whether finished jobs give way on a short disk: in a queue as AMQP declares it."""
+        queue = self.queue
+        is_declared = queue is not None and queue.keep_done.jobs == 0 and queue.losses_max < 0
+        return is_declared and self.deletes and not self.sets_retention_ms
 
     @property
     def deletes(self) -> bool:
