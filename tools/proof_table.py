@@ -258,6 +258,11 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/acceptance/test_management_api.py"),
     ),
     Proof(
+        "rabbitmq-permissions",
+        "RabbitMQ 4 imports logd's export of limited users, and answers their calls as logd does",
+        tests("tests/acceptance/test_rabbitmq_permissions.py"),
+    ),
+    Proof(
         "forks",
         "Django under gunicorn --preload and Celery's prefork pool send through the clients of "
         "their parent; 1 000 forks beside a producer and a member lose and double nothing",

@@ -8,7 +8,7 @@ from typing import Final
 from logd.metadata.image import ClusterImage
 from logd.model.access import Operation, User
 from logd.model.queue_config import DEFAULT_EXCHANGE
-from logd.model.topology import QueueRef
+from logd.model.topology import QueueRef, Topology
 from logd.model.vhost_access import VhostPermission
 from logd.model.vhosts import DEFAULT_VHOST, split_name
 
@@ -35,14 +35,11 @@ def is_permitted(
     the queue `name` through the default exchange, whose name is matched instead.
     """
     vhost, plain = split_name(name)
-    permission, topology = user.permission(vhost), image.topology
-    if permission is None or is_job_queue(topology.queue_named(name)):
+    permission = user.permission(vhost)
+    if permission is None or reaches_job_queue(image.topology, name):
         return False
     if operation not in _KINDS:
         return operation is Operation.DESCRIBE
-    # As a target of dead letters or as an alternate, the default exchange leads to every queue.
-    if name == DEFAULT_EXCHANGE and any(map(is_job_queue, topology.queues.values())):
-        return False
     kind = _KINDS[operation]
     if not permission.matches(kind, user.name, DEFAULT_EXCHANGE if by_default_exchange else plain):
         return False
@@ -55,6 +52,13 @@ def topic_permission(image: ClusterImage, user: User, name: str) -> VhostPermiss
     exchange = image.topology.exchange_named(name)
     is_topic = exchange is None or exchange.kind == "topic"
     return user.permission(*split_name(name)) if is_topic else None
+
+
+def reaches_job_queue(topology: Topology, name: str) -> bool:
+    """As a target of dead letters or as an alternate, the default exchange leads to every queue."""
+    if name == DEFAULT_EXCHANGE:
+        return any(map(is_job_queue, topology.queues.values()))
+    return is_job_queue(topology.queue_named(name))
 
 
 def is_job_queue(queue: QueueRef | None) -> bool:

@@ -18,7 +18,12 @@ from logd.metadata import TopicImage
 from logd.metadata.image import unknown_topic_id
 from logd.metadata.queue_topics import is_derived
 from logd.metadata.restore import check_not_restoring
-from logd.metadata.vhost_rights import is_job_queue, is_permitted, topic_permission
+from logd.metadata.vhost_rights import (
+    is_job_queue,
+    is_permitted,
+    reaches_job_queue,
+    topic_permission,
+)
 from logd.model.access import (
     ANONYMOUS,
     CLUSTER_NAME,
@@ -271,6 +276,9 @@ class Access:
         return is_permitted(
             image, user, operation, name, keys=keys, by_default_exchange=by_default_exchange
         )
+
+    def reaches_job_queue(self, name: str) -> bool:
+        return reaches_job_queue(self._broker.image.topology, name)
 
     def has_topic_permission(self, caller: Caller, exchange: str) -> bool:
         user = None if self.mode is Mode.OPEN else self.user_of(caller)

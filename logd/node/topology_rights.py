@@ -70,7 +70,11 @@ def check_right(
             error.message = f"{refusal} {located('topic', name)}"
         user = access.user_of(caller)
         if caller.amqp and user and user.permissions:
-            error.hint = f"an admin sees its permissions with `logd user show {quote(user.name)}`"
+            if access.reaches_job_queue(name):
+                error.message += ": permissions reach no job queue"
+            else:
+                error.message += f" through {DEFAULT_EXCHANGE}" * by_default_exchange
+                error.hint = f"an admin: `logd user show {quote(user.name)}` lists its permissions"
         _shorten(error, refusal, name)
         raise
 

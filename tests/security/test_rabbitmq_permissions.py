@@ -10,8 +10,7 @@ from logd_client import Acl, Admin, AuthError, VhostPermission, VirtualHost
 from pika.exceptions import ChannelClosedByBroker
 
 from logd.cli.definitions import access
-from logd.cli.definitions.document import BadDefinitions, Document
-from logd.cli.definitions.plan import Plan
+from logd.cli.definitions.document import BadDefinitions
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.limited_users import (
@@ -20,6 +19,7 @@ from tests.support.limited_users import (
     answer,
     channel_of,
     declare,
+    imported,
     permission,
     publish,
     user,
@@ -44,13 +44,6 @@ def admin(node):
     with client(node, "admin") as opened:
         imported(opened, **DEFINITIONS)
         yield opened
-
-
-def imported(admin, **lists):
-    plan = Plan()
-    access.plan(admin, Document(json.dumps(lists)), plan)
-    plan.apply(lambda _: None)
-    return plan
 
 
 def test_calls_get_the_answers_of_rabbitmq(node, admin):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 from base64 import b64encode
 from contextlib import contextmanager
@@ -11,6 +12,10 @@ from urllib.parse import quote
 
 import pika
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
+
+from logd.cli.definitions import access
+from logd.cli.definitions.document import Document
+from logd.cli.definitions.plan import Plan
 
 PASSWORD = "pässword"
 REPLY_TO = "amq.rabbitmq.reply-to"
@@ -71,6 +76,13 @@ DEFINITIONS = {
         },
     ],
 }
+
+
+def imported(admin, **lists):
+    plan = Plan()
+    access.plan(admin, Document(json.dumps(lists)), plan)
+    plan.apply(lambda _: None)
+    return plan
 
 
 def publish(exchange, key="", **properties):
