@@ -7,6 +7,7 @@ from typing import Final
 
 from logd.metadata.image import ClusterImage
 from logd.model.access import Operation, User
+from logd.model.declarations import declaration_of
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.topology import QueueRef, Topology
 from logd.model.vhost_access import VhostPermission
@@ -62,10 +63,9 @@ def reaches_job_queue(topology: Topology, name: str) -> bool:
 
 
 def is_job_queue(queue: QueueRef | None) -> bool:
-    """Whether it lacks the settings that every declaration over AMQP gives."""
     if queue is None or split_name(queue.name)[0] != DEFAULT_VHOST:
         return False
-    return queue.config.losses_max >= 0 or "queue.keep_done" not in dict(queue.overrides)
+    return not declaration_of(queue).by_amqp
 
 
 def vhost_names(image: ClusterImage) -> set[str]:
@@ -73,6 +73,7 @@ def vhost_names(image: ClusterImage) -> set[str]:
     topology = image.topology
     return {
         *image.access.vhosts,
+        *topology.policies,
         *topology.queues_by_vhost(),
         *(split_name(name)[0] for name in (*topology.exchanges, *topology.outgoing)),
         *(each.vhost for user in image.access.users.values() for each in user.permissions),

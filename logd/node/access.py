@@ -42,8 +42,9 @@ from logd.model.access import (
 )
 from logd.model.ids import TopicId
 from logd.model.names import check_group_id, check_not_internal, check_transactional_id
+from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.vhost_access import MANAGING, MONITORING, POLICY_MAKING
-from logd.model.vhosts import is_full_name, split_name
+from logd.model.vhosts import full_name, is_full_name, split_name
 from logd.node.audit import LOGIN, NO_LOGIN, SUPER, Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
@@ -300,7 +301,9 @@ class Access:
         return sees_all or self._tags_show_vhost(caller, vhost)
 
     def is_policymaker(self, caller: Caller, vhost: str) -> bool:
-        return self._has_tag_in(caller, POLICY_MAKING, vhost)
+        """A policy can send dead letters to the default exchange, and so to any job queue."""
+        is_tagged = self._has_tag_in(caller, POLICY_MAKING, vhost)
+        return is_tagged and not self.reaches_job_queue(full_name(vhost, DEFAULT_EXCHANGE))
 
     def _tags_show_vhost(self, caller: Caller, vhost: str) -> bool:
         sees_all = not MONITORING.isdisjoint(self.tags(caller))

@@ -8,6 +8,7 @@ from logd.metadata.topology import DeletePolicy, SetPolicy
 from logd.model.access import Operation
 from logd.model.ids import ID_BYTES
 from logd.model.policies import Policy
+from logd.model.vhost_access import MANAGING
 from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
@@ -22,7 +23,8 @@ _MATCHED_AT_ONCE = 20
 class PolicyService:
     """The operations on policies. A change returns once the live nodes have it.
 
-    It needs ALTER on the cluster, because a policy can drop or divert any queue's messages.
+    It needs ALTER on the cluster or the tag policymaker, because a policy can drop or divert any
+    queue's messages.
     """
 
     def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
@@ -32,10 +34,12 @@ class PolicyService:
         self._clock = clock
 
     def visible(self, caller: Caller) -> list[Policy]:
-        """All policies, by virtual host and name."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
+        """The policies that the caller may see, by virtual host and name."""
+        if MANAGING.isdisjoint(self._access.tags(caller)):
+            self._access.check_cluster(caller, Operation.DESCRIBE)
         by_vhost = sorted(self._broker.image.topology.policies.items())
-        return [by_name[name] for _, by_name in by_vhost for name in sorted(by_name)]
+        seen = (each for vhost, each in by_vhost if self._access.may_monitor_vhost(caller, vhost))
+        return [by_name[name] for by_name in seen for name in sorted(by_name)]
 
     async def counts(self) -> tuple[Counter[Policy | None], Counter[Policy | None]]:
         """How many queues, and how many exchanges, each policy applies to."""
@@ -46,18 +50,22 @@ class PolicyService:
 
     async def set(self, caller: Caller, policy: Policy, request_id: bytes = b"") -> bool:
         """Add or replace a policy; returns whether that changed anything."""
-        self._access.check_cluster(caller, Operation.ALTER)
+        self._check(caller, policy.vhost)
         with self._audit.changing(caller, f"set {policy}"):
             return await self._change(SetPolicy(policy, self._id(request_id)))
 
     async def delete(self, caller: Caller, vhost: str, name: str, request_id: bytes = b"") -> bool:
         """Returns whether the policy existed."""
-        self._access.check_cluster(caller, Operation.ALTER)
+        self._check(caller, vhost)
         what = f"deleted policy {name[:255]!r} in vhost {vhost[:255]!r}"
         with self._audit.changing(caller, what) as change:
             existed = await self._change(DeletePolicy(vhost, name, self._id(request_id)))
             change.what = what if existed else ""
         return existed
+
+    def _check(self, caller: Caller, vhost: str) -> None:
+        if not self._access.is_policymaker(caller, vhost):
+            self._access.check_cluster(caller, Operation.ALTER)
 
     def _id(self, request_id: bytes) -> bytes:
         check_drawn_id("request_id", request_id)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing, nullcontext
+from http.client import HTTPConnection
 from operator import methodcaller as call
 
 import pytest
@@ -25,6 +27,7 @@ from tests.support.limited_users import (
     user,
     wrong_answers,
 )
+from tests.support.logins import basic
 
 
 @pytest.fixture(scope="module")
@@ -44,6 +47,12 @@ def admin(node):
     with client(node, "admin") as opened:
         imported(opened, **DEFINITIONS)
         yield opened
+
+
+def listed(node, name, route):
+    with closing(HTTPConnection(node.admin)) as http:
+        http.request("GET", f"/api/{route}", headers={"Authorization": basic(name, PASSWORD)})
+        return {each["name"] for each in json.load(http.getresponse())}
 
 
 def test_calls_get_the_answers_of_rabbitmq(node, admin):
@@ -80,15 +89,41 @@ def test_permissions_reach_no_stream_no_job_queue_and_no_other_port(node, admin)
         assert answer(node.amqp, "root", attempt, vhost="/") == 403, attempt
     for method in ("basic_get", "queue_delete"):
         assert answer(node.amqp, "root", call(method, "stream"), vhost="/") == 406
+    assert listed(node, "root", "queues/%2F") == {"own"}
     with client(node, "root") as root:
         assert (root.whoami().principal, root.list_topics()) == ("User:root", [])
         for attempt in (
             call("create_topic", "new"),
             call("list_password_hashes"),
+            call("set_policy", "detour", "own", {"dead-letter-exchange": ""}),
             call("define_user", "root", tags=["impersonator"]),
         ):
             with pytest.raises(AuthError):
                 attempt(root)
+
+
+@pytest.mark.parametrize(
+    ("tag", "seen", "changed"),
+    [
+        ("impersonator", "", ""),
+        ("management", "a", ""),
+        ("policymaker", "a", "a"),
+        ("monitoring", "ab", ""),
+        ("administrator", "ab", "a"),
+    ],
+)
+def test_what_a_tag_shows_and_lets_change(node, admin, tag, seen, changed):
+    imported(admin, users=[user(tag, tags=[tag])], permissions=[permission(tag, "", "", "", "a")])
+    with client(node, tag) as tagged:
+        for vhost in "ab":
+            assert answer(node.amqp, "admin", declare(vhost), vhost=vhost) == 200
+            set_policy = call("set_policy", vhost, "^x", {"max-length": 1}, vhost=vhost)
+            for change in (set_policy, call("delete_policy", vhost, vhost=vhost)):
+                with nullcontext() if vhost in changed else pytest.raises(AuthError):
+                    change(tagged)
+            set_policy(admin)
+    for route in ("queues", "vhosts", *["policies"] * bool(seen)):
+        assert listed(node, tag, route) & {"a", "b"} == set(seen), route
 
 
 def test_a_rule_that_denies_wins_also_in_an_export(node, admin):
