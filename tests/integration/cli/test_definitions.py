@@ -261,7 +261,7 @@ def test_vhost_selects_from_a_whole_export(shell, host):
 def test_the_export_is_private_and_names_what_it_lacks(shell, host, tmp_path):
     imported(shell, shop(host))
     shell.out("queue", "create", "jobs")
-    shell.out("topic", "alter", f"amq.vhost/{host}/urgent", "--set", "queue.ttl.ms=5")
+    shell.out("topic", "alter", f"amq.vhost/{host}/urgent", "-c", "queue.ttl.ms=5")
     (file := tmp_path / "logd.json").touch(0o644)
     said = shell.run("definitions", "export", str(file)).stderr.decode()
     assert "'jobs' in vhost '/' is not exported" in said and "altered queue.ttl.ms" in said
