@@ -14,6 +14,7 @@ backups                            the same for backups and restores
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 protection, queue_changes          the check of `deletion.protection`; changes of a queue's jobs
+consumer_timeouts, new_names       the consumer timeout of a queue; the name of a new topic
 writer                             the write path of one stream, with its byte budget
 client_calls, connections          the limits that clients share, and the operators' reserve
 access, audit                      rights, and the record of denials and changes

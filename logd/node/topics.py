@@ -41,7 +41,6 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.ignored_settings import unmet_settings
-from logd.model.names import check_topic_name
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
 from logd.model.setting_origins import restored_settings, with_origins
@@ -63,6 +62,7 @@ from logd.node.checks import (
 from logd.node.client_warnings import Warnings
 from logd.node.cluster import ClusterView
 from logd.node.log_maintenance import CopyStats
+from logd.node.new_names import authorized_name
 from logd.node.protection import check_may_destroy
 from logd.node.topic_checks import (
     Assigned,
@@ -168,8 +168,9 @@ class TopicService:
         assignment: Assigned = (),
     ) -> TopicImage:
         """Create a topic; zeros mean the node's defaults. An assignment replaces both numbers."""
-        check_topic_name(name)
-        self._access.check_topic(caller, Operation.CREATE, name)
+        name = await authorized_name(
+            self._broker, self._access, caller, name, config, dry=validate_only
+        )
         if assignment and (partitions > 0 or replication_factor > 0):
             raise InvalidRequestError(
                 "a replica assignment sets the numbers of partitions and replicas",
