@@ -53,18 +53,18 @@ EXCHANGE: Final = "amqp-exchange"
 #: Of a published message: what the largest frame holds.
 PROPERTIES_BYTES_MAX: Final = 128 * KIB
 #: Marks properties whose history of deaths comes from a client. The first death replaces that.
-_REPUBLISHED: Final = "amqp-republished"
+REPUBLISHED: Final = "amqp-republished"
 _HISTORY: Final = (
     "x-death",
     "x-first-death-reason",
     "x-first-death-queue",
     "x-first-death-exchange",
 )
-_QUORUM_PRIORITY: Final = "amqp-priority"
+QUORUM_PRIORITY: Final = "amqp-priority"
 _PRIORITY_BYTES: Final = len(job_headers.PRIORITY) + 3
 #: They apply to one queue, and do not follow a dead letter.
 _OPTIONS: Final = frozenset(
-    {job_headers.TTL, job_headers.PRIORITY, _QUORUM_PRIORITY, job_headers.DELAY, job_headers.ID}
+    {job_headers.TTL, job_headers.PRIORITY, QUORUM_PRIORITY, job_headers.DELAY, job_headers.ID}
 )
 _AUTOMATIC: Final = ("expired", "maxlen", "delivery_limit")
 #: More than the key and all headers take, without properties and BCC.
@@ -88,7 +88,7 @@ def to_record(message: Message, handling: Handling, at_ms: int) -> WireRecord:
     if size + body_size < TRAILER_BYTES_MIN and not handling.bcc:
         return record
     # The node may have filled in the address of direct reply-to.
-    if size <= PROPERTIES_BYTES_MAX + SHORT_BYTES_MAX and (stored := _storable(record)):
+    if size <= PROPERTIES_BYTES_MAX + SHORT_BYTES_MAX and (stored := storable(record)):
         return stored
     raise RecordTooLargeError(
         f"message size {body_size} with {size} bytes of properties is too large",
@@ -102,7 +102,7 @@ def _unchecked_record(message: Message, handling: Handling, at_ms: int) -> WireR
     headers: Headers = ((EXCHANGE, exchange),) if exchange else ()
     if handling is not USUAL:
         if handling.is_republished:
-            headers += ((_REPUBLISHED, b""),)
+            headers += ((REPUBLISHED, b""),)
         if handling.ttl_ms >= 0:
             headers += ((job_headers.TTL, b"%d" % handling.ttl_ms),)
         if handling.bcc is not None:
@@ -120,7 +120,7 @@ def ranked(record: WireRecord, priority: int, queue: QueueRef) -> WireRecord:
     if (rank := config.max_priority - priority) > 0:
         header = (job_headers.PRIORITY, b"%d" % rank)
     elif priority and config.type == QUORUM and config.max_priority < 0:
-        header = (_QUORUM_PRIORITY, b"%d" % min(priority, QUORUM_PRIORITY_MAX))
+        header = (QUORUM_PRIORITY, b"%d" % min(priority, QUORUM_PRIORITY_MAX))
     else:
         return record
     return WireRecord(*record[:4], (*record.headers, header))
@@ -137,7 +137,7 @@ def delayed(record: WireRecord) -> WireRecord:
     if not delay_ms:
         return record
     headers = ((PROPERTIES, properties), *others, (job_headers.DELAY, b"%d" % delay_ms))
-    if (made := _storable(whole._replace(headers=headers))) is None:
+    if (made := storable(whole._replace(headers=headers))) is None:
         raise RecordTooLargeError(
             f"message size {len(whole.value or b'')} with {len(properties)} bytes of properties "
             "leaves no room for a delay",
@@ -146,7 +146,7 @@ def delayed(record: WireRecord) -> WireRecord:
     return made
 
 
-def _storable(record: WireRecord) -> WireRecord | None:
+def storable(record: WireRecord) -> WireRecord | None:
     """The record, with a trailer if it needs one; None if it is too large even so."""
     return record if _fits(record) or _fits(record := packed(record)) else None
 
@@ -253,7 +253,7 @@ class _Letter:
         self.headers: Table = values.setdefault("headers", {})
         record = unpacked(record)
         stored = dict(record.headers)
-        if _REPUBLISHED in stored or stored.get(PROPERTIES) != message.properties:
+        if REPUBLISHED in stored or stored.get(PROPERTIES) != message.properties:
             for name in _HISTORY:
                 self.headers.pop(name, None)
         self.key = to_text(message.routing_key)
@@ -282,7 +282,7 @@ class _Letter:
             made = _unchecked_record(dead, Handling(bcc=bcc or None), at_ms)
             # A worker of the target finds a job's task by this header.
             task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
-            self.with_history = _storable(made._replace(headers=(*made.headers, *task)))
+            self.with_history = storable(made._replace(headers=(*made.headers, *task)))
 
     def route(self, topology: Topology) -> tuple[QueueRef, ...]:
         properties = self._message.properties if self.with_history is None else self._properties

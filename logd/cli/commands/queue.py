@@ -16,6 +16,7 @@ from logd_wire.errors import (
     TopicExistsError,
     UnknownTopicError,
 )
+from logd_wire.names import check_topic_name
 
 from logd.cli.commands import (
     queue_deduplication,
@@ -23,6 +24,7 @@ from logd.cli.commands import (
     queue_jobs,
     queue_keys,
     queue_listing,
+    queue_move,
     queue_purge,
     queue_schedules,
     queue_watch,
@@ -53,7 +55,8 @@ _LIST_TIMEOUT_MS = 5_000
 
 CREATE_HELP = """Create one or more queues.
 
-`logd topic alter QUEUE -c K=V` changes a setting later.
+`logd topic alter QUEUE -c K=V` changes a setting later. A queue of one partition may have any name
+that an AMQP client can declare.
 
 \b
 Examples:
@@ -61,6 +64,7 @@ Examples:
   logd queue create emails -c queue.rate=50/s -c queue.keep_done=100
   logd queue create orders -c queue.per_key=1    one job of a key at a time, in order
   logd queue create exports -c queue.fair=true -c queue.rate_per_key=2/s
+  logd queue create mail:high amq.vhost/shop/orders
 """
 
 
@@ -111,7 +115,7 @@ def create(
                     name,
                     partitions=partitions,
                     replication_factor=replication_factor,
-                    config=settings,
+                    config=settings | _name_setting(name),
                     validate_only=dry_run,
                 )
             except (TopicExistsError, InvalidTopicNameError) as error:
@@ -122,6 +126,15 @@ def create(
             made.append(info)
     if invocation.format is not None:
         topic_view.emit_list(invocation, made, wide=True)
+
+
+def _name_setting(name: str) -> dict[str, str]:
+    """Asks the node to store the queue under a derived name, if no topic can have this one."""
+    try:
+        check_topic_name(name)
+    except InvalidTopicNameError:
+        return {"queue.name": name}
+    return {}
 
 
 def _check_exists(admin: Admin, name: str, refusal: LogdError, *, may_exist: bool) -> None:
@@ -328,6 +341,7 @@ def delete(
 
 
 app.registered_commands += queue_purge.app.registered_commands
+app.registered_commands += queue_move.app.registered_commands
 app.registered_commands += queue_listing.app.registered_commands
 app.registered_commands += queue_keys.app.registered_commands
 app.registered_commands += queue_jobs.app.registered_commands

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 import sys
 from collections.abc import Callable, Iterator
 from enum import StrEnum
@@ -246,6 +247,7 @@ def retry(
     ] = None,
     at: Positions = None,
 ) -> None:
+    from logd.cli.actions.move import has_dead_letters
     from logd.reports.job_search import job_conditions
 
     invocation = invocation_of(ctx)
@@ -277,8 +279,12 @@ def retry(
             if count:
                 invocation.say(f"stopped after {counted(count, 'job')}: run it again for the rest")
             raise
-    line.clear()
-    report_change(invocation, name, "retried", count)
+        line.clear()
+        report_change(invocation, name, "retried", count)
+        with contextlib.suppress(LogdError):
+            if not count and has_dead_letters(admin, name):
+                command = f"logd queue move {shlex.quote(name)}"
+                invocation.say(f"dead letters of other queues wait here: `{command}` returns them")
     if left:
         invocation.say(
             f"{counted(left, 'job')} not retried: changed meanwhile, or another job holds the "

@@ -3,6 +3,8 @@
 import pytest
 
 from logd.metadata.commands import AlterTopic
+from logd.metadata.topology import SetPolicy
+from logd.model.policies import checked_policy
 from logd.model.queue_config import CONSUMER_TIMEOUT
 from tests.support.amqp_edge import amqp_node, publishing
 from tests.support.loops import until
@@ -55,6 +57,13 @@ async def test_the_argument_of_the_consumer_or_the_queue_applies(running, argume
 async def test_a_later_setting_frees_what_is_held_already(running):
     client = await holder(running, {}, {})
     await running.node.broker.submit(AlterTopic("q", {CONSUMER_TIMEOUT: "1h"}))
+    await check_times_out_after_an_hour(running, client)
+
+
+async def test_a_policy_lowers_the_timeout(running):
+    client = await holder(running, {"x-consumer-timeout": 9 * HOUR_MS}, {})
+    policy = checked_policy("/", "p", "q", {"consumer-timeout": HOUR_MS})
+    await running.node.broker.submit(SetPolicy(policy, running.node.broker.random_bytes(16)))
     await check_times_out_after_an_hour(running, client)
 
 
