@@ -93,6 +93,7 @@ nav:
       - operating/console.md
       - operating/console-streams.md
       - operating/console-jobs.md
+      - operating/moving-messages.md
       - operating/proxies.md
       - operating/links.md
       - operating/sizing.md
