@@ -41,6 +41,8 @@ def set_up(rabbit):
     failed = {"dead-letter-exchange": "", "dead-letter-routing-key": "orders.failed"}
     for *path, body in (
         ("vhosts", "shop", {}),
+        # logd has a super user of this name, whose export must not lock this one out.
+        ("users", "admin", {"password": "carrots", "tags": "administrator"}),
         ("users", "orders", {"password": "tea time", "tags": ""}),
         ("users", "mail", {"password": "pässword", "tags": "monitoring"}),
         ("permissions", "shop", "orders", rights(r"^orders(\..*)?$")),
@@ -158,7 +160,7 @@ def secured_nodes(folder):
 
 
 def definitions_of(rabbit):
-    """The definitions of the two applications, in a form that compares."""
+    """Every entry of its export, in a form that compares."""
     found = rabbit.api("GET", "definitions")[1]
     lists = ("vhosts", "users", "permissions", "policies", "exchanges", "queues", "bindings")
     return {json.dumps(each, sort_keys=True) for name in lists for each in found[name]}

@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from tests.support.needs import need
+from tests.support.quorum import wait_for
 from tools.processes import HOST, Processes, free_ports
 
 _PREFIX = Path(os.environ.get("RABBITMQ_PREFIX", "/opt/rabbitmq"))
@@ -92,6 +93,8 @@ def rabbitmq(folder):
         processes.start("rabbitmq", ["sh", str(scripts / "rabbitmq-server")], environment)
         for port in (distribution, http, amqp):
             processes.wait_for_port(port)
-        yield RabbitMQ(amqp, http, environment)
+        server = RabbitMQ(amqp, http, environment)
+        wait_for("the HTTP API answers", lambda: server.api("GET", "overview")[0] == 200)
+        yield server
     finally:
         processes.kill()

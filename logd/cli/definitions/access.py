@@ -214,6 +214,9 @@ def _is_well_formed(pattern: str) -> bool:
 def export(admin: Admin, notes: list[str]) -> dict[str, list[dict[str, Any]]]:
     """Return the four lists, and add to `notes` what they lack."""
     users, hashes, rules = admin.list_users(), admin.list_password_hashes(), admin.list_acls()
+    # RabbitMQ would clear the password of its own administrator with the same name.
+    operators = [user.name for user in users if user.super_user and user.name not in hashes]
+    users = [user for user in users if user.name not in operators]
     # Without the rule that denies, the permissions would allow more in RabbitMQ than here.
     denied = {it.principal for it in rules if (it.permission, it.resource) == ("DENY", "TOPIC")}
     withheld = [
@@ -225,6 +228,7 @@ def export(admin: Admin, notes: list[str]) -> dict[str, list[dict[str, Any]]]:
         "passwords set in logd cannot be exported, so these users have none": [
             user.name for user in users if user.mechanisms
         ],
+        "super users with a login of logd are not exported": operators,
         "the rights of super users are not exported": [it.name for it in users if it.super_user],
         "rules of `logd acl allow` and `deny` are not exported": sorted(
             {rule.principal.removeprefix(USER_PREFIX) for rule in rules}

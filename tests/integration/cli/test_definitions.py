@@ -266,6 +266,7 @@ def test_the_export_is_private_and_names_what_it_lacks(shell, host, tmp_path):
     said = shell.run("definitions", "export", str(file)).stderr.decode()
     assert "'jobs' in vhost '/' is not exported" in said and "altered queue.ttl.ms" in said
     assert file.stat().st_mode & 0o777 == 0o600 and HASH in file.read_text() and HASH not in said
+    assert "not exported: admin" in said and '"admin"' not in file.read_text()
     assert list(tmp_path.iterdir()) == [file]
 
 
