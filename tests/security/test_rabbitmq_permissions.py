@@ -66,7 +66,7 @@ def test_an_export_gives_back_what_was_imported(admin):
     for section in ("users", "permissions", "topic_permissions"):
         assert [each for each in DEFINITIONS[section] if each not in exported[section]] == []
     assert DEFINITIONS["vhosts"][1]["metadata"] in [each["metadata"] for each in exported["vhosts"]]
-    assert notes[0].endswith("have none: admin")
+    assert notes[0].endswith("login of logd are not exported: admin")
     assert imported(admin, **DEFINITIONS).changes == imported(admin, **exported).changes == []
 
 
