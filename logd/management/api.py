@@ -11,15 +11,12 @@ from logd.management.calls import Call, RefusalError
 from logd.management.health import CHECKS
 from logd.management.routes import PAGED, ROUTES
 from logd.management.unsupported import unsupported
-from logd.model.vhosts import DEFAULT_VHOST, check_vhost
+from logd.model.vhosts import check_vhost
 
 _PATTERNS: Final = [
     (re.compile(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", path) + "/?"), route)
     for path, route in {**ROUTES, **CHECKS}.items()
 ]
-#: Paths that the patterns would misread, with the virtual host that each one lists.
-#: Flower does not escape the host `/`.
-_QUEUE_LISTS: Final = {"queues//": DEFAULT_VHOST, "queues/detailed": None}
 
 
 async def answer(call: Call, method: str, path: str) -> bytes:
@@ -27,12 +24,10 @@ async def answer(call: Call, method: str, path: str) -> bytes:
     call.services.security.require_login(call.caller)
     if method not in ("GET", "HEAD"):
         raise unsupported(method, path)
-    if path in _QUEUE_LISTS:
-        call, path = replace(call, vhost=_QUEUE_LISTS[path]), "queues"
     for pattern, route in _PATTERNS:
         if match := pattern.fullmatch(path):
             parts = {key: unquote(text) for key, text in match.groupdict().items()}
-            if vhost := parts.get("vhost", call.vhost):
+            if vhost := parts.get("vhost"):
                 check_vhost(vhost)
             if route not in PAGED and call.parameters.keys() & {"page", "name"}:
                 raise RefusalError(400, "only lists of queues and exchanges take `page` and `name`")

@@ -167,9 +167,10 @@ async def feature_flags(call: Call) -> bytes:
 
 
 PAGED: Final = (queues, exchanges)
-#: By the path below `/api`.
+#: By the path below `/api`. The first that matches counts.
 ROUTES: Final[Mapping[str, Route]] = {
     "queues": queues,
+    "queues/detailed": queues,
     "queues/{vhost}": queues,
     "queues/{vhost}/{name}": queue,
     "queues/{vhost}/{name}/bindings": queue_bindings,

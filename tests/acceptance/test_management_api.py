@@ -60,7 +60,7 @@ QUEUE = "name,vhost,durable,auto_delete,exclusive,type,arguments,state,consumers
 QUEUE += ",messages_ready,messages_unacknowledged,message_stats.publish,message_stats.deliver_get"
 COMPARED = (
     f"queues/%2F/Mail.high?columns={QUEUE}",
-    "queues//?columns=name",
+    "queues/?columns=name",
     "queues/%2F?page=1&use_regex=true&pagination=false&name=%5Email&page_size=100&columns=name",
     "queues/%2F?page=1&use_regex=true&name=nothing",
     "queues?page=2&page_size=1&name=MAIL&columns=name",

@@ -27,7 +27,7 @@ def test_every_node_counts_ready_and_unacknowledged_messages(in_memory):
         await (await client.consume(queue, 2)).receive()
         for api in (Api(cluster, node) for node in (1, 2, 3)):
             found = [await api.get(BY_NAME), *(await api.get(BY_PATTERN))["items"]]
-            found += await api.get("queues//") + await api.get("queues")
+            found += await api.get("queues/") + await api.get("queues")
             assert list(map(counts, found)) == [[5, 3, 2, 1]] * 4
             overview = await api.get("overview")
             assert counts(overview["queue_totals"] | overview["object_totals"]) == [5, 3, 2, 1]

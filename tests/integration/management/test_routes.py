@@ -9,7 +9,6 @@ from urllib.parse import quote
 
 import pytest
 import typer
-from logd.model.policies import checked_policy
 
 from logd.cli.main import app
 from logd.management.calls import Call, RefusalError
@@ -17,6 +16,7 @@ from logd.management.lists import MATCHING_NS_MAX, select
 from logd.management.unsupported import COMMANDS
 from logd.model.amqp_values import Typed
 from logd.model.declarations import binding_arguments
+from logd.model.policies import checked_policy
 from logd.model.topology import Binding, Exchange
 from logd.testing import run
 from tests.architecture.test_reference import commands
@@ -36,7 +36,7 @@ def test_lists_are_filtered_and_paged():
             "queues": ["Mail/é+1", long, "mail.low", "mail"],
             "queues/detailed?name=MAIL&sort_reverse=true": ["mail", "mail.low", "Mail/é+1"],
             "queues/shop/": ["mail"],
-            "queues//?name=mail": ["Mail/é+1", "mail.low"],
+            "queues/%2F?name=mail": ["Mail/é+1", "mail.low"],
             "queues?page=1&name=l.": ["mail.low"],
             "queues?page=1&use_regex=true&name=^mail.": ["Mail/é+1", "mail.low"],
             "queues?page=1&use_regex=true&name=^(?!mail)": [long],
