@@ -252,6 +252,12 @@ PROOFS: tuple[Proof, ...] = (
         ),
     ),
     Proof(
+        "policies",
+        "seeded declarations and policies get the same answers from logd and from RabbitMQ 4, and "
+        "their queues keep, refuse and dead-letter the same messages",
+        tests("tests/acceptance/test_policy_twin.py"),
+    ),
+    Proof(
         "management",
         "Flower's broker page shows a queue's counts, also after the queue's node is killed; "
         "RabbitMQ 4 gives the same answers as the management API",
