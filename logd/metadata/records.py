@@ -17,11 +17,11 @@ from typing import ClassVar, Final
 
 from logd_wire.deferred import dataclass
 
+from logd.metadata.schema_records import SchemaRecord
 from logd.model.access import Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.policies import Policy
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
-from logd.model.schemas import Schema
 from logd.model.topology import Binding, Declaration, Exchange
 from logd.model.vhost_access import VirtualHost
 from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
@@ -38,10 +38,6 @@ POLICY_VERSION: Final = 18
 VACANCY_VERSION: Final = 17
 #: Adds the eviction of sick nodes.
 EVICTION_VERSION: Final = 17
-#: Adds `SubjectConfigured.normalize`.
-NORMALIZE_VERSION: Final = 17
-#: Adds the schema registry.
-SCHEMA_VERSION: Final = 16
 #: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
 #: the logs of queues.
 CONTROLS_VERSION: Final = 15
@@ -524,82 +520,6 @@ class GroupConfigured:
     overrides: Overrides
 
 
-@dataclass(frozen=True, slots=True)
-class SchemaAdded:
-    """A schema got an id."""
-
-    version: ClassVar[int] = SCHEMA_VERSION
-
-    schema_id: int
-    schema: Schema
-
-
-@dataclass(frozen=True, slots=True)
-class SchemaVersionAdded:
-    """A subject got a version. Only a snapshot or a restore adds one that is soft-deleted."""
-
-    version: ClassVar[int] = SCHEMA_VERSION
-
-    subject: str
-    number: int
-    schema_id: int
-    deleted: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class SchemaVersionsDeleted:
-    """Versions of a subject were deleted. An id is retired with the last version that holds it."""
-
-    version: ClassVar[int] = SCHEMA_VERSION
-
-    subject: str
-    numbers: tuple[int, ...]
-    permanent: bool
-
-
-@dataclass(frozen=True, slots=True)
-class SubjectConfigured:
-    """The settings of a subject, or with an empty name those of the registry, were replaced."""
-
-    subject: str
-    #: A `Compatibility` and a `RegistryMode`; empty: not set.
-    compatibility: str = ""
-    mode: str = ""
-    #: "true" or "false"; empty: not set.
-    normalize: str = ""
-
-    @property
-    def version(self) -> int:
-        return NORMALIZE_VERSION if self.normalize else SCHEMA_VERSION
-
-
-@dataclass(frozen=True, slots=True)
-class SchemaIdRetired:
-    """An id belonged to a schema that is gone. Snapshots and restores have this record."""
-
-    version: ClassVar[int] = SCHEMA_VERSION
-
-    schema_id: int
-    fingerprint: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class SchemaIdsReserved:
-    """New schemas get ids above `last_id`."""
-
-    version: ClassVar[int] = SCHEMA_VERSION
-
-    last_id: int
-
-
-SchemaRecord = (
-    SchemaAdded
-    | SchemaVersionAdded
-    | SchemaVersionsDeleted
-    | SubjectConfigured
-    | SchemaIdRetired
-    | SchemaIdsReserved
-)
 TopologyRecord = (
     ExchangeDeclared
     | ExchangeDeleted

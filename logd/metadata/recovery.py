@@ -16,11 +16,11 @@ from logd.metadata.records import (
     PartitionChanged,
     PartitionImage,
     ProducerIdsAllocated,
-    SchemaIdsReserved,
     VoterImage,
     VotersChanged,
 )
 from logd.metadata.replay import replay
+from logd.metadata.schema_records import SchemaIdsReserved
 from logd.model.ids import NO_NODE, LeaderEpoch, NodeId
 
 # The lost nodes may have given out numbers that the survivor has not heard of, and that clients

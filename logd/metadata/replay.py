@@ -32,7 +32,6 @@ from logd.metadata.records import (
     PartitionsAdded,
     ProducerIdsAllocated,
     RequestDone,
-    SchemaRecord,
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
@@ -42,6 +41,7 @@ from logd.metadata.records import (
     VhostSet,
     VotersChanged,
 )
+from logd.metadata.schema_records import SchemaRecord
 from logd.metadata.schema_replay import SchemaDraft
 from logd.metadata.table import Table
 from logd.metadata.topology_replay import TopologyDraft

@@ -24,6 +24,7 @@ from logd.metadata.records import MetadataRecord
 from logd.metadata.refusals import check_id
 from logd.metadata.replay import InconsistentLogError, replay
 from logd.metadata.requests import done_before, noted
+from logd.metadata.schema_records import SchemaIdsReserved
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
 from logd.model.access import Mode, Operation, Resource
@@ -187,10 +188,10 @@ def _adapted(image: ClusterImage, record: MetadataRecord) -> MetadataRecord | No
         case kinds.ProducerIdsAllocated():
             first_id = max(image.next_producer_id, record.first_id + record.count)
             return kinds.ProducerIdsAllocated(NO_NODE, first_id + PRODUCER_IDS_SKIPPED, 1)
-        case kinds.SchemaIdsReserved():
+        case SchemaIdsReserved():
             # Near the end of the range, half of the rest stays for the new cluster.
             skipped = min(SCHEMA_IDS_SKIPPED, (NUMBER_MAX - record.last_id) // 2)
-            return kinds.SchemaIdsReserved(record.last_id + skipped)
+            return SchemaIdsReserved(record.last_id + skipped)
         case _ if is_portable(record):
             return record
         case _:

@@ -12,7 +12,7 @@ from typing import Any, Final
 from logd_wire.deferred import dataclass
 from logd_wire.limits import MIB
 
-from logd.metadata.records import SchemaVersionAdded, SubjectConfigured
+from logd.metadata.schema_records import SchemaVersionAdded, SubjectConfigured
 from logd.model.schemas import (
     GLOBAL,
     LATEST,

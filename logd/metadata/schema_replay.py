@@ -8,7 +8,8 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final, TypeVar, assert_never
 
-from logd.metadata.records import (
+from logd.metadata.schema_image import SchemaImage, Version
+from logd.metadata.schema_records import (
     SchemaAdded,
     SchemaIdRetired,
     SchemaIdsReserved,
@@ -17,7 +18,6 @@ from logd.metadata.records import (
     SchemaVersionsDeleted,
     SubjectConfigured,
 )
-from logd.metadata.schema_image import SchemaImage, Version
 from logd.metadata.table import Table
 
 K = TypeVar("K")

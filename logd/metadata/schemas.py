@@ -14,16 +14,16 @@ from logd_wire.limits import KIB, MIB
 
 from logd.metadata.commands import Command, Outcome, SchemaChange
 from logd.metadata.image import ClusterImage
-from logd.metadata.records import (
-    MetadataRecord,
+from logd.metadata.records import MetadataRecord
+from logd.metadata.requests import done_before, noted
+from logd.metadata.restore import check_not_restoring
+from logd.metadata.schema_image import SchemaImage, Version
+from logd.metadata.schema_records import (
     SchemaAdded,
     SchemaVersionAdded,
     SchemaVersionsDeleted,
     SubjectConfigured,
 )
-from logd.metadata.requests import done_before, noted
-from logd.metadata.restore import check_not_restoring
-from logd.metadata.schema_image import SchemaImage, Version
 from logd.metadata.schema_replay import ITEM_BYTES, named_size
 from logd.model.access import Operation, Resource
 from logd.model.ids import ID_BYTES, TopicId

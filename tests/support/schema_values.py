@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from hashlib import sha256
 
-from logd.metadata.records import (
+from logd.metadata.schema_records import (
     SchemaAdded,
     SchemaIdRetired,
     SchemaIdsReserved,

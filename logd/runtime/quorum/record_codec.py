@@ -22,11 +22,11 @@ from logd.metadata.records import (
     MemoryQueueDeclared,
     MetadataRecord,
     PartitionImage,
-    SchemaIdRetired,
     TopicConfigured,
     TopicCreated,
 )
 from logd.metadata.replay import InconsistentLogError
+from logd.metadata.schema_records import SchemaIdRetired
 from logd.model import schemas
 from logd.model.access import Secret
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId

@@ -39,12 +39,6 @@ from logd.metadata.records import (
     PolicySet,
     ProducerIdsAllocated,
     RequestDone,
-    SchemaAdded,
-    SchemaIdRetired,
-    SchemaIdsReserved,
-    SchemaVersionAdded,
-    SchemaVersionsDeleted,
-    SubjectConfigured,
     TopicConfigured,
     TopicCreated,
     TopicDeleted,
@@ -52,6 +46,14 @@ from logd.metadata.records import (
     UserSet,
     VhostSet,
     VotersChanged,
+)
+from logd.metadata.schema_records import (
+    SchemaAdded,
+    SchemaIdRetired,
+    SchemaIdsReserved,
+    SchemaVersionAdded,
+    SchemaVersionsDeleted,
+    SubjectConfigured,
 )
 from logd.model.ids import format_id
 from logd.model.vitals import sickness_in_words

@@ -22,6 +22,7 @@ from logd.metadata.records import (
     BindingAdded,
     BindingRemoved,
     ClusterFormed,
+    DeclarationKept,
     ExchangeDeclared,
     ExchangeDeleted,
     GroupConfigured,
@@ -36,6 +37,8 @@ from logd.metadata.records import (
     NodeUnfenced,
     PartitionChanged,
     PartitionsAdded,
+    PolicyDeleted,
+    PolicySet,
     ProducerIdsAllocated,
     RequestDone,
     TopicConfigured,
@@ -43,6 +46,7 @@ from logd.metadata.records import (
     TopicDeleted,
     UserRemoved,
     UserSet,
+    VhostSet,
     VoterImage,
     VotersChanged,
 )
@@ -58,7 +62,9 @@ from logd.model.access import (
     User,
 )
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
-from logd.model.topology import Binding, Exchange
+from logd.model.policies import Policy
+from logd.model.topology import Binding, Declaration, Exchange
+from logd.model.vhost_access import VirtualHost
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from tests.support.schema_values import SCHEMA_RECORDS
 
@@ -212,6 +218,12 @@ V10: list[MetadataRecord] = [
 V14: list[MetadataRecord] = [GroupConfigured("g", (("consumer.session.timeout.ms", "55000"),))]
 V16: list[MetadataRecord] = SCHEMA_RECORDS
 V17: list[MetadataRecord] = [NodeEvicted(NodeId(7), numbered(0x30), "disk_slow")]
+V18: list[MetadataRecord] = [
+    DeclarationKept(numbered(0x90), Declaration(b"\0\0\0\3\1aV", True)),
+    PolicySet(Policy("shop", "cap", "^orders", '{"max-length": 7}', -2, "queues")),
+    PolicyDeleted("shop", "old"),
+    VhostSet(VirtualHost("shop", "The shop", ("live",), "quorum")),
+]
 
 
 def named(record: MetadataRecord) -> str:
@@ -226,14 +238,15 @@ def read_golden(version: int) -> dict[str, str]:
 
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
-    assert [named(record) for record in V7 + V9 + V10 + V14 + V16 + V17] == kinds
-    golden = read_golden(17)
+    assert sorted(map(named, V7 + V9 + V10 + V14 + V16 + V17 + V18)) == sorted(kinds)
+    golden = read_golden(18)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V17:
+        for record in V18:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v17.txt"
+        path = HERE / "golden_v18.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
-    assert [kind for version in (7, 9, 10, 14, 16, 17) for kind in read_golden(version)] == kinds
+    stored = [kind for version in (7, 9, 10, 14, 16, 17, 18) for kind in read_golden(version)]
+    assert sorted(stored) == sorted(kinds)
     assert list(read_golden(6)) == kinds[: len(V6)]
     assert list(read_golden(5)) == kinds[: len(V5)]
     assert list(read_golden(4)) == kinds[: len(V4)]
@@ -274,7 +287,7 @@ def test_golden_bytes(record: MetadataRecord) -> None:
     assert encode_metadata_record(record) == golden
 
 
-@pytest.mark.parametrize("record", V7 + V9 + V10 + V14 + V16 + V17, ids=named)
+@pytest.mark.parametrize("record", V7 + V9 + V10 + V14 + V16 + V17 + V18, ids=named)
 def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record

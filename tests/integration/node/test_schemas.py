@@ -8,7 +8,7 @@ import logging
 import pytest
 from logd_wire.errors import AuthError, LogdError
 
-from logd.metadata.records import SubjectConfigured
+from logd.metadata.schema_records import SubjectConfigured
 from logd.model.access import Permission
 from logd.model.schemas import LATEST, Compatibility, Reference, RegistryMode, SchemaError
 from logd.testing import run

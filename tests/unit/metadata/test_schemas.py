@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from logd.metadata import ClusterImage, image_records, replay, schemas
-from logd.metadata.records import SchemaAdded, SchemaVersionAdded, SchemaVersionsDeleted
 from logd.metadata.replay import InconsistentLogError
 from logd.metadata.schema_image import IMPORTS_DEPTH_MAX
+from logd.metadata.schema_records import SchemaAdded, SchemaVersionAdded, SchemaVersionsDeleted
 from logd.metadata.schemas import ALL_VERSIONS, ConfigureSubject, DeleteSchemas, RegisterSchema
 from logd.model.schemas import GLOBAL, NUMBER_MAX, SchemaError
 from logd.runtime.quorum.image_codec import decode_image, encode_image
