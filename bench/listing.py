@@ -1,4 +1,4 @@
-"""What a listing of all queues costs a producer: `python -m bench.listing`. It takes a minute.
+"""What a listing of all queues costs a producer: `python -m bench.listing`. About a minute.
 
 A cluster has 1 000 durable queues. A pika producer sends 200 messages a second to one of them, and
 waits for each confirmation. In every other turn, another process asks the producer's node for
@@ -10,6 +10,7 @@ from __future__ import annotations
 import statistics
 import tempfile
 import time
+import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from functools import partial
 from multiprocessing import get_context
@@ -26,7 +27,7 @@ from tools.processes import HOST
 
 TURN_S = 3
 MESSAGES_PER_S = 200
-DECLARING_CONNECTIONS = 16
+DECLARING_CONNECTIONS = 50
 
 
 def declare(url: str, queues: int, first: int) -> None:
@@ -87,11 +88,12 @@ def measure(url: str, admin: str, queues: int, rounds: int) -> dict[str, list[fl
 
 
 def main() -> None:
-    parser = parser_of("bench.listing", __doc__, rounds=5, out=False)
+    parser = parser_of("bench.listing", __doc__, rounds=4, out=False)
     parser.add_argument("--nodes", type=at_least(1), default=3, help="default: 3")
     parser.add_argument("--queues", type=at_least(1), default=1_000, help="default: 1000")
     parser.add_argument("--data-dir", type=Path, help="where the nodes put their data")
     arguments = parser.parse_args()
+    warnings.filterwarnings("ignore", "BlockingConnection is deprecated")
     with tempfile.TemporaryDirectory(dir=arguments.data_dir) as folder:
         cluster, admin = RealCluster(Path(folder), arguments.nodes), f"{HOST}:{free_port()}"
         node = cluster.nodes[1].with_amqp()

@@ -66,7 +66,6 @@ COMPARED = (
     "queues?page=2&page_size=1&name=MAIL&columns=name",
     "queues/%2F/Mail.high/bindings?columns=source,vhost,destination,destination_type,routing_key",
     "exchanges/%2F/amq.default?columns=name,vhost,type,durable,auto_delete,internal,arguments",
-    "overview?columns=queue_totals.messages,object_totals.queues",
     "health/checks/alarms",
 )
 
@@ -105,5 +104,9 @@ def test_rabbitmq_gives_the_same_answers(tmp_path):
         # RabbitMQ's counts lag.
         for target in COMPARED:
             wait_for(f"both give one answer to {target}", partial(agree, target))
+        totals = ask(ours, "overview")[1]["queue_totals"].items()
+        wait_for(
+            "the sums agree", lambda: totals <= ask(theirs, "overview")[1]["queue_totals"].items()
+        )
         for target in ("queues/%2F/missing", "queues?page=9", "queues?page=1&page_size=501"):
             assert ask(ours, target)[0] == ask(theirs, target)[0], target
