@@ -116,16 +116,18 @@ def order(number):
 class Mail:
     """Runs the Celery application's sender and worker."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, ca):
         install.ensure("celery")
         shutil.copy(ROOT / "tests/support/celery_mail.py", folder)
         (folder / "done").mkdir()
         self._folder, self.sent = folder, 0
+        # This stands for the machine's store of authorities.
+        self._environ = installed_environment(SSL_CERT_FILE=ca)
 
     def _start(self, url, *module):
-        command, environ = [install.clients("celery"), "-m", *module], installed_environment()
+        command = [install.clients("celery"), "-m", *module]
         return subprocess.Popen(
-            command, cwd=self._folder, env=environ | {"BROKER": url}, start_new_session=True
+            command, cwd=self._folder, env=self._environ | {"BROKER": url}, start_new_session=True
         )
 
     def send(self, url):
@@ -172,11 +174,11 @@ def test_the_guide_moves_two_applications_and_back(tmp_path, backlog, record_fig
         reader.follow(counting)
         return {line.split()[-1] for line in reader.printed.splitlines()} == {"0"}
 
-    shop, mail = Shop(), Mail(tmp_path)
     with ExitStack() as stack:
         rabbit = stack.enter_context(rabbitmq(tmp_path / "rabbitmq"))
         nodes, login = stack.enter_context(secured_nodes(tmp_path / "logd"))
         environ, ca = clean_environ(tmp_path) | rabbit.environment | login, login["LOGD_SSL_CAFILE"]
+        shop, mail = Shop(), Mail(tmp_path, ca)
         reader = stack.enter_context(Reader(tmp_path, environ))
         page = PAGE.replace('["logd-1.example.com:5671"]', repr(nodes))
         page = page.replace("/etc/rabbitmq/logd-ca.pem", ca)
