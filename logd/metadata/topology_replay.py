@@ -34,10 +34,11 @@ def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
     policy = None
     if candidates and queue.partitions == 1 and declaration_of(queue).by_amqp:
         policy = choose_policy(candidates, queue_type(queue), queue.plain_name)
-    if policy is queue.policy:
+    if not (policy or queue.policy):
         return queue
-    own = dict(queue.overrides)
-    settings = tuple(policy_settings(policy, own, durable=queue.durable).items()) if policy else ()
+    own, kind = dict(queue.overrides), queue_type(queue)
+    prevailing = policy_settings(policy, own, kind, durable=queue.durable) if policy else {}
+    settings = tuple(prevailing.items())
     config = config_of(queue.overrides + settings)
     return replace(queue, config=config, policy=policy, from_policy=settings)
 

@@ -46,7 +46,7 @@ _LIMITS: Final = {
     "max-length-bytes": "queue.max_length.bytes",
     "message-ttl": "queue.ttl.ms",
 }
-#: The settings of the keys that are text. The queue's own value holds, if it has one.
+#: The settings of the keys that are text. The queue's own value usually holds, if it has one.
 _TEXTS: Final = {
     "dead-letter-exchange": DEAD_LETTER_EXCHANGE,
     "dead-letter-routing-key": DEAD_LETTER_KEY,
@@ -73,7 +73,7 @@ _FOREIGN_KEYS: Final = {
         "max-in-memory-length",
         "target-group-size",
     ),
-    QUORUM: ("queue-master-locator", "queue-mode", "queue-version"),
+    QUORUM: ("queue-master-locator", "queue-mode"),
     EXCHANGE: (),
 }
 #: The setting whose rules the value of each key has to meet.
@@ -120,14 +120,20 @@ def choose_policy(policies: Iterable[Policy], target: str, name: str) -> Policy 
     return min(matching, key=lambda it: (-it.priority, it.name), default=None)
 
 
-def policy_settings(policy: Policy, own: Mapping[str, str], *, durable: bool) -> dict[str, str]:
-    """The settings in which the policy prevails over those that a queue has of its own."""
+def policy_settings(
+    policy: Policy, own: Mapping[str, str], kind: str, *, durable: bool
+) -> dict[str, str]:
+    """The settings in which the policy prevails over those that a queue of this type has."""
+    overriding = {"overflow"} if kind == QUORUM else set()
+    if DEAD_LETTER_EXCHANGE not in own:
+        # Nobody's right to the target of a lone routing key was checked.
+        overriding.add("dead-letter-routing-key")
     settings = {}
     for key, value in policy.definition.items():
         if key in _LIMITS:
             if value >= 0 and not 0 <= int(own.get(_LIMITS[key], -1)) <= value:
                 settings[_LIMITS[key]] = str(value)
-        elif key in _TEXTS and _TEXTS[key] not in own:
+        elif key in _TEXTS and (key in overriding or _TEXTS[key] not in own):
             settings[_TEXTS[key]] = value
     if DEAD_LETTER_EXCHANGE in settings:
         settings[DEAD_LETTER_EXCHANGE] = settings[DEAD_LETTER_EXCHANGE] or DEFAULT_EXCHANGE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from logd.model.declarations import declaration_of, declared_settings, queue_arguments
+from logd.model.declarations import declaration_of, declared_settings, queue_arguments, queue_type
 from logd.model.policies import policy_settings
 from logd.model.queue_config import CONSUMER_TIMEOUT, QUEUE_NAME, QUEUE_TYPE
 from logd.model.topic_config import TopicConfigEntry
@@ -15,8 +15,8 @@ def with_origins(
     entries: Iterable[TopicConfigEntry], own: Mapping[str, str], queue: QueueRef
 ) -> Iterator[TopicConfigEntry]:
     """Yield the entries of a queue's `own` settings, with their origins and its policy's values."""
-    policy = queue.policy
-    from_policy = policy_settings(policy, own, durable=queue.durable) if policy else {}
+    policy, kind = queue.policy, queue_type(queue)
+    from_policy = policy_settings(policy, own, kind, durable=queue.durable) if policy else {}
     declared = _declared(queue)
     for entry in entries:
         name = entry.name

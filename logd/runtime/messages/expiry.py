@@ -33,11 +33,16 @@ class QueueExpiry:
         self._on_unused = on_unused
         self._forget = forget
         self._was_in_use = False
+        self._expires_ms = dispatcher.config.expires_ms
         dispatcher.queue.sessions.used_ms = dispatcher.clock.monotonic_ms()
 
     def check_soon(self) -> None:
         """Check in a moment whether auto-delete or expiry ends the queue."""
         config = self._dispatcher.config
+        if config.expires_ms != self._expires_ms:
+            # A new period starts at the change: without one, nothing watches the queue's use.
+            self._expires_ms = config.expires_ms
+            self._dispatcher.queue.sessions.used_ms = self._dispatcher.clock.monotonic_ms()
         if (config.expires_ms >= 0 or config.auto_delete) and not self._dispatcher.closed:
             self._alarms.set(self._check)
 

@@ -162,3 +162,14 @@ def test_a_bad_policy_is_refused(cluster, field, value, words):
     policy = replace(Policy("/", "p", "", '{"expires": 1}'), **{field: value})
     with pytest.raises(InvalidRequestError, match=words):
         cluster.run(SetPolicy(policy, cluster.new_id()))
+
+
+def test_a_policy_overrides_the_overflow_of_a_quorum_queue_and_a_lone_routing_key(cluster):
+    cluster.queue("classic", {"x-overflow": "drop-head"}, node=None)
+    cluster.queue("quorum", {"x-overflow": "drop-head", **QUORUM}, node=None)
+    cluster.run(AlterTopic("classic", {"queue.dead_letter.routing_key": "payroll"}))
+    dead = {"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}
+    cluster.policy("p", "", {"overflow": "reject-publish", **dead})
+    assert cluster.config("classic").overflow == "drop-head"
+    assert cluster.config("quorum").overflow == "reject-publish"
+    assert cluster.config("classic").dead_letter_routing_key == "dead"
