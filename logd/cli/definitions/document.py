@@ -30,7 +30,7 @@ SECTIONS: Final = ("vhosts", "users", "global_parameters", *IN_VHOST)
 #: Fields that describe the file itself.
 _HEADER: Final = re.compile(r".*_version|product_name|original_.*_name|.*_format|explanation")
 #: The export of one virtual host has these fields of the host at its top.
-_OF_SINGLE_VHOST: Final = ("metadata", "description", "limits")
+_OF_SINGLE_VHOST: Final[tuple[str, ...]] = ("metadata", "description", "limits")
 _TYPE_NAMES: Final[dict[type, str]] = {
     str: "a string",
     bool: "true or false",
