@@ -70,6 +70,7 @@ from logd.model.transactions import (
     Transactional,
     Verdict,
 )
+from logd.model.vhost_access import VhostPermission, VirtualHost
 from logd.model.vitals import WITNESSES, Delay, Link, Vitals
 from logd.runtime.peers import (
     Addition,
@@ -178,6 +179,10 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
     }
     assert kind in plain, f"no strategy for {kind} ({name})"
     return plain[kind]
+
+
+def _named_tuple(kind: type[T], how: Drawing) -> st.SearchStrategy[T]:
+    return st.builds(kind, *(_of(each, name, how) for name, each in get_type_hints(kind).items()))
 
 
 def _dataclass(kind: type[T], how: Drawing) -> st.SearchStrategy[T]:
@@ -346,14 +351,14 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     ),
     LogPoint: _points,
     User: _users,
+    VhostPermission: lambda how: _named_tuple(VhostPermission, how),
+    VirtualHost: lambda how: _named_tuple(VirtualHost, how),
     Rule: _rules,
     Credential: lambda _how: _credentials,
     Secret: Drawing.binaries,
     Mode: lambda _how: st.sampled_from(Mode),
     Mechanism: lambda _how: st.sampled_from(Mechanism),
-    Denial: lambda how: st.builds(
-        Denial, *(_plain(kind, name, how) for name, kind in get_type_hints(Denial).items())
-    ),
+    Denial: lambda how: _named_tuple(Denial, how),
     SnapshotMeta: _snapshots,
     AppendRequest: _appends,
     SnapshotChunk: _chunks,

@@ -64,7 +64,7 @@ from logd.model.access import (
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.policies import Policy
 from logd.model.topology import Binding, Declaration, Exchange
-from logd.model.vhost_access import VirtualHost
+from logd.model.vhost_access import VhostPermission, VirtualHost
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from tests.support.schema_values import SCHEMA_RECORDS
 
@@ -292,3 +292,15 @@ def test_golden_bytes_from_version_7(record: MetadataRecord) -> None:
     golden = bytes.fromhex(read_golden(max(record.version, 7))[named(record)])
     assert decode_metadata_record(golden) == record
     assert encode_metadata_record(record) == golden
+
+
+def test_golden_bytes_of_an_imported_user() -> None:
+    permissions = (VhostPermission("v", "c", "w", "r", "x"),)
+    record = UserSet(
+        User("ann", b"i" * 16, password_hash=b"h" * 20, tags=("t",), permissions=permissions)
+    )
+    golden = bytes.fromhex(
+        "08128201430a410a03616e6e1210696969696969696969696969696969694214686868686868"
+        "68686868686868686868686868684a0174520f0a01761201631a01772201722a0178"
+    )
+    assert (encode_metadata_record(record), decode_metadata_record(golden)) == (golden, record)
