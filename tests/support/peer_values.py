@@ -61,7 +61,7 @@ from logd.model.ids import (
 )
 from logd.model.queue_stats import QueueStats
 from logd.model.schemas import Compatibility, SchemaType
-from logd.model.topology import Binding, Exchange
+from logd.model.topology import Arguments, Binding, Exchange
 from logd.model.transactions import (
     COORDINATOR_PARTITIONS,
     Leftover,
@@ -356,6 +356,7 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     Rule: _rules,
     Credential: lambda _how: _credentials,
     Secret: Drawing.binaries,
+    Arguments: Drawing.binaries,
     Mode: lambda _how: st.sampled_from(Mode),
     Mechanism: lambda _how: st.sampled_from(Mechanism),
     Denial: lambda how: _named_tuple(Denial, how),
