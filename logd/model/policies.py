@@ -216,7 +216,7 @@ def check_policy_key(key: str, value: Any) -> None:
     if allowed is not None:
         if value not in allowed:
             raise _invalid(key, f"{value!r:.64} is not known", "leave it out: it has no effect")
-    elif is_number and value < 0:
+    elif isinstance(value, int) and value < 0:
         if key != "delivery-limit":
             raise _invalid(key, f"{value} is negative", "leave the key out for no limit")
     else:
