@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from logd_wire import job_headers
+from logd_wire import WireRecord, job_headers
 
 from logd.model.amqp_properties import decode_properties
 from logd.model.amqp_values import MalformedError, Typed, decode_table, plain, to_bytes
@@ -47,7 +47,9 @@ class Message:
 
 def headers_of_job(job: JobInfo) -> Headers:
     """The headers of its record, with properties that are stored behind the value."""
-    return unpacked(job.record).headers if job.record else ()
+    if (record := job.record) is None:
+        return ()
+    return unpacked(WireRecord(0, 0, None, record.value, tuple(record.headers))).headers
 
 
 def message_of(headers: Headers) -> Message | None:
