@@ -11,7 +11,7 @@ from logd.management.calls import Call, RefusalError
 from logd.model.name_patterns import compile_name_pattern
 from logd.model.rabbitmq_json import JsonObject
 from logd.model.vhosts import plain_name
-from logd.runtime.pacing import slices
+from logd.runtime.pacing import REST_MS, slices
 
 PAGE_SIZE: Final = 100
 PAGE_SIZE_MAX: Final = 500
@@ -19,7 +19,7 @@ COLUMNS_MAX: Final = 100
 #: The time that one request's pattern may take for all names, and between two pauses.
 MATCHING_NS_MAX: Final = 1_000_000_000
 _MATCHING_NS_AT_ONCE: Final = 500_000
-_ENCODED_AT_ONCE: Final = 16
+_ENCODED_AT_ONCE: Final = 20
 
 
 class _Named(Protocol):
@@ -80,7 +80,7 @@ async def _matching(call: Call, items: Sequence[N]) -> list[N]:
         if (taken_ns := clock.monotonic_ns() - resumed_ns) > _MATCHING_NS_AT_ONCE:
             if (spent_ns := spent_ns + taken_ns) > MATCHING_NS_MAX:
                 raise RefusalError(400, "the pattern in `name` takes too long; use a simpler one")
-            await clock.sleep_ms(0)
+            await clock.sleep_ms(REST_MS)
             resumed_ns = clock.monotonic_ns()
     return found
 
@@ -94,7 +94,7 @@ async def encode(call: Call, items: Iterable[JsonObject], page: JsonObject | Non
     columns, parts = _columns(call), []
     for some in slices(items, _ENCODED_AT_ONCE):
         parts.append(_encoded([_only(columns, each) for each in some])[1:-1])
-        await call.clock.sleep_ms(0)
+        await call.clock.sleep_ms(REST_MS)
     listed = b"[%b]" % b",".join(parts)
     return listed if page is None else b'{"items":%b,%b' % (listed, _encoded(page)[1:])
 

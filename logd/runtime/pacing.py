@@ -20,6 +20,8 @@ Pausing = Generator[None, None, T]
 ITEMS_AT_ONCE: Final = 100
 #: For an item that is only put into a table.
 SMALL_ITEMS_AT_ONCE: Final = 300
+#: A pause that also lets the writer's thread run, which competes with a busy loop for the GIL.
+REST_MS: Final = 1
 
 
 class Pacer:

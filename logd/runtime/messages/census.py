@@ -17,7 +17,7 @@ from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicId
 from logd.model.queue_stats import QueueStats, of_partitions
 from logd.model.topology import QueueRef
-from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, slices
+from logd.runtime.pacing import REST_MS, SMALL_ITEMS_AT_ONCE, slices
 from logd.runtime.peers import ASKED_QUEUES_MAX, AskQueues, QueuePart, QueuesTold
 from logd.runtime.ports import Clock
 
@@ -82,7 +82,7 @@ class Census:
                 for (queue_id, number), stats in zip(some, told.stats, strict=False):
                     if stats is not None:
                         self._parts.setdefault(queue_id, {})[number] = stats
-                await self._clock.sleep_ms(0)
+                await self._clock.sleep_ms(REST_MS)
 
 
 def node_of(image: ClusterImage, queue: QueueRef, partition: int = 0) -> NodeId:

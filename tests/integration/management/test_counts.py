@@ -149,8 +149,8 @@ def test_a_long_listing_is_whole_and_lets_the_loop_go_on():
         listing, passes = asyncio.create_task(Api(cluster).get("queues")), 0
         while not listing.done():
             passes += 1
-            await asyncio.sleep(0)
+            await asyncio.sleep(0.001)
         assert [each["name"] for each in listing.result() if each["state"] == "running"] == names
-        assert passes > len(names) // 10
+        assert passes > len(names) // 25
 
     run(scenario)
