@@ -83,7 +83,7 @@ def _why_left_out(queue: QueueRef, *, is_bound: bool) -> str:
 
 
 def _altered_settings(queue: QueueRef) -> str:
-    """Those with an argument that an operator has changed. As arguments they would lock out."""
+    """The settings of arguments that an operator has changed since the declaration."""
     declared = declarations.config_of(tuple(declarations.declared_settings(queue).items()))
     own = declarations.config_of(queue.overrides)
     return ", ".join(
