@@ -66,6 +66,8 @@ DETAILS = {
 #: These authorize each batch, message and subscription, as the test above and
 #: tests/integration/amqp/test_connections.py show.
 STREAMS = {"writer", "reader", "poller", "session"}
+#: Details of the management API, whose login tests/security/test_management_api.py checks.
+AFTER_HTTP_LOGIN = {"check_current", "disk_alarms", "stats", "tags"}
 IN_GROUP = SimpleNamespace(group_id="g")
 #: Arguments that are looked at before the right is; "t" does for all others.
 ARGUMENTS = {
@@ -82,6 +84,8 @@ ARGUMENTS = {
     "kind": "direct",
     "arguments": {},
     "assignment": (),
+    "config": {},
+    "policy": SimpleNamespace(vhost="/"),
 }
 
 
@@ -109,6 +113,8 @@ def test_every_operation_refuses_a_caller_without_rights():
             for name, method in inspect.getmembers(service, inspect.ismethod)
             if not name.startswith("_") and name not in DETAILS | STREAMS
             if (kind, name) != ("topology", "counts")  # a detail, unlike that of the queues
+            if (kind, name) != ("policies", "counts")  # a detail of `visible`
+            if kind != "monitoring" or name not in AFTER_HTTP_LOGIN
             if (kind, name) != ("schemas", "close")  # the node calls it at its stop
         ]
         assert operations
