@@ -19,7 +19,6 @@ from logd.model.queue_config import (
     DEFAULT_EXCHANGE,
     QUORUM,
 )
-from logd.model.settings import did_you_mean
 from logd.model.topic_config import check_topic_setting
 from logd.model.vhosts import check_vhost
 
@@ -208,7 +207,7 @@ def check_policy_key(key: str, value: Any) -> None:
     """Raise InvalidRequestError unless a definition can have this entry."""
     allowed = WITHOUT_EFFECT.get(key)
     if key not in POLICY_KEYS:
-        hint = did_you_mean(key, _CHECKED_AS) or f"use {', '.join(sorted(_CHECKED_AS))}"
+        hint = f"use {', '.join(sorted(_CHECKED_AS))}"
         raise InvalidRequestError(f"the policy key {key[:64]!r} is not supported", hint=hint)
     is_number = key in _LIMITS or isinstance(allowed, range)
     if type(value) is not (int if is_number else str):
