@@ -109,7 +109,8 @@ def relay(
             logger.warning("database %s does not exist, and is created", db._pool.source.where)
         running = Relay(db._pool, names, producer, is_stopped, standby=standby)
         if admin.strip():
-            from logd.cli.actions.relay_port import RelayEndpoints, serving
+            from logd.cli.actions.admin_port import serving
+            from logd.cli.actions.relay_port import RelayEndpoints
 
             bound = stack.enter_context(serving(RelayEndpoints(running, Store(db._pool)), admin))
             logger.info("health and metrics at http://%s", bound)
