@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 
 from logd_client._administering import transactions_of
 from logd_client._transport import methods
@@ -12,6 +12,7 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
+from logd.cli.backups.threads import on_thread
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId
 from logd.reports.times import format_bytes
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from logd_client.transaction_info import TransactionInfo
 
 T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
 
 #: Partitions that are copied at once.
 PARTITIONS_AT_ONCE: Final = 4
@@ -70,6 +72,10 @@ class Calls:
         self.timeout_ms = engine.cluster.config.request_timeout_ms
         #: The newest that was read.
         self.image = ClusterImage()
+
+    async def blocking(self, work: Callable[[*Ts], T], *arguments: *Ts) -> T:
+        """Use the store without holding up the event loop."""
+        return await asyncio.wrap_future(on_thread(lambda: work(*arguments)))
 
     async def connect(self) -> ClusterImage:
         """Fails at once if no node can be reached."""

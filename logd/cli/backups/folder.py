@@ -1,32 +1,30 @@
-"""A backup directory: immutable chunks of logs, and a manifest for each complete backup."""
+"""The backups in a store: immutable chunks of logs, and a manifest for each complete backup."""
 
 from __future__ import annotations
 
 import base64
 import contextlib
 import hashlib
+import io
 import json
-import os
-import shutil
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from logd_wire import BatchHeader, read_header
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
+from logd.cli.backups.store import DirectoryStore, Store
 from logd.cli.exits import NotFound, UsageProblem
 from logd.metadata import ClusterImage
-from logd.platform.files import sync
-from logd.platform.folders import LOCK_FILE, NO_FOLLOW, forget_pages, locked, sync_names
 from logd.runtime.quorum.image_codec import decode_image, encode_image
-from logd.storage.system_files import is_system_file
 
 FORMAT: Final = 1
 _IDENTITY: Final = "logd-backup.json"
 _NEWEST: Final = "newest.json"
-_PARTIAL: Final = "partial"
+_UNFINISHED: Final = "unfinished"
 
 
 class Chunk(NamedTuple):
@@ -96,112 +94,104 @@ def log_name(topic_id: bytes, partition: int) -> str:
     return f"{topic_id.hex()}-{partition}"
 
 
-class ChunkWriter:
-    """Writes one chunk, which has no name until it is durable."""
+def chunk_key(name: str, chunk: Chunk) -> str:
+    return f"logs/{name}/{chunk.name}"
 
-    def __init__(self, directory: Path, base_offset: int) -> None:
-        self._path = directory / _PARTIAL
+
+class ChunkWriter:
+    """Collects one chunk in memory. Only `finish` blocks."""
+
+    def __init__(self, store: Store, name: str, base_offset: int) -> None:
+        self._store = store
+        self._name = name
         self._base_offset = base_offset
-        self._file = _create(self._path)
-        self._digest = hashlib.sha256()
+        self._buffer = io.BytesIO()
         self.size = 0
 
     def write(self, batches: bytes) -> None:
-        self._file.write(batches)
-        self._digest.update(batches)
-        self.size += len(batches)
+        self.size += self._buffer.write(batches)
 
     def finish(self, end_offset: int) -> Chunk:
-        """Sync and name the file, and read it back."""
-        chunk = Chunk(self._base_offset, end_offset, self.size, self._digest.hexdigest())
-        _publish(self._file, self._path.with_name(chunk.name))
-        _check_chunk(self._path.parent, chunk)
+        data = self._buffer.getvalue()
+        chunk = Chunk(self._base_offset, end_offset, self.size, hashlib.sha256(data).hexdigest())
+        self._store.put(chunk_key(self._name, chunk), data)
         return chunk
 
     def close(self) -> None:
-        self._file.close()
+        self._buffer.close()
 
 
 class Folder:
-    """The files of one directory. Damage raises DataLossError that names the file."""
+    """The backups in a directory or a bucket.
 
-    def __init__(self, path: Path) -> None:
-        self.path = path
+    Every call blocks. Damage raises DataLossError that names the object.
+    """
+
+    def __init__(self, store: Store | Path) -> None:
+        self.store: Store = DirectoryStore(store) if isinstance(store, Path) else store
+        self.where = self.store.where
 
     @contextlib.contextmanager
     def locked(self, *, writes: bool = False) -> Iterator[None]:
-        """Allow one writer or any number of readers. The kernel ends a killed command's lock."""
-        if writes:
-            self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        else:
+        """Allow one writer, and any number of readers beside it."""
+        if not writes:
             self.cluster_id()
-        with contextlib.ExitStack() as stack:
-            try:
-                stack.enter_context(locked(self.path, exclusive=writes))
-            except BlockingIOError:
-                raise LogdError(
-                    f"another `logd backup` is using {self.path}", hint="wait until it has ended"
-                ) from None
+        elif (names := self.store.names()) and _IDENTITY not in names:
+            raise UsageProblem(
+                f"{self.where} has other files, such as {min(names)!r}: "
+                "name a new or empty directory or prefix"
+            )
+        with self.store.writing() if writes else contextlib.nullcontext():
             yield
 
     def cluster_id(self) -> str:
-        """The cluster whose backups the directory holds."""
-        if not (self.path / _IDENTITY).exists():
-            raise NotFound(f"{self.path} is no backup directory: it has no {_IDENTITY}")
-        identity = _read(self.path / _IDENTITY)
+        """The cluster whose backups these are."""
+        if (identity := self._find(_IDENTITY)) is None:
+            raise NotFound(f"{self.where} is no backup directory: it has no {_IDENTITY}")
         if identity["format"] != FORMAT:
             raise LogdError(
-                f"{self.path} has format {identity['format']}, and this release reads {FORMAT}",
+                f"{self.where} has format {identity['format']}, and this release reads {FORMAT}",
                 hint="use the release that wrote it, or a later one",
                 code=ErrorCode.UNSUPPORTED_VERSION,
             )
         return str(identity["cluster_id"])
 
     def begin(self, cluster_id: str) -> None:
-        """Take an empty directory for this cluster, and note that a backup is under way."""
-        if not (self.path / _IDENTITY).exists():
-            if others := _names_in(self.path) - {_PARTIAL, LOCK_FILE}:
-                raise UsageProblem(
-                    f"{self.path} has other files, such as {min(others)!r}: "
-                    "name a new or empty directory"
-                )
-            with contextlib.suppress(PermissionError):
-                self.path.chmod(0o700)
-            _write(self.path / _IDENTITY, {"format": FORMAT, "cluster_id": cluster_id})
+        """Take an empty store for this cluster, and note that a backup is under way."""
+        if self.store.get(_IDENTITY) is None:
+            self.store.put_if_absent(_IDENTITY, _seal({"format": FORMAT, "cluster_id": cluster_id}))
         if (own := self.cluster_id()) != cluster_id:
             raise UsageProblem(
-                f"{self.path} has backups of cluster {own}, and this is cluster {cluster_id}: "
-                "name another directory"
+                f"{self.where} has backups of cluster {own}, and this is cluster {cluster_id}: "
+                "name another directory or prefix"
             )
-        for name in ("backups", "logs"):
-            (self.path / name).mkdir(mode=0o700, exist_ok=True)
-        _create(self.path / "unfinished").close()
+        self.store.put(_UNFINISHED, b"")
 
     @property
     def is_unfinished(self) -> bool:
         """Whether the last `create` runs, or was interrupted."""
-        return (self.path / "unfinished").exists()
+        return self.store.get(_UNFINISHED) is not None
 
     # --- manifests ---------------------------------------------------------------------------
 
     def numbers(self) -> list[int]:
-        names = (each.stem for each in self.path.glob("backups/*.json"))
-        return sorted(int(name) for name in names if name.isdecimal())
+        found = (re.fullmatch(r"backups/(\d+)\.json", x.key) for x in self.store.list("backups"))
+        return sorted(int(each[1]) for each in found if each)
 
-    def _manifest(self, number: int) -> Path:
-        return self.path / "backups" / f"{number:06d}.json"
+    def _manifest(self, number: int) -> str:
+        return f"backups/{number:06d}.json"
 
     def load(self, number: int | None = None) -> Backup:
         """The backup of this number, or the newest."""
         numbers = self.numbers()
         if not numbers:
             raise DataLossError(
-                f"{self.path} has no complete backup",
-                hint=f"run `logd backup create {self.path}` again to finish it",
+                f"{self.where} has no complete backup",
+                hint=f"run `logd backup create {self.where}` again to finish it",
             )
         if number is not None and number not in numbers:
-            raise NotFound(f"{self.path} has no backup {number}: see `logd backup list`")
-        found = _read(self._manifest(number or numbers[-1]))
+            raise NotFound(f"{self.where} has no backup {number}: see `logd backup list`")
+        found = self._read(self._manifest(number or numbers[-1]))
         return Backup(
             found["number"],
             bytes.fromhex(found["backup_id"]),
@@ -212,113 +202,93 @@ class Folder:
 
     def commit(self, backup: Backup) -> None:
         """Make the backup complete."""
-        sync_names(self.path / "logs")
-        sync_names(self.path)
         content = backup._asdict() | {
             "backup_id": backup.backup_id.hex(),
             "image": base64.b64encode(encode_image(backup.image)).decode(),
             "logs": {name: log.to_json() for name, log in backup.logs.items()},
         }
-        _write(self._manifest(backup.number), content)
-        (self.path / "unfinished").unlink()
+        if not self.store.put_if_absent(self._manifest(backup.number), _seal(content)):
+            raise LogdError(
+                f"{self.where} has got a backup {backup.number} from another run",
+                hint="run this command again",
+                retriable=True,
+            )
+        self.store.delete([_UNFINISHED])
 
     def prune(self, keep: int | None) -> None:
         """Delete all but the newest `keep` backups, and every chunk that no backup needs."""
-        for number in self.numbers()[:-keep] if keep else ():
-            self._manifest(number).unlink()
-        sync_names(self.path / "backups")
-        needed: dict[str, set[str]] = {}
+        self.store.delete(map(self._manifest, self.numbers()[:-keep] if keep else ()))
+        needed: set[str] = set()
         for number in self.numbers():
-            for name, log in _read(self._manifest(number))["logs"].items():
-                chunks = SavedLog.from_json(log).chunks
-                needed.setdefault(name, {_NEWEST}).update(chunk.name for chunk in chunks)
-        for directory in self.path.glob("logs/*-*/"):
-            if directory.name not in needed:
-                shutil.rmtree(directory)
-                continue
-            for name in _names_in(directory) - needed[directory.name]:
-                (directory / name).unlink()
+            for name, log in self._read(self._manifest(number))["logs"].items():
+                needed.add(f"logs/{name}/{_NEWEST}")
+                needed.update(chunk_key(name, each) for each in SavedLog.from_json(log).chunks)
+        self.store.delete({each.key for each in self.store.list("logs")} - needed)
 
     # --- logs --------------------------------------------------------------------------------
 
     def newest(self, name: str) -> SavedLog | None:
         """What has been copied of a log, also by a backup that was interrupted."""
-        path = self.path / "logs" / name / _NEWEST
-        return SavedLog.from_json(_read(path)) if path.exists() else None
+        found = self._find(f"logs/{name}/{_NEWEST}")
+        return None if found is None else SavedLog.from_json(found)
 
     def note(self, name: str, log: SavedLog) -> None:
-        _write(self._directory(name) / _NEWEST, log.to_json())
+        self.store.put(f"logs/{name}/{_NEWEST}", _seal(log.to_json()))
 
     def new_chunk(self, name: str, base_offset: int) -> ChunkWriter:
-        return ChunkWriter(self._directory(name), base_offset)
+        return ChunkWriter(self.store, name, base_offset)
 
-    def _directory(self, name: str) -> Path:
-        directory = self.path / "logs" / name
-        directory.mkdir(mode=0o700, exist_ok=True)
-        return directory
+    def read(self, name: str, chunk: Chunk) -> bytes:
+        """The bytes of a chunk, checked against its size and hash."""
+        key = chunk_key(name, chunk)
+        if (data := self.store.get(key)) is None:
+            raise self.damaged(key, "is missing")
+        if len(data) != chunk.size:
+            raise self.damaged(key, f"has {len(data)} bytes instead of {chunk.size}")
+        if hashlib.sha256(data).hexdigest() != chunk.sha256:
+            raise self.damaged(key, "does not match its checksum")
+        return data
 
     def check(self, name: str, chunk: Chunk) -> None:
-        _check_chunk(self.path / "logs" / name, chunk)
+        self.read(name, chunk)
 
     def batches(self, name: str, chunks: Iterable[Chunk]) -> Iterator[tuple[BatchHeader, bytes]]:
         for chunk in chunks:
-            with (self.path / "logs" / name / chunk.name).open("rb") as file:
+            with io.BytesIO(self.read(name, chunk)) as file:
                 while head := file.read(BATCH_HEADER_BYTES):
                     header = read_header(head)
                     yield header, head + file.read(header.size - len(head))
 
+    # --- objects -----------------------------------------------------------------------------
 
-def _names_in(directory: Path) -> set[str]:
-    return {each.name for each in directory.iterdir() if not is_system_file(each.name)}
+    def damaged(self, key: str, problem: str) -> DataLossError:
+        return DataLossError(
+            f"the backup is damaged: {self.where}/{key} {problem}",
+            hint="use another copy, or another backup with --number; `logd backup create` makes a "
+            "new one while the cluster runs",
+        )
 
+    def _read(self, key: str) -> Any:
+        if (content := self._find(key)) is None:
+            raise self.damaged(key, "is missing")
+        return content
 
-def _check_chunk(directory: Path, chunk: Chunk) -> None:
-    path = directory / chunk.name
-    if not path.exists():
-        raise _damaged(path, "is missing")
-    if (size := path.stat().st_size) != chunk.size:
-        raise _damaged(path, f"has {size} bytes instead of {chunk.size}")
-    with path.open("rb") as file:
-        if hashlib.file_digest(file, "sha256").hexdigest() != chunk.sha256:
-            raise _damaged(path, "does not match its checksum")
-
-
-def _damaged(path: Path, problem: str) -> DataLossError:
-    return DataLossError(
-        f"the backup is damaged: {path} {problem}",
-        hint="use another copy, or another backup with --number; `logd backup create` makes a new "
-        "one while the cluster runs",
-    )
+    def _find(self, key: str) -> Any:
+        """The content of a sealed object, or None if it is missing."""
+        if (data := self.store.get(key)) is None:
+            return None
+        try:
+            sealed = json.loads(data)
+            if _checksum(sealed["content"]) == sealed["sha256"]:
+                return sealed["content"]
+        except (ValueError, KeyError, TypeError, RecursionError):
+            raise self.damaged(key, "cannot be parsed") from None
+        raise self.damaged(key, "does not match its checksum")
 
 
 def _checksum(content: Any) -> str:
     return hashlib.sha256(json.dumps(content).encode()).hexdigest()
 
 
-def _read(path: Path) -> Any:
-    try:
-        sealed = json.loads(path.read_bytes())
-        if _checksum(sealed["content"]) == sealed["sha256"]:
-            return sealed["content"]
-    except (ValueError, KeyError, TypeError, RecursionError):
-        raise _damaged(path, "cannot be parsed") from None
-    raise _damaged(path, "does not match its checksum")
-
-
-def _write(path: Path, content: Any) -> None:
-    with _create(path.with_name(_PARTIAL)) as file:
-        file.write(json.dumps({"sha256": _checksum(content), "content": content}).encode())
-        _publish(file, path)
-
-
-def _create(path: Path) -> IO[bytes]:
-    return open(path, "wb", opener=lambda name, flags: os.open(name, flags | NO_FOLLOW, 0o600))
-
-
-def _publish(file: IO[bytes], path: Path) -> None:
-    file.flush()
-    sync(file.fileno())
-    forget_pages(file.fileno())
-    file.close()
-    path.with_name(_PARTIAL).replace(path)
-    sync_names(path.parent)
+def _seal(content: Any) -> bytes:
+    return json.dumps({"sha256": _checksum(content), "content": content}).encode()

@@ -24,17 +24,23 @@ T = TypeVar("T")
 
 app = group("Back up a running cluster, and restore it into a new one.", name="backup")
 
-Directory = Annotated[Path, typer.Argument(metavar="DIR", help="The backup directory.")]
+Target = Annotated[
+    str, typer.Argument(metavar="TARGET", help="A directory, or s3://BUCKET/PREFIX.")
+]
+MachineRole = Annotated[
+    bool,
+    typer.Option("--machine-role", help="Reach the bucket with the role of this machine or pod."),
+]
 Number = Annotated[
     int | None,
     typer.Option("--number", min=1, metavar="N", help="Which backup; default: the newest."),
 ]
 _COUNTS = ("topics", "queues", "exchanges", "users", "rules")
 
-CREATE_HELP = """Add a backup of the cluster to DIR. It needs a super user.
+CREATE_HELP = """Add a backup of the cluster to TARGET. It needs a super user.
 
 The backup has everything that was acknowledged before the command began: topics, group offsets,
-jobs with their states, exchanges, users and rules. Only what DIR lacks is copied, so the same
+jobs with their states, exchanges, users and rules. Only what TARGET lacks is copied, so the same
 command also continues after an interruption.
 
 \b
@@ -47,17 +53,17 @@ Examples:
 @app.command("create", cls=Command, help=CREATE_HELP)
 def create(
     ctx: typer.Context,
-    directory: Directory,
+    target: Target,
     keep: Annotated[
         int | None,
         typer.Option("--keep", min=1, metavar="N", help="Keep the newest N backups; default: all."),
     ] = None,
+    machine_role: MachineRole = False,
 ) -> None:
     from logd.cli.backups import creating
-    from logd.cli.backups.folder import Folder
     from logd.reports.times import format_bytes
 
-    invocation, folder = invocation_of(ctx), Folder(directory)
+    invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     with folder.locked(writes=True), _progress(invocation) as progress:
         backup, copied = _run(invocation, lambda calls: creating.create(calls, folder, progress))
         try:
@@ -70,7 +76,7 @@ def create(
     _show(invocation, backup, copied_bytes=copied)
 
 
-RESTORE_HELP = """Fill a new cluster from a backup in DIR. It needs a super user there.
+RESTORE_HELP = """Fill a new cluster from a backup in TARGET. It needs a super user there.
 
 The cluster may have other addresses and another size. It must have no topic, queue or exchange,
 and serves none until the restore is complete. The same command continues after an interruption.
@@ -89,7 +95,7 @@ Examples:
 @app.command("restore", cls=Command, help=RESTORE_HELP)
 def restore(
     ctx: typer.Context,
-    directory: Directory,
+    target: Target,
     number: Number = None,
     replication_factor: Annotated[
         int | None,
@@ -106,11 +112,11 @@ def restore(
         typer.Option("--database", metavar="URL", help="Also fit this database's offsets to it."),
     ] = None,
     schema: Schema = None,
+    machine_role: MachineRole = False,
 ) -> None:
-    from logd.cli.backups.folder import Folder
     from logd.cli.backups.restoring import Restoration
 
-    invocation, folder = invocation_of(ctx), Folder(directory)
+    invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     if schema is not None and database is None:
         invocation.warn_of_unused("--schema", "without --database: no database is rewound")
     opened = nullcontext() if database is None else _database(database, schema)
@@ -169,17 +175,17 @@ Examples:
 
 
 @app.command("verify", cls=Command, help=VERIFY_HELP)
-def verify(ctx: typer.Context, directory: Directory, number: Number = None) -> None:
-    from logd.cli.backups.folder import Folder
-
-    invocation, folder = invocation_of(ctx), Folder(directory)
+def verify(
+    ctx: typer.Context, target: Target, number: Number = None, machine_role: MachineRole = False
+) -> None:
+    invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     with folder.locked(), _progress(invocation) as progress:
         backup = _verified(folder, number, progress)
         progress.say(f"backup {backup.number} is intact")
     _show(invocation, backup)
 
 
-LIST_HELP = """List the complete backups in DIR. It needs no cluster.
+LIST_HELP = """List the complete backups in TARGET. It needs no cluster.
 
 \b
 Examples:
@@ -190,10 +196,8 @@ Examples:
 
 @app.command("ls", cls=Command, help="The same as list.", hidden=True)
 @app.command("list", cls=Command, help=LIST_HELP)
-def list_backups(ctx: typer.Context, directory: Directory) -> None:
-    from logd.cli.backups.folder import Folder
-
-    invocation, folder = invocation_of(ctx), Folder(directory)
+def list_backups(ctx: typer.Context, target: Target, machine_role: MachineRole = False) -> None:
+    invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     folder.cluster_id()
     if folder.is_unfinished:
         invocation.say("a backup is under way or was interrupted, and is not listed")
@@ -218,12 +222,14 @@ Examples:
 
 
 @app.command("show", cls=Command, help=SHOW_HELP)
-def show(ctx: typer.Context, directory: Directory, number: Number = None) -> None:
-    from logd.cli.backups.folder import Folder, log_name
+def show(
+    ctx: typer.Context, target: Target, number: Number = None, machine_role: MachineRole = False
+) -> None:
+    from logd.cli.backups.folder import log_name
     from logd.cli.terminal.output import emit
     from logd.reports.times import format_bytes
 
-    folder = Folder(directory)
+    folder = open_folder(target, machine_role)
     folder.cluster_id()
     backup = folder.load(number)
     queues = backup.image.topology.queues_by_id
@@ -241,6 +247,13 @@ def show(ctx: typer.Context, directory: Directory, number: Number = None) -> Non
         tables=[("", header, [(*row[:-1], format_bytes(row[-1])) for row in rows])],
         names=list(dict.fromkeys(row[0] for row in rows)),
     )
+
+
+def open_folder(target: str, machine_role: bool) -> Folder:
+    from logd.cli.backups.folder import Folder
+    from logd.cli.backups.targets import open_store
+
+    return Folder(open_store(target, machine_role=machine_role))
 
 
 def _verified(folder: Folder, number: int | None, progress: Progress) -> Backup:

@@ -90,10 +90,11 @@ def test_a_backup_passes_over_system_files_and_names_others(tmp_path):
     for name in (".DS_Store", "._x", "Thumbs.db", "Desktop.ini", ".bashrc"):
         (tmp_path / name).touch()
     folder = Folder(tmp_path)
-    with pytest.raises(UsageProblem, match=r"such as '\.bashrc'"):
+    with pytest.raises(UsageProblem, match=r"such as '\.bashrc'"), folder.locked(writes=True):
         folder.begin("c")
     (tmp_path / ".bashrc").unlink()
-    folder.begin("c")
+    with folder.locked(writes=True):
+        folder.begin("c")
     assert folder.cluster_id() == "c"
 
 

@@ -166,7 +166,7 @@ def test_a_backup_is_made_and_verified_and_has_one_writer(windows, node, topic):
 from pathlib import Path
 from logd.cli.backups import restoring
 from logd.cli.backups.folder import Folder
-with Folder(Path("säfe")).locked():
+with Folder(Path("säfe")).locked(writes=True):
     for command in ("verify", "create"):
         child = start("backup", command, "säfe", stdout=PIPE, stderr=PIPE)
         print(b"is using" in child.communicate()[1], child.returncode)

@@ -27,6 +27,10 @@ class Watched(Calls):
         super().__init__(cluster.admin(principal=principal).engine)
         self._before = before or (lambda *_: asyncio.sleep(0))
 
+    async def blocking(self, work, *arguments):
+        """The simulation has no threads."""
+        return work(*arguments)
+
     async def anywhere(self, method, request):
         await self._before(method, request)
         return await super().anywhere(method, request)
@@ -38,6 +42,7 @@ class Watched(Calls):
 
 class Backups:
     def __init__(self, path):
+        self.path = path
         self.folder = Folder(path)
         self.notes = []
 

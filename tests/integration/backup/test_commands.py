@@ -103,12 +103,10 @@ def test_a_directory_with_other_files_is_left_alone(shell, tmp_path):
     assert os.listdir(tmp_path) == ["notes"]
 
 
-def test_one_command_writes_a_directory_or_several_read_it(shell, path):
-    with Folder(path).locked():
+def test_one_command_writes_a_directory_while_others_read_it(shell, path):
+    with Folder(path).locked(writes=True):
         assert "another `logd backup` is using" in refusal(shell, "create", path)[1]
         shell.out("backup", "verify", str(path))
-    with Folder(path).locked(writes=True):
-        assert "another `logd backup` is using" in refusal(shell, "restore", path)[1]
 
 
 @pytest.mark.proof

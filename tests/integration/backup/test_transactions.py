@@ -223,7 +223,7 @@ def test_a_manifest_without_transactions_has_no_field_for_them(backups):
     async def scenario(old):
         await with_an_order(old)
         await backups.create(old)
-        for path in backups.folder.path.glob("**/*.json"):
+        for path in backups.path.glob("**/*.json"):
             assert "has_transactions" not in path.read_text()
             assert "late_markers" not in path.read_text()
 

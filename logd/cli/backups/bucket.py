@@ -1,0 +1,132 @@
+"""A store in an S3 bucket. Only this module needs the extra `s3`."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterable, Iterator
+from datetime import timedelta
+from itertools import islice
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from obstore.exceptions import AlreadyExistsError, BaseError, PreconditionError
+from obstore.store import S3Store
+
+from logd.cli.backups.bucket_errors import error_code, explain, summary
+from logd.cli.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
+from logd.cli.backups.store import Entry
+from logd.cli.backups.threads import on_thread
+from logd.cli.exits import UsageProblem
+from logd.storage.system_files import is_system_file
+
+if TYPE_CHECKING:
+    from obstore import PutMode
+    from obstore.store import ClientConfig
+
+T = TypeVar("T")
+
+#: For one request with its body, unless AWS_TIMEOUT is set.
+_TIMEOUT: Final = "30s"
+#: A failed request is repeated only this soon after its first try.
+_RETRY_TIME: Final = timedelta(seconds=5)
+#: The most keys that S3 lists or deletes in one request.
+_PAGE: Final = 1_000
+
+
+class BucketStore:
+    """A `Store` below a prefix. Get it from `targets.open_store`, which checks the variables."""
+
+    def __init__(self, bucket: str, prefix: str, *, lease_s: float = LEASE_S) -> None:
+        self.where = f"s3://{bucket}/{prefix}".rstrip("/")
+        self._lease_s = lease_s
+        #: Stays after `writing` has ended, and then stops the calls that were left behind.
+        self._lease: Lease | None = None
+        options: ClientConfig = {"timeout": os.environ.get("AWS_TIMEOUT", _TIMEOUT)}
+        if authorities := os.environ.get("AWS_CA_BUNDLE"):
+            options["root_certificate"] = Path(authorities).read_bytes()
+        options["allow_http"] = os.environ.get("AWS_ALLOW_HTTP", "false")  # type: ignore[typeddict-item]
+        try:
+            self._client = S3Store(
+                bucket,
+                prefix=prefix or None,
+                client_options=options,
+                retry_config={"retry_timeout": _RETRY_TIME},
+            )
+        except (BaseError, ValueError) as error:
+            cause = summary(str(error), os.environ)
+            raise UsageProblem(f"one of the AWS_* variables is wrong: {cause}") from None
+
+    @contextlib.contextmanager
+    def writing(self) -> Iterator[None]:
+        lease = Lease(self, self._lease_s)
+        with lease.held():
+            self._lease = lease
+            yield
+
+    def put(self, key: str, data: bytes) -> None:
+        if self._lease:
+            self._lease.check()
+        # A killed upload in parts would leave them behind, unlisted and billed.
+        self._call(lambda: self._client.put(key, data, use_multipart=False))
+
+    def put_if_absent(self, key: str, data: bytes) -> bool:
+        if self._lease:
+            self._lease.confirm()
+        # A put whose answer is lost is repeated, and then conflicts with itself.
+        return self.swap(key, data, None) is not None or self.get(key) == data
+
+    def swap(self, key: str, data: bytes, tag: str | None) -> str | None:
+        def request() -> str | None:
+            mode: PutMode = "create" if tag is None else {"e_tag": tag}
+            try:
+                return self._client.put(key, data, mode=mode, use_multipart=False)["e_tag"]
+            except (AlreadyExistsError, PreconditionError):
+                return None
+
+        return self._call(request)
+
+    def get(self, key: str) -> bytes | None:
+        return found.data if (found := self.read(key)) else None
+
+    def read(self, key: str) -> Version | None:
+        def request() -> Version | None:
+            try:
+                answer = self._client.get(key)
+            except FileNotFoundError as error:
+                if error_code(str(error)) != "NoSuchKey":
+                    raise
+                return None
+            tag, modified = answer.meta["e_tag"], answer.meta["last_modified"]
+            return Version(bytes(answer.bytes()), tag or "", modified.timestamp())
+
+        return self._call(request)
+
+    def names(self) -> set[str]:
+        found = self._call(self._client.list_with_delimiter)
+        names = {*found["common_prefixes"], *(each["path"] for each in found["objects"])}
+        # A console's "create folder" makes an object with the name of the prefix itself.
+        return {name for name in names - {LEASE_FOLDER, ""} if not is_system_file(name)}
+
+    def list(self, prefix: str = "") -> list[Entry]:
+        return self._call(
+            lambda: [
+                Entry(each["path"], each["size"], round(each["last_modified"].timestamp() * 1000))
+                for page in self._client.list(prefix or None, chunk_size=_PAGE)
+                for each in page
+            ]
+        )
+
+    def delete(self, keys: Iterable[str]) -> None:
+        waiting = iter(keys)
+        while page := tuple(islice(waiting, _PAGE)):
+            if self._lease:
+                self._lease.confirm()
+            self._call(lambda: self._client.delete(page))
+
+    def _call(self, request: Callable[[], T]) -> T:
+        """Make the request on a thread of its own, because no signal interrupts obstore."""
+        outcome = on_thread(request)
+        if error := outcome.exception():
+            raise explain(str(error), self.where, os.environ)
+        return outcome.result()

@@ -1,0 +1,130 @@
+"""S3 servers with made-up keys, in a network namespace that has only loopback.
+
+An S3 client without keys dials a cloud's metadata address, so no test creates one elsewhere. The
+calling thread enters the namespace, and with it the threads and processes that it starts: start
+nodes and clients after the server. obstore's threads stay where they began, so a process has one
+namespace for all its tests.
+"""
+
+import contextlib
+import ctypes
+import functools
+import os
+import signal
+import socket
+import subprocess
+from unittest import mock
+
+import pytest
+from logd_wire.errors import LogdError
+
+from logd.cli.backups.bucket import BucketStore
+from tests.support.needs import need, need_linux, need_program
+from tests.support.quorum import wait_for
+
+BUCKET, KEY, SECRET = "logd", "madeupkey", "madeupsecret"
+_CLONE_NEWNET = 0x40000000
+_OWN_NAMESPACE = "/proc/thread-self/ns/net"
+
+
+def _libc(name, *arguments):
+    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments):
+        raise OSError(ctypes.get_errno(), f"{name}: {os.strerror(ctypes.get_errno())}")
+
+
+@functools.cache
+def _namespace():
+    ip = need_program("ip", "iproute2")
+    _libc("unshare", _CLONE_NEWNET)
+    subprocess.run([ip, "link", "set", "lo", "up"], check=True)
+    return os.open(_OWN_NAMESPACE, os.O_RDONLY)
+
+
+@contextlib.contextmanager
+def loopback_only():
+    need_linux("network namespaces")
+    need(os.geteuid() == 0, "network namespaces need root")
+    with open(_OWN_NAMESPACE) as before:
+        try:
+            _libc("setns", _namespace(), _CLONE_NEWNET)
+            yield
+        finally:
+            _libc("setns", before.fileno(), _CLONE_NEWNET)
+
+
+def variables(port):
+    """What a client of the server on this port needs."""
+    return {
+        "AWS_ACCESS_KEY_ID": KEY,
+        "AWS_SECRET_ACCESS_KEY": SECRET,
+        "AWS_REGION": "us-east-1",
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
+        "AWS_ALLOW_HTTP": "true",
+        "no_proxy": "127.0.0.1",
+        "NO_PROXY": "127.0.0.1",
+    }
+
+
+def store_at(env, prefix, bucket=BUCKET, **options):
+    """A client that sees no variables but `env`."""
+    with mock.patch.dict(os.environ, env, clear=True):
+        return BucketStore(bucket, prefix, **options)
+
+
+class Minio:
+    """A running server with one bucket. `env` has the variables for a command."""
+
+    def __init__(self, process, port):
+        self.process = process
+        self.env = variables(port)
+
+    def url(self, prefix="backups"):
+        return f"s3://{BUCKET}/{prefix}"
+
+    def store(self, prefix="backups", **options):
+        return store_at(self.env, prefix, **options)
+
+    @contextlib.contextmanager
+    def stalled(self):
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
+    def is_ready(self):
+        assert self.process.poll() is None, "the server has ended: see the file `log` in its folder"
+        with contextlib.suppress(LogdError):
+            return self.store().list() == []
+
+
+@contextlib.contextmanager
+def _serving(folder, command, env):
+    """The command ends with the option that takes its address."""
+    (folder / "data" / BUCKET).mkdir(parents=True)
+    with loopback_only(), (folder / "log").open("wb") as log:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        words = [*command, f"127.0.0.1:{port}", str(folder / "data")]
+        env = env | {"HOME": str(folder), "PATH": os.defpath}
+        with subprocess.Popen(words, env=env, stdout=log, stderr=log) as process:
+            try:
+                server = Minio(process, port)
+                wait_for("the S3 server answers", server.is_ready)
+                yield server
+            finally:
+                process.kill()
+
+
+def minio(folder):
+    program = need_program("minio", "minio-server from conda-forge")
+    env = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET}
+    env |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
+    return _serving(folder, [program, "server", "--quiet", "--address"], env)
+
+
+@pytest.fixture
+def s3(tmp_path_factory):
+    with minio(tmp_path_factory.mktemp("minio")) as server:
+        yield server
