@@ -241,3 +241,13 @@ def test_consumers_or_workers_fall_behind(operator):
     assert "lag\t2" in operator.step()
     assert "waiting" in operator.step().lower()
     operator.step()
+
+
+@pytest.mark.usefixtures("node")
+def test_the_newest_backup_is_old(operator, tmp_path):
+    operator.commands = [re.sub(r"\S*/backups", str(tmp_path), each) for each in operator.commands]
+    backup_id = operator.aside(f"backup create {tmp_path}/logd").split()[-1]
+    assert backup_id in operator.step()
+    operator.step()
+    operator.step()
+    assert "orders" in operator.aside(f"backup show {tmp_path}/spare")
