@@ -127,11 +127,15 @@ class Calls:
             try:
                 return await call(pause_ms > 0)
             except LogdError as error:
-                may_pass = error.retriable or error.code in _UNANSWERED
-                if not may_pass or self.clock.monotonic_ms() >= deadline_ms:
+                if not may_pass(error) or self.clock.monotonic_ms() >= deadline_ms:
                     raise
             pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
             await self.clock.sleep_ms(pause_ms)
+
+
+def may_pass(error: LogdError) -> bool:
+    """Whether the same call can succeed later."""
+    return error.retriable or error.code in _UNANSWERED
 
 
 async def in_parallel(

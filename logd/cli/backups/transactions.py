@@ -40,6 +40,7 @@ async def wait_for_commits(calls: Calls) -> None:
                 if awaited
                 else "a coordinator of transactions is missing",
                 hint="see `logd cluster health`, then run this command again to continue",
+                retriable=True,
             )
         pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
         await calls.clock.sleep_ms(pause_ms)

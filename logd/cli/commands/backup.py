@@ -11,10 +11,11 @@ import typer
 from logd_wire.errors import DataLossError
 
 from logd.cli.commands.outbox import Schema
-from logd.cli.exits import NotFound
+from logd.cli.exits import NotFound, UsageProblem
 from logd.cli.options import Command, Invocation, group, invocation_of
 
 if TYPE_CHECKING:
+    from logd_client import Admin
     from logd_client.sql import Database
 
     from logd.cli.backups.calls import Calls, Progress
@@ -43,8 +44,12 @@ The backup has everything that was acknowledged before the command began: topics
 jobs with their states, exchanges, users and rules. Only what TARGET lacks is copied, so the same
 command also continues after an interruption.
 
+With --every it runs until Ctrl-C or SIGTERM, and waits for a cluster or a bucket that is down. It
+ends at a mistake that no retry mends, such as a wrong key.
+
 \b
 Examples:
+  logd backup create s3://backups/logd --every 60s --admin 127.0.0.1:7180
   logd backup create /backups/logd
   logd backup create /backups/logd --keep 7    and delete all but the newest seven
 """
@@ -58,14 +63,24 @@ def create(
         int | None,
         typer.Option("--keep", min=1, metavar="N", help="Keep the newest N backups; default: all."),
     ] = None,
+    every: Annotated[
+        str | None,
+        typer.Option("--every", metavar="DURATION", help="Repeat at this interval, such as 60s."),
+    ] = None,
+    address: Annotated[
+        str,
+        typer.Option("--admin", metavar="HOST:PORT", help="Serve /healthz, /readyz and /metrics."),
+    ] = "",
     machine_role: MachineRole = False,
 ) -> None:
     from logd.cli.backups import creating
+    from logd.cli.connection.connect import open_admin
     from logd.reports.times import format_bytes
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
-    with folder.locked(writes=True), _progress(invocation) as progress:
-        backup, copied = _run(invocation, lambda calls: creating.create(calls, folder, progress))
+
+    def back_up(admin: Admin, progress: Progress) -> creating.Created:
+        backup, copied = _run_with(admin, lambda calls: creating.create(calls, folder, progress))
         try:
             folder.prune(keep)
         except DataLossError as error:
@@ -73,7 +88,22 @@ def create(
                 f"no records are deleted, as an earlier manifest is unreadable: {error.message}"
             )
         progress.say(f"backup {backup.number} is complete and verified: {format_bytes(copied)} new")
-    _show(invocation, backup, copied_bytes=copied)
+        return creating.Created(backup, copied)
+
+    if every is not None:
+        from logd.cli.backups.service import serve
+
+        serve(invocation, folder, back_up, every, address.strip())
+        return
+    if address.strip():
+        raise UsageProblem("--admin serves a continuous backup: add --every, or leave it out")
+    with (
+        open_admin(invocation) as admin,
+        folder.locked(writes=True),
+        _progress(invocation) as progress,
+    ):
+        created = back_up(admin, progress)
+    _show(invocation, created.backup, copied_bytes=created.copied_bytes)
 
 
 RESTORE_HELP = """Fill a new cluster from a backup in TARGET. It needs a super user there.
@@ -284,12 +314,17 @@ def _progress(invocation: Invocation) -> Iterator[Progress]:
 
 
 def _run(invocation: Invocation, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
-    from logd.cli.backups.calls import Calls
     from logd.cli.connection.connect import open_admin
 
     with open_admin(invocation) as admin:
-        life = admin._life
-        return life.run(work(Calls(life.use())), "backup")
+        return _run_with(admin, work)
+
+
+def _run_with(admin: Admin, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
+    from logd.cli.backups.calls import Calls
+
+    life = admin._life
+    return life.run(work(Calls(life.use())), "backup")
 
 
 def _summary(backup: Backup) -> dict[str, Any]:

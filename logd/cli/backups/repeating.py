@@ -1,0 +1,86 @@
+"""Takes a backup at an interval, through outages of the cluster and of the target."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import logging
+import time
+from collections.abc import Callable
+from typing import Final
+
+from logd_wire.errors import BootstrapError, DataLossError, LogdError
+
+from logd.cli.backups.calls import may_pass
+from logd.cli.backups.creating import Created
+from logd.cli.backups.folder import Backup, Folder
+from logd.cli.exits import one_line
+
+logger = logging.getLogger("logd.backup")
+
+_RETRY_SECONDS_MAX: Final = 15.0
+#: Other errors of a directory, such as a full disk or a lost mount, are outages.
+_WRONG_PATH: Final = frozenset(
+    {errno.EACCES, errno.EPERM, errno.EROFS, errno.EEXIST, errno.ENOTDIR, errno.EISDIR}
+    | {errno.ENOENT, errno.ELOOP, errno.ENAMETOOLONG}
+)
+
+
+class ContinuousBackup:
+    """The loop of `logd backup create --every`. Other threads may read its attributes."""
+
+    def __init__(
+        self, folder: Folder, back_up: Callable[[], Created], every_seconds: float
+    ) -> None:
+        self.folder = folder
+        self._back_up = back_up
+        self.every_seconds = every_seconds
+        #: The target's newest complete backup, which an earlier process may have made.
+        self.newest: Backup | None = None
+        self.completed = self.failed = self.copied_bytes = 0
+        self.is_failing = False
+        #: How long the last complete run took.
+        self.run_seconds = 0.0
+
+    def run(
+        self, wait: Callable[[float], bool], now_seconds: Callable[[], float] = time.monotonic
+    ) -> None:
+        """Back up until `wait(seconds)` returns true. Raises an error that no retry mends."""
+        pause, retry, is_locked = 0.0, 0.5, False
+        with contextlib.ExitStack() as stack:
+            while not wait(pause):
+                try:
+                    if not is_locked:
+                        stack.enter_context(self.folder.locked(writes=True))
+                        is_locked = True
+                    began = now_seconds()
+                    self._run_once()
+                except (LogdError, OSError) as error:
+                    if not self._is_outage(error):
+                        raise
+                    self.failed += 1
+                    self.is_failing = True
+                    pause = retry = min(2 * retry, _RETRY_SECONDS_MAX, self.every_seconds)
+                    logger.warning("the run failed; next try in %g s: %s", pause, one_line(error))
+                else:
+                    self.run_seconds = now_seconds() - began
+                    pause, retry = max(self.every_seconds - self.run_seconds, 0), 0.5
+
+    def _run_once(self) -> None:
+        if self.newest is None:
+            # The age must be right after a restart, also while the cluster is down.
+            with contextlib.suppress(DataLossError):
+                self.newest = self.folder.load()
+        created = self._back_up()
+        self.newest, self.is_failing = created.backup, False
+        self.copied_bytes += created.copied_bytes
+        self.completed += 1
+
+    def _is_outage(self, error: LogdError | OSError) -> bool:
+        if not isinstance(error, LogdError):
+            return error.errno not in _WRONG_PATH
+        # Only a failure of TLS comes without a hint. If this command's certificates have worked
+        # before, the fault is on the nodes' side.
+        if isinstance(error, BootstrapError) and not error.hint:
+            return self.completed > 0
+        return may_pass(error)
