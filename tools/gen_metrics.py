@@ -80,10 +80,18 @@ prometheus-client adds `process_*` and `python_gc_*`. Of the first, macOS has on
 
 ## Alerts
 
-List the three rule files under `rule_files`, and scrape each cluster as one job whose name begins
+List the four rule files under `rule_files`, and scrape each cluster as one job whose name begins
 with `logd` ([example](../operating/deploying.md#monitor)). The rules for queues and transactions
 add up all clusters that a Prometheus scrapes. The annotation `runbook` names the place in
 [the runbook](../operating/runbook.md) that has the cure.
+
+[backup-alerts.yml](../../cluster/backup-alerts.yml), on the metrics of a
+[continuous backup](../operating/backups.md#monitor-it):
+
+| Alert | Severity | When | For |
+| --- | --- | --- | --- |
+| `LogdBackupIsOld` | critical | the newest backup is older than two intervals and 5 minutes | 5m |
+| `LogdBackupIsDown` | warning | a target of the job `backup-logd` does not answer | 5m |
 
 [cluster-alerts.yml](../../cluster/cluster-alerts.yml):
 

@@ -69,7 +69,7 @@ def _interval_seconds(text: str) -> float:
 
 
 def _run_until(is_stopped: Callable[[], bool], backups: ContinuousBackup) -> None:
-    """The loop gets a thread, because no signal interrupts a call to a stalled bucket."""
+    """The loop gets a thread, because no signal interrupts a call to a hung disk."""
     stopping = threading.Event()
     with futures.ThreadPoolExecutor(1, "logd backup") as thread:
         running = thread.submit(backups.run, stopping.wait)

@@ -30,6 +30,8 @@ OBJECTS = {
 }
 NODES = OBJECTS["StatefulSet", "logd"]["spec"]
 CONSOLE = OBJECTS["Deployment", "logd-console"]["spec"]
+#: A service and a deployment, which the kustomization leaves out.
+BACKUP = list(yaml.safe_load_all((FOLDER / "backup.yaml").read_text()))
 IDS = range(NODES["ordinals"]["start"], NODES["ordinals"]["start"] + NODES["replicas"])
 DOMAIN = f"{NODES['serviceName']}.{NAMESPACE}.svc"
 #: The service `logd` leads to any node.

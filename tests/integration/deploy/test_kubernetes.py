@@ -16,6 +16,7 @@ from logd_client import Admin, Producer
 
 from tests.integration.cli.conftest import Shell
 from tests.integration.deploy.manifests import (
+    BACKUP,
     CONSOLE,
     DOMAIN,
     FOLDER,
@@ -41,8 +42,8 @@ def commands(heading):
 @pytest.mark.parametrize("version", ["1.28", "1.37"])
 def test_the_manifests_fit_the_schemas(version):
     files = {path.name for path in FOLDER.iterdir()}
-    assert files == {"kustomization.yaml", *KUSTOMIZATION["resources"]}
-    for each in OBJECTS.values():
+    assert files == {"kustomization.yaml", "backup.yaml", *KUSTOMIZATION["resources"]}
+    for each in (*OBJECTS.values(), *BACKUP):
         assert kubernetes_validate.validate(each, version, strict=True) == version
 
 

@@ -8,6 +8,9 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from logd.cli.backups.folder import Folder
+from logd.cli.backups.port import BackupEndpoints
+from logd.cli.backups.repeating import ContinuousBackup
 from logd.http.exposition import process_metrics, render
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
@@ -31,6 +34,8 @@ for _metric in METRICS.values():
         SERIES[f"{_metric.name}_bucket"] = (*_metric.labels, "le")
     else:
         SERIES[_metric.name] = _metric.labels
+for _family in BackupEndpoints(ContinuousBackup(Folder(ROOT), None, 60)).collect():
+    SERIES |= {sample.name: tuple(sample.labels) for sample in _family.samples}
 
 _GROUPING = r"\b(?:by|without|on|ignoring) ?\((.*?)\)"
 

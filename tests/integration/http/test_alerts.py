@@ -26,6 +26,7 @@ RULES = {
 _ONE, _TWO = 'job="logd",instance="one"', 'job="logd",instance="two"'
 _JOB, _NODE = {"job": "logd"}, {"job": "logd", "instance": "two"}
 _WELL = {f"logd_node_up{{{_ONE}}}": "1x60"}
+_TARGET = {"target": "s3://b/p"}
 _QUEUE = 'queue="emails"'
 
 
@@ -37,9 +38,28 @@ def _of_two(**values: str) -> dict[str, str]:
     return {f"logd_{name}{{{_TWO}}}": text for name, text in values.items()}
 
 
+def _of_backup(newest: str, interval: str) -> dict[str, str]:
+    return {
+        'logd_backup_newest_timestamp_seconds{target="s3://b/p"}': newest,
+        'logd_backup_interval_seconds{target="s3://b/p"}': interval,
+    }
+
+
 #: The alert; series with a sample a minute; the minute in which it fires, and not before; its
 #: labels; and the value in its summary.
 FAULTS = [
+    # Runs fail; the command has ended; it has restarted without its bucket; it runs hourly.
+    ("LogdBackupIsOld", _of_backup("0+60x10 600x20", "60x30"), 23, _TARGET, ""),
+    ("LogdBackupIsOld", _of_backup("0+60x10 stale", "60x10 stale"), 23, _TARGET, ""),
+    ("LogdBackupIsOld", _of_backup("0+60x10 0x20", "60x30"), 23, _TARGET, ""),
+    ("LogdBackupIsOld", _of_backup("0x140", "3600x140"), 131, _TARGET, ""),
+    (
+        "LogdBackupIsDown",
+        {'up{job="backup-logd",instance="b"}': "0x9", f"up{{{_TWO}}}": "0x9"},
+        5,
+        {"job": "backup-logd", "instance": "b"},
+        "",
+    ),
     ("LogdNodeIsNotReady", _of_two(node_up="1x4 0 1x4 0x9"), 13, _NODE, ""),
     ("LogdNodeIsNotReady", _WELL | _of_two(node_up="1x10 stale"), 13, _NODE, ""),
     ("LogdNodeIsNotReady", _WELL | {f"up{{{_TWO}}}": "_x11 0x9"}, 13, _NODE, ""),
