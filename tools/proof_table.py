@@ -287,6 +287,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/acceptance/test_backups.py", "tests/integration/backup"),
     ),
     Proof(
+        "continuous-backup",
+        "three secured nodes under load, a backup every 10 s, 20 kills of it and 5 stalls of its "
+        "bucket: the bucket alone restores all that was acknowledged before the last backup began",
+        tests("tests/acceptance/test_continuous_backup.py"),
+    ),
+    Proof(
         "growth",
         "one node grows to three and to five under load, with one command each: nothing is lost "
         "or doubled, leaders are within 1.2 times the mean, and a producer's p99 within 3 times",

@@ -24,9 +24,15 @@ class Jobs:
         self.journal = cluster.folder / "worker.journal"
         self.journal.touch()
         self.mails, self.flows, self.looks = 0, 0, []
+        #: So many of the newest mails are surely kept, even if they are done.
+        self.kept = 100
         for name, partitions in (("mails", 3), ("reports", 1)):
             admin.create_topic(name, partitions=partitions, config={"queue": "true", **RETENTION})
         self.senders, self.receivers = [self.send], []
+
+    def keep_all(self):
+        self.kept = 100_000
+        self.admin.alter_topic_config("mails", {"queue.keep_done": str(self.kept)})
 
     @contextmanager
     def worker(self):
@@ -84,6 +90,18 @@ class Jobs:
             "ticks with one job": len(ticks),
             "ticks without a leader": len(leaderless),
         }
+
+    def acknowledged(self):
+        return self.mails
+
+    def check_restored(self, cluster, mails):
+        wanted = {f"m{n}": {"number": n} for n in range(mails)[-self.kept :]}
+        with App(**cluster.login()) as app:
+            queue = app.queue("mails")
+            done = {job.id: job for job in queue.jobs("done", limit=None)}
+            assert {key: (done.get(key) or queue.get(key)).data for key in wanted} == wanted
+            assert len(app.queue("reports").schedules()) == 1
+        return {"jobs restored": len(wanted)}
 
 
 def children_of(flow):

@@ -1,6 +1,8 @@
 """The soak's topics: one under retention, its copy by transactions, and a compacted one."""
 
+import itertools
 import random
+from collections import defaultdict
 from contextlib import closing
 
 import confluent_kafka
@@ -11,6 +13,7 @@ from tests.support.load import read_all, value_of
 from tests.support.quorum import wait_for
 
 PARTITIONS = 3
+CHANGES = 50
 
 
 def number_of(value):
@@ -37,6 +40,8 @@ class Orders:
         self.audited = [0] * PARTITIONS
         #: The offset of each copy in `invoices`, by the partition and offset of its order.
         self.copies = [[] for _ in range(PARTITIONS)]
+        #: Where retention had moved the start of each (topic, partition) by the last check.
+        self.starts = defaultdict(int)
         for topic in ("orders", "invoices"):
             admin.create_topic(topic, partitions=PARTITIONS, config=RETENTION)
         self.senders, self.receivers = [self.produce], [self.copy, self.read_copies]
@@ -92,10 +97,48 @@ class Orders:
     def check(self):
         self.audit()
         wait_for("each order has its copy", lambda: set(map(len, self.copies)) == {self.end})
-        partitions = self.admin.describe_topic("orders").partitions
+        for topic in self.admin.describe_topics(["orders", "invoices"]):
+            self.starts |= {(topic.name, at.partition): at.start_offset for at in topic.partitions}
         return {
             "records acknowledged, read again, and copied once": self.end * PARTITIONS,
-            "records removed by retention": sum(each.start_offset for each in partitions),
+            "records removed by retention": sum(
+                self.starts["orders", n] for n in range(PARTITIONS)
+            ),
+        }
+
+    def acknowledged(self):
+        return self.end, [len(each) for each in self.copies]
+
+    def check_restored(self, cluster, acknowledged):
+        end, copied = acknowledged
+        positions = cluster.ask(lambda admin: admin.group_offsets("billing"))
+        counts = {"orders restored": 0, "invoices restored": 0}
+        for topic in ("orders", "invoices"):
+            for partition, records in enumerate(stored(cluster, topic)):
+                found = {each.offset: number_of(each.value) for each in records}
+                copies = self.copies[partition][: copied[partition]]
+                wanted = {
+                    offset: place * PARTITIONS + partition
+                    for place, offset in enumerate(range(end) if topic == "orders" else copies)
+                    if offset >= self.starts[topic, partition]
+                }
+                assert not wanted.items() - found.items()
+                numbers = list(found.values())
+                assert numbers == list(range(numbers[0], numbers[-1] + 1, PARTITIONS))
+                assert (
+                    len(copies) <= positions["orders", partition] <= numbers[-1] // PARTITIONS + 1
+                )
+                counts[f"{topic} restored"] += len(wanted)
+        return counts
+
+
+def price_changes():
+    """The keys that each turn sets or deletes."""
+    rng = random.Random(1)
+    for turn in itertools.count():
+        yield {
+            b"%d" % key: value_of(key, turn) if rng.random() < 0.9 else None
+            for key in rng.sample(range(5_000), CHANGES)
         }
 
 
@@ -108,13 +151,8 @@ class Prices:
         self.senders, self.receivers = [self.produce], []
 
     def produce(self, turns):
-        rng = random.Random(1)
         with Producer(compression_type="zstd", **self.cluster.login()) as producer:
-            for turn in turns(1, steady=True):
-                changes = {
-                    b"%d" % key: value_of(key, turn) if rng.random() < 0.9 else None
-                    for key in rng.sample(range(5_000), 50)
-                }
+            for turn, changes in zip(turns(1, steady=True), price_changes(), strict=False):
                 sent = [producer.send("prices", value, key=key) for key, value in changes.items()]
                 self.sent += len([each.result() for each in sent])
                 self.latest |= changes
@@ -129,3 +167,16 @@ class Prices:
             "changes of keys acknowledged": self.sent,
             "records removed by compaction": self.sent - len(records),
         }
+
+    def acknowledged(self):
+        return self.sent // CHANGES
+
+    def check_restored(self, cluster, turns):
+        """Each key has its value after so many turns, or a later one."""
+        allowed = defaultdict(lambda: {None})
+        for turn, changes in enumerate(itertools.islice(price_changes(), self.acknowledged())):
+            for key, value in changes.items():
+                allowed[key] = {value} if turn < turns else allowed[key] | {value}
+        found = {each.key: each.value for part in stored(cluster, "prices") for each in part}
+        assert [key for key in {*allowed, *found} if found.get(key) not in allowed[key]] == []
+        return {"changes of keys restored": turns * CHANGES}
