@@ -87,6 +87,7 @@ nav:
       - operating/faults.md
       - operating/mistakes.md
       - operating/backups.md
+      - operating/buckets.md
       - operating/policies.md
       - operating/definitions.md
       - operating/recovery.md

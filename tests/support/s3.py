@@ -16,7 +16,6 @@ import subprocess
 from unittest import mock
 
 import pytest
-from logd_wire.errors import LogdError
 
 from logd.cli.backups.bucket import BucketStore
 from tests.support.needs import need, need_linux, need_program
@@ -44,7 +43,10 @@ def _namespace():
 def loopback_only():
     need_linux("network namespaces")
     need(os.geteuid() == 0, "network namespaces need root")
-    with open(_OWN_NAMESPACE) as before:
+    # A developer's own keys and servers stay out of the tests.
+    with open(_OWN_NAMESPACE) as before, pytest.MonkeyPatch.context() as patch:
+        for name in [name for name in os.environ if name.startswith("AWS_")]:
+            patch.delenv(name)
         try:
             _libc("setns", _namespace(), _CLONE_NEWNET)
             yield
@@ -65,13 +67,13 @@ def variables(port):
     }
 
 
-def store_at(env, prefix, bucket=BUCKET, **options):
+def store_at(env, prefix, **options):
     """A client that sees no variables but `env`."""
     with mock.patch.dict(os.environ, env, clear=True):
-        return BucketStore(bucket, prefix, **options)
+        return BucketStore(BUCKET, prefix, allow_http=True, **options)
 
 
-class Minio:
+class Server:
     """A running server with one bucket. `env` has the variables for a command."""
 
     def __init__(self, process, port):
@@ -95,8 +97,7 @@ class Minio:
 
     def is_ready(self):
         assert self.process.poll() is None, "the server has ended: see the file `log` in its folder"
-        with contextlib.suppress(LogdError):
-            return self.store().list() == []
+        return self.store().list() == []
 
 
 @contextlib.contextmanager
@@ -110,7 +111,7 @@ def _serving(folder, command, env):
         env = env | {"HOME": str(folder), "PATH": os.defpath}
         with subprocess.Popen(words, env=env, stdout=log, stderr=log) as process:
             try:
-                server = Minio(process, port)
+                server = Server(process, port)
                 wait_for("the S3 server answers", server.is_ready)
                 yield server
             finally:
@@ -122,6 +123,12 @@ def minio(folder):
     env = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET}
     env |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
     return _serving(folder, [program, "server", "--quiet", "--address"], env)
+
+
+def rclone(folder):
+    """A server that ignores the conditions of puts."""
+    program = need_program("rclone")
+    return _serving(folder, [program, "serve", "s3", "--auth-key", f"{KEY},{SECRET}", "--addr"], {})
 
 
 @pytest.fixture

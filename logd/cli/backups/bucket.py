@@ -37,15 +37,19 @@ _PAGE: Final = 1_000
 class BucketStore:
     """A `Store` below a prefix. Get it from `targets.open_store`, which checks the variables."""
 
-    def __init__(self, bucket: str, prefix: str, *, lease_s: float = LEASE_S) -> None:
+    def __init__(
+        self, bucket: str, prefix: str, *, allow_http: bool, lease_s: float = LEASE_S
+    ) -> None:
         self.where = f"s3://{bucket}/{prefix}".rstrip("/")
         self._lease_s = lease_s
         #: Stays after `writing` has ended, and then stops the calls that were left behind.
         self._lease: Lease | None = None
-        options: ClientConfig = {"timeout": os.environ.get("AWS_TIMEOUT", _TIMEOUT)}
+        options: ClientConfig = {
+            "timeout": os.environ.get("AWS_TIMEOUT", _TIMEOUT),
+            "allow_http": allow_http,
+        }
         if authorities := os.environ.get("AWS_CA_BUNDLE"):
             options["root_certificate"] = Path(authorities).read_bytes()
-        options["allow_http"] = os.environ.get("AWS_ALLOW_HTTP", "false")  # type: ignore[typeddict-item]
         try:
             self._client = S3Store(
                 bucket,
@@ -54,6 +58,10 @@ class BucketStore:
                 retry_config={"retry_timeout": _RETRY_TIME},
             )
         except (BaseError, ValueError) as error:
+            if "No CA certificates" in str(error):
+                raise UsageProblem(
+                    "this machine trusts no authority: install ca-certificates or set AWS_CA_BUNDLE"
+                ) from None
             cause = summary(str(error), os.environ)
             raise UsageProblem(f"one of the AWS_* variables is wrong: {cause}") from None
 

@@ -30,7 +30,7 @@ def explain(text: str, where: str, environ: Mapping[str, str]) -> LogdError:
             f"the bucket of {where} does not exist",
             hint="create it, or check its name and AWS_ENDPOINT_URL",
         )
-    if code in _KEY_CODES or status == 401:
+    if code.startswith(_KEY_CODES) or status == 401:
         return AuthError(
             f"the server of {where} refuses the keys: {answer}",
             hint="check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
@@ -67,6 +67,8 @@ def _unanswered(text: str, where: str, environ: Mapping[str, str]) -> LogdError:
             hint="run the command again to continue; on a slow link, raise AWS_TIMEOUT",
             retriable=True,
         )
+    if re.search("Header missing|invalid list response", text):
+        return LogdError(f"what answers for {where} is no S3 server", hint="check AWS_ENDPOINT_URL")
     cause = re.search(r'(?:message|error): "(.*)"', text)
     return LogdError(
         f"{where} cannot be reached: {summary(cause[1] if cause else text, environ)}",

@@ -126,8 +126,7 @@ class DirectoryStore:
         entries = []
         for child in _children(self._path / prefix):
             key = f"{prefix.rstrip('/')}/{child.name}".lstrip("/")
-            # A link is not followed, so that pruning stays inside the directory.
-            if child.is_dir(follow_symlinks=False):
+            if child.is_dir():
                 entries += self.list(key)
             elif child.is_file():
                 with contextlib.suppress(FileNotFoundError):

@@ -9,15 +9,19 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from logd_wire.installing import install_command
+
 from logd.cli.backups.store import DirectoryStore, Store
 from logd.cli.exits import UsageProblem
 
 _KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 _ENDPOINTS: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
-_IN_HEADERS: Final = (*_KEYS, "AWS_SESSION_TOKEN", "AWS_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION")
+_IN_HEADERS: Final = (*_KEYS, "AWS_SESSION_TOKEN", "AWS_TOKEN")
 #: A scheme of one letter is a drive of Windows.
 _URL: Final = re.compile(r"([a-z][a-z0-9+.-]+)://(.*)", re.IGNORECASE | re.DOTALL)
-_ENDPOINT: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:]+\])(:\d{1,5})?(/[\w./-]*)?", re.A)
+_ENDPOINT: Final = re.compile(
+    r"https?://([\w.-]+|\[[0-9a-fA-F:]+\])(?::(\d{1,5}))?(/[\w./-]*)?", re.A
+)
 
 
 class Location(NamedTuple):
@@ -37,10 +41,10 @@ def open_store(target: str, *, machine_role: bool = False) -> Store:
         del os.environ[name]
     check_variables(os.environ, machine_role=machine_role)
     if importlib.util.find_spec("obstore") is None:
-        raise UsageProblem("a bucket needs logd's extra `s3`: run `pip install '.[s3]'` in a clone")
+        raise UsageProblem(f"a bucket needs logd's extra `s3`: run `{install_command('obstore')}`")
     from logd.cli.backups.bucket import BucketStore
 
-    return BucketStore(*location)
+    return BucketStore(*location, allow_http=_allows_http(os.environ))
 
 
 def parse_target(target: str) -> Location | None:
@@ -73,9 +77,21 @@ def check_variables(environ: Mapping[str, str], *, machine_role: bool) -> None:
     for name in _IN_HEADERS:
         if not environ.get(name, "").isprintable():
             raise UsageProblem(f"{name} contains a line break or control character: remove it")
+    _check_server(environ)
+
+
+def _check_server(environ: Mapping[str, str]) -> None:
+    """obstore panics at a malformed URL, and the region is part of Amazon's."""
+    for name in ("AWS_REGION", "AWS_DEFAULT_REGION"):
+        if not re.fullmatch(r"[A-Za-z0-9._-]*", environ.get(name, "")):
+            raise UsageProblem(f"{name} must be a name such as eu-west-1")
     if chosen := next((name for name in _ENDPOINTS if environ.get(name)), None):
-        if not _ENDPOINT.fullmatch(environ[chosen]):
+        url = _ENDPOINT.fullmatch(environ[chosen])
+        if url is None or int(url[2] or 0) > 65_535:
             raise UsageProblem(f"{chosen} must be a URL such as https://HOST:PORT, without keys")
-        allows_http = environ.get("AWS_ALLOW_HTTP", "").lower() in ("1", "true", "on", "yes", "y")
-        if environ[chosen].startswith("http:") and not allows_http:
+        if url[0].startswith("http:") and not _allows_http(environ):
             raise UsageProblem(f"{chosen} is not encrypted: use https, or set AWS_ALLOW_HTTP=true")
+
+
+def _allows_http(environ: Mapping[str, str]) -> bool:
+    return environ.get("AWS_ALLOW_HTTP", "").lower() in ("1", "true", "on", "yes", "y")
