@@ -11,6 +11,7 @@ from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.node_settings import ALIASES, NODE_SETTINGS, environment_name
 from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting
 from logd.model.topic_config import TOPIC_SETTINGS
 
@@ -70,7 +71,9 @@ def render() -> str:
         (f"`{setting.name}`<br>`{environment_name(setting.name)}`", setting)
         for _, setting in NODE_SETTINGS
     )
-    topic = _table((f"`{setting.name}`", setting) for setting in (*TOPIC_SETTINGS, PROTECTION))
+    topic = _table(
+        (f"`{setting.name}`", setting) for setting in (*TOPIC_SETTINGS, PROTECTION, RESTORE_SOURCE)
+    )
     queue = _table((f"`{setting.name}`", setting) for setting in QUEUE_SETTINGS)
     aliases = "".join(f"- `{alias}`: `{name}`\n" for alias, name in ALIASES.items())
     ignored = _table((f"`{name}`", setting) for name, setting in IGNORED_SETTINGS.items())

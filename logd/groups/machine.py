@@ -236,6 +236,11 @@ class Groups:
         group = self._groups.get(request.group_id)
         return self._committer.commit(group, request, wall_ms, ends or {})
 
+    def restore_offsets(self, request: Commit, wall_ms: int) -> Decision[None]:
+        """Store offsets from a backup, also in a group with members. Raises UnknownTopicError."""
+        self._check_topics_known()
+        return self._committer.restore(request, wall_ms)
+
     def fetch_offsets(self, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """Committed offsets of a group; none where it has none. Raises RebalanceError for a member
         that is not in its newest epoch. They may be on their way into the log, as replies are."""

@@ -150,6 +150,15 @@ class Committer:
                 records += self._records(request, asked, wall_ms)
         return Decision(tuple(records), tuple(outcomes))
 
+    def restore(self, request: Commit, wall_ms: int) -> Decision[None]:
+        """Store offsets of a topic that is being restored. No member can hold its partitions."""
+        for each in request.offsets:
+            view = self._subscriptions.view_of(each.topic_id)
+            if view is None or view.partitions:
+                raise UnknownTopicError(f"no topic {format_id(each.topic_id)} is being restored")
+        records = tuple(self._record(request, each, wall_ms) for each in request.offsets)
+        return Decision(records, None)
+
     def _records(self, request: Commit, asked: OffsetToCommit, wall_ms: int) -> list[GroupRecord]:
         partition = TopicPartitionId(asked.topic_id, asked.partition)
         if _is_late(request, self._offsets.of(request.group_id).get(partition)):

@@ -15,6 +15,7 @@ from logd.model.node_config import NodeConfigEntry
 from logd.model.node_settings import ALIASES, SETTINGS_BY_NAME, TOPIC_DEFAULTS_PREFIX
 from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting, format_value
 from logd.model.topic_config import ALL_TOPIC_SETTINGS, FLUSH, MIN_ISR, TopicConfigEntry
 from logd.model.topic_spellings import LISTS
@@ -23,7 +24,7 @@ from logd.node.checks import INT32_MAX
 _TOPIC_SETTINGS: Final = {setting.name: setting for setting in ALL_TOPIC_SETTINGS}
 #: Kafka 4 refuses these names.
 _NOT_IN_KAFKA: Final = frozenset(
-    {FLUSH, "retention.records", "validate"}
+    {FLUSH, "retention.records", "validate", RESTORE_SOURCE.name}
     | {setting.name for setting in (PROTECTION, *QUEUE_SETTINGS, *REMOVED_FROM_KAFKA)}
 )
 _KAFKA_S_SEGMENT_BYTES_MIN: Final = MIB

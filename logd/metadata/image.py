@@ -36,6 +36,7 @@ from logd.model.ids import (
     format_id,
 )
 from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
+from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topology import Topology
 from logd.model.vhost_access import VirtualHost
 
@@ -64,6 +65,12 @@ class TopicImage:
     def internal(self) -> bool:
         """Whether this is a topic of the system itself."""
         return is_internal(self.name, self.topic_id)
+
+    @property
+    def restore_source(self) -> RestoreSource | None:
+        """What the topic is being restored from; None for a topic that is served."""
+        text = self.config.get(RESTORE_SOURCE.name)
+        return RestoreSource.parse(text) if text else None
 
     @property
     def config(self) -> dict[str, str]:

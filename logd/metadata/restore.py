@@ -1,6 +1,7 @@
-"""The restore of a backup into a new cluster: its command and decisions. See decision 42.
+"""The restore of a backup: its command and decisions. See decisions 42 and 127.
 
-A restore is under way while `RESTORE_TOPIC` exists. That topic's id is the backup's.
+A whole cluster is being restored while `RESTORE_TOPIC` exists. That topic's id is the backup's.
+A single topic is being restored while it has the setting `restore.source`.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from logd_wire.errors import (
 )
 
 from logd.metadata import records as kinds
-from logd.metadata.commands import Command, CreateTopic, Outcome, TopologyChange
+from logd.metadata.commands import ChangeBinding, Command, CreateTopic, Outcome, TopologyChange
 from logd.metadata.image import ClusterImage
 from logd.metadata.records import MetadataRecord
 from logd.metadata.refusals import check_id
@@ -27,9 +28,11 @@ from logd.metadata.requests import done_before, noted
 from logd.metadata.schema_records import SchemaIdsReserved
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
+from logd.metadata.topology import change_binding
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
 from logd.model.names import RESTORE_TOPIC
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.schemas import NUMBER_MAX
 from logd.model.topology import BUILT_IN
 
@@ -65,6 +68,8 @@ class RestoreStep(StrEnum):
     BEGIN = "begin"
     ADD = "add"
     FINISH = "finish"
+    #: The only step in the restore of a single topic: it is served from then on.
+    SERVE = "serve"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +77,7 @@ class Restore(Command[TopologyChange]):
     """Take one step of a restore, with records of the backup."""
 
     backup_id: TopicId
-    #: The cluster that the backup was taken of.
+    #: The cluster that the backup was taken of; for `SERVE`, the restored topic.
     source_id: bytes
     step: RestoreStep
     records: tuple[MetadataRecord, ...]
@@ -99,9 +104,11 @@ def check_not_restoring(image: ClusterImage, operation: Operation, resource: Res
         )
 
 
-def check_restoring(image: ClusterImage, backup_id: bytes) -> None:
-    """Raise InvalidRequestError unless this backup is being restored."""
-    if image.topic_ids.get(RESTORE_TOPIC) != backup_id:
+def check_restoring(image: ClusterImage, backup_id: bytes, topic_id: bytes = b"") -> None:
+    """Raise InvalidRequestError unless this backup is being restored, whole or into this topic."""
+    topic = image.topics.get(TopicId(topic_id))
+    source = topic and topic.restore_source
+    if backup_id != (source.backup_id if source else image.topic_ids.get(RESTORE_TOPIC)):
         raise InvalidRequestError(
             "this backup is not being restored here", hint="run `logd backup restore` again"
         )
@@ -113,6 +120,9 @@ def restore(
     check_id(command.backup_id, "backup id")
     check_id(command.source_id, "cluster id")
     check_id(command.request_id, "request id")
+    if command.step is RestoreStep.SERVE:
+        served = _serve(image, command)
+        return Outcome(served, TopologyChange(changed=bool(served)))
     if command.backup_id in image.deleted or done_before(image, command.request_id):
         return Outcome((), TopologyChange(changed=False))
     if command.step is RestoreStep.BEGIN:
@@ -130,6 +140,28 @@ def restore(
         ) from None
     done = noted(records, command.request_id, command.backup_id)
     return Outcome(done, TopologyChange(changed=bool(done)))
+
+
+def _serve(image: ClusterImage, command: Restore) -> tuple[MetadataRecord, ...]:
+    """Remove a topic's mark. A queue gets its declaration and its bindings in the same step."""
+    topic = image.topics.get(TopicId(command.source_id))
+    if topic is None:
+        raise InvalidRequestError("the topic was deleted while it was being restored")
+    if topic.restore_source is None:
+        return ()
+    check_restoring(image, command.backup_id, topic.topic_id)
+    overrides = tuple(each for each in topic.overrides if each[0] != RESTORE_SOURCE.name)
+    records: list[MetadataRecord] = [kinds.TopicConfigured(topic.topic_id, overrides)]
+    for record in dict.fromkeys(command.records):
+        match record:
+            case kinds.DeclarationKept() if topic.topic_id in image.topology.queues_by_id:
+                records.append(replace(record, queue_id=topic.topic_id))
+            case kinds.BindingAdded():
+                binding = ChangeBinding(record.binding, bound=True, queue_id=topic.topic_id)
+                records += change_binding(image.topology, binding)
+            case _:
+                raise InvalidRequestError(f"a record {type(record).__name__} is not the topic's")
+    return tuple(records)
 
 
 def _begin(

@@ -15,6 +15,7 @@ from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.names import INTERNAL_PREFIX
 from logd.model.protection import PROTECTION
 from logd.model.queue_config import CONSUMER_TIMEOUT, FAIR, RATE_PER_KEY
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.topic_config import BEFORE_MAX_MS, MIN_ISR, lags_contradict
 
 #: Adds every topic setting and value of Kafka 4, and users' topics that begin with `__`.
@@ -25,6 +26,8 @@ PROTECTION_VERSION: Final = 17
 FAIRNESS_VERSION: Final = 18
 #: Adds the setting `queue.consumer_timeout.ms`.
 CONSUMER_TIMEOUT_VERSION: Final = 18
+#: Adds the setting `restore.source`, and queues that are frozen after a restore.
+TOPIC_RESTORE_VERSION: Final = 18
 
 _YEAR_MS: Final = 365 * 86_400_000
 #: Whether older releases read a value, which is in plain form.
@@ -47,6 +50,8 @@ def level_for(
         return (LevelRaised(FAIRNESS_VERSION),)
     if image.level < CONSUMER_TIMEOUT_VERSION and CONSUMER_TIMEOUT in topic.config:
         return (LevelRaised(CONSUMER_TIMEOUT_VERSION),)
+    if image.level < TOPIC_RESTORE_VERSION and RESTORE_SOURCE.name in topic.config:
+        return (LevelRaised(TOPIC_RESTORE_VERSION),)
     if image.level < PROTECTION_VERSION and PROTECTION.name in topic.config:
         return (LevelRaised(PROTECTION_VERSION),)
     if image.level >= KAFKA_TOPICS_VERSION:

@@ -52,6 +52,7 @@ from logd.model.names import (
 )
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, is_queue
+from logd.model.restore_source import RESTORE_HINT
 from logd.model.topic_config import (
     canonical_topic_config,
     check_topic_setting_name,
@@ -186,7 +187,8 @@ def delete_topic(image: ClusterImage, command: DeleteTopic) -> Outcome[TopicImag
     if command.topic_id not in {b"", topic.topic_id}:
         raise UnknownTopicError(f"the name {topic.name} belongs to a new topic", retriable=False)
     check_not_internal(topic.name, topic.topic_id, "deleted")
-    check_unprotected(image.stored_name(topic.name), topic.config, "deleted")
+    if topic.restore_source is None:
+        check_unprotected(image.stored_name(topic.name), topic.config, "deleted")
     return Outcome((TopicDeleted(topic.topic_id, command.request_id),), topic)
 
 
@@ -258,6 +260,10 @@ def _more_partitions(
     wanted: int,
     assignment: Assignment,
 ) -> PartitionsAdded:
+    if topic.restore_source:
+        raise InvalidRequestError(
+            f"topic {topic.name} cannot grow while it is being restored", hint=RESTORE_HINT
+        )
     if not len(topic.partitions) < wanted <= PARTITIONS_PER_TOPIC_MAX:
         raise _invalid_partitions(topic.name, wanted, now=len(topic.partitions))
     replicas = topic.replication_factor

@@ -185,7 +185,7 @@ def change_topology(
         case ReleaseOwner():
             records = _release(image, command)
         case ChangeBinding():
-            records = _change_binding(image.topology, command)
+            records = change_binding(image.topology, command)
         case SetPolicy():
             records = _set_policy(image.topology, command.policy)
         case DeletePolicy(vhost, name):
@@ -284,7 +284,7 @@ def _release(image: ClusterImage, command: ReleaseOwner) -> _Records:
     return records if done_before(image, owner) else (*records, RequestDone(owner, _NO_TOPIC))
 
 
-def _change_binding(topology: Topology, command: ChangeBinding) -> _Records:
+def change_binding(topology: Topology, command: ChangeBinding) -> _Records:
     binding = command.binding
     if topology.has(binding) == command.bound:
         return ()

@@ -27,6 +27,7 @@ from logd.model.queue_config import (
     is_queue,
     parse_queue_config,
 )
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import FlushMode, FlushPolicy, Kind, Setting, did_you_mean, format_value
 from logd.model.topic_spellings import usual_spelling
 from logd.model.units import INT32_MAX, INT64_MAX, format_duration, format_size
@@ -214,11 +215,13 @@ TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
 ALL_TOPIC_SETTINGS: Final = (
     *TOPIC_SETTINGS,
     PROTECTION,
+    RESTORE_SOURCE,
     *QUEUE_SETTINGS,
     *IGNORED_SETTINGS.values(),
 )
 
 _BY_NAME: Final[dict[str, Setting]] = {setting.name: setting for setting in ALL_TOPIC_SETTINGS}
+_OPTIONAL: Final = frozenset({*IGNORED_SETTINGS, PROTECTION.name, RESTORE_SOURCE.name})
 
 _Items = tuple[tuple[str, str], ...]
 
@@ -253,6 +256,8 @@ class TopicConfig:
     queue: QueueConfig | None = None
     #: Whether the topic or the node sets `retention.ms`.
     sets_retention_ms: bool = False
+    #: Whether the topic is half restored, and therefore not served.
+    is_restoring: bool = False
 
     @property
     def expires_early(self) -> bool:
@@ -344,6 +349,7 @@ def _parsed(overrides: _Items, defaults: _Items, replication_factor: int) -> Top
         values[FLUSH] = values[FLUSH].within(0 if messages < INT64_MAX else ms)
     values["sets_retention_ms"] = texts["retention.ms"][1] != "default"
     values["sets_message_bytes"] = texts["max.message.bytes"][1] != "default"
+    values["is_restoring"] = bool(texts[RESTORE_SOURCE.name][0])
     return TopicConfig(**values, queue=parse_queue_config(dict(overrides)))
 
 
@@ -356,7 +362,7 @@ def topic_config_entries(
     """Return every value by name, in plain form (milliseconds, bytes); optional ones if set."""
     texts = _in_force(overrides, defaults or {}, replication_factor)
     settings = (*TOPIC_SETTINGS, *QUEUE_SETTINGS) if is_queue(overrides) else TOPIC_SETTINGS
-    optional = [name for name in overrides if name in IGNORED_SETTINGS or name == PROTECTION.name]
+    optional = [name for name in overrides if name in _OPTIONAL]
     names = [*(setting.name for setting in settings), *optional]
     return [_entry(name, *texts[name]) for name in names]
 

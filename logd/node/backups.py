@@ -1,23 +1,26 @@
-"""Reading a cluster for a backup, and filling a new one. Only super users do either."""
+"""Reading a cluster for a backup, and restoring one. Only super users do either."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
+from logd.groups import Commit, OffsetToCommit
 from logd.metadata import ClusterImage, CreateTopic, RaiseLevel
-from logd.metadata.restore import Restore, RestoreStep, check_restoring
+from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
 from logd.model.access import NO_SECRET
 from logd.model.ids import TopicId, TopicPartitionId, format_id
-from logd.model.names import GROUP_TOPIC
+from logd.model.names import GROUP_TOPIC, check_group_id
+from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
+from logd.node import limits
 from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
-from logd.node.checks import INT64_MAX, check_partition, check_range, check_topic_id
+from logd.node.checks import INT64_MAX, check_count, check_partition, check_range, check_topic_id
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.log_copies import LogPart
 
@@ -33,6 +36,7 @@ class LogWrite(NamedTuple):
     start_offset: int
     more: bool
     position: int
+    freeze: bool = False
 
 
 class BackupService:
@@ -69,17 +73,46 @@ class BackupService:
                 RestoreStep.BEGIN: "began to restore",
                 RestoreStep.ADD: "added users, rules, schemas, exchanges or bindings of",
                 RestoreStep.FINISH: "finished restoring",
+                RestoreStep.SERVE: f"finished restoring topic {format_id(command.source_id)} from",
             }[command.step]
             self._audit.changed(caller, f"{what} backup {format_id(command.backup_id)}")
 
     async def restore_topic(self, caller: Caller, backup_id: bytes, topic: CreateTopic) -> None:
         self._access.check_backup(caller, _RESTORE)
         check_topic_id(topic.topic_id)
+        if RESTORE_SOURCE.name in topic.config:
+            await self._create_marked(caller, topic)
+            return
         if backup_id not in self._broker.image.topics:
             # Another node may have begun the restore a moment ago.
             await self._broker.submit(RaiseLevel(self._broker.image.level))
         check_restoring(self._broker.image, backup_id)
         await self._broker.submit(replace(topic, internal=topic.name == GROUP_TOPIC))
+
+    async def _create_marked(self, caller: Caller, topic: CreateTopic) -> None:
+        source = RestoreSource.parse(topic.config[RESTORE_SOURCE.name])
+        if is_restoring(self._broker.image):
+            raise InvalidRequestError(
+                "this whole cluster is being restored", hint="finish that restore first"
+            )
+        what = f"topic {topic.name} ({format_id(topic.topic_id)})"
+        with self._audit.changing(caller, f"began to restore {what} from backup {source.number}"):
+            await self._broker.submit(topic)
+
+    async def restore_offsets(
+        self, caller: Caller, backup_id: bytes, group_id: str, offsets: tuple[OffsetToCommit, ...]
+    ) -> None:
+        self._access.check_backup(caller, _RESTORE)
+        check_group_id(group_id)
+        check_count("offsets", len(offsets), limits.GROUP_PARTITIONS_MAX)
+        image = self._broker.image
+        for each in offsets:
+            image.topic(each.topic_id).partition(each.partition)
+            check_restoring(image, backup_id, each.topic_id)
+        commit = Commit(group_id, "", -1, offsets)
+        await self._broker.groups.decide(
+            group_id, lambda groups, _now_ms, wall_ms: groups.restore_offsets(commit, wall_ms)
+        )
 
     async def restore_log(
         self,
@@ -93,13 +126,15 @@ class BackupService:
         check_range("start_offset", write.start_offset, 0, INT64_MAX)
         check_range("position", write.position, 0, BATCH_BYTES_MAX - len(write.batches))
         partition = self._find(key.topic_id, key.partition)
-        check_restoring(self._broker.image, backup_id)
+        check_restoring(self._broker.image, backup_id, key.topic_id)
         batches = self._joined(key, write) if write.more or write.position else write.batches
+        if write.freeze and partition.config.is_restoring and partition.config.queue:
+            batches = await self._broker.queues.freezing_batch(partition)
         budget = self._broker.produce_budget(self._access.budget_holder(caller))
         await budget.acquire(len(batches))
         try:
             self._broker.check_writable()
-            check_restoring(self._broker.image, backup_id)
+            check_restoring(self._broker.image, backup_id, key.topic_id)
             end_offset = await self._broker.copies.write(partition, batches)
         finally:
             budget.release(len(batches))
@@ -126,4 +161,4 @@ class BackupService:
     def _find(self, topic_id: bytes, partition: int) -> Partition:
         check_topic_id(topic_id)
         check_partition(partition)
-        return self._broker.find(TopicPartitionId(TopicId(topic_id), partition), -1)
+        return self._broker.find_stored(TopicPartitionId(TopicId(topic_id), partition), -1)

@@ -37,6 +37,7 @@ from logd.metadata import (
 )
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId, TopicPartitionId
 from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.model.restore_source import being_restored
 from logd.model.topic_config import TopicConfig
 from logd.node.limits import READ_WAIT_MS_MAX
 from logd.node.log_maintenance import LogMaintenance
@@ -160,7 +161,7 @@ class Broker:
             repairs=repairs,
             clock=self._clock,
             check_running=self.check_running,
-            find=self.find,
+            find=self.find_stored,
         )
 
     def _local_queues(self, spawn: Spawn) -> LocalQueues:
@@ -283,7 +284,7 @@ class Broker:
     def writable(self, key: TopicPartitionId) -> Partition:
         """The partition, if this node takes writes for it."""
         self.check_writable()
-        return self._partitions.find(key, -1, self.image)
+        return _served(self._partitions.find(key, -1, self.image))
 
     def check_writable(self) -> None:
         """Raise LogdError unless this node takes writes. It holds until the caller waits."""
@@ -303,6 +304,8 @@ class Broker:
     ) -> None:
         """As `produce`, after `check_writable`; what is refused at once is raised."""
         partition = self._partitions.get(key) or self._partitions.copy_of(key, self.image)
+        if partition.config.is_restoring:
+            raise being_restored(partition.topic)
         if partition.config.queue is None:
             partition.submit(records, epoch, acks, reply)
             return
@@ -374,6 +377,10 @@ class Broker:
 
     def find(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
         """The partition, if consumers may read it here in that epoch (-1: any)."""
+        return _served(self.find_stored(key, leader_epoch))
+
+    def find_stored(self, key: TopicPartitionId, leader_epoch: int) -> Partition:
+        """As `find`, also of a topic that is being restored."""
         partition = self._partitions.find(key, leader_epoch, self.image)
         self._check_contact(partition)
         return partition
@@ -390,3 +397,9 @@ class Broker:
                 producer_id = self._producer_ids.take()
             assert producer_id is not None, "a fresh block has ids"
             return producer_id, 0
+
+
+def _served(partition: Partition) -> Partition:
+    if partition.config.is_restoring:
+        raise being_restored(partition.topic)
+    return partition

@@ -9,6 +9,7 @@ from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata.commands import PartitionReplicas
 from logd.model.ids import NodeId
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.node import limits
 from logd.node.checks import check_count
 
@@ -48,13 +49,18 @@ def check_replication_factor(replication_factor: int) -> None:
 
 
 def check_config(config: Mapping[str, str]) -> None:
-    """Refuse what no setting can be by its size alone; the names and values the broker checks."""
+    """Refuse oversized and reserved settings. The controller checks the others."""
     check_count("settings", len(config), limits.CONFIG_ENTRIES_MAX)
     for name, value in config.items():
         if len(name) > limits.CONFIG_KEY_CHARACTERS_MAX or not name.isprintable():
             raise InvalidConfigError(
                 f"{name[:64]!a} is no setting",
                 hint="docs/reference/settings.md lists every setting",
+            )
+        if name == RESTORE_SOURCE.name:
+            raise InvalidConfigError(
+                f"only `logd backup restore --topic` sets and removes {name}",
+                hint="to give up a restore, delete its topic",
             )
         if len(value) > limits.CONFIG_VALUE_CHARACTERS_MAX:
             raise InvalidConfigError(f"{name}: {len(value)} characters are too many")

@@ -10,6 +10,7 @@ from logd_wire.errors import LogdError, UnknownTopicError
 from logd.metadata import ClusterImage, TopicImage
 from logd.model.access import Mode, Operation
 from logd.model.ids import TopicId
+from logd.model.restore_source import being_restored
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -33,22 +34,23 @@ class TopicFinder:
         self._clock = clock
         #: The image that `_listings` come from. It holds the users and rules too.
         self._image: ClusterImage | None = None
-        self._listings: dict[str, Listing] = {}
+        self._listings: dict[tuple[str, bool], Listing] = {}
 
-    async def visible(self, caller: Caller) -> Listing:
-        """All topics that the caller may see, by name."""
+    async def visible(self, caller: Caller, *, restoring: bool = False) -> Listing:
+        """All topics that the caller may see, by name. `restoring`: also half-restored ones."""
         image = self._broker.image
         if image is not self._image:
             self._image, self._listings = image, {}
         # If the image changes during a pause, this listing goes into a dict that nobody reads.
         listings = self._listings
-        viewer = caller.principal if self._access.mode is Mode.ENFORCED else ""
+        viewer = caller.principal if self._access.mode is Mode.ENFORCED else "", restoring
         if viewer in listings:
             return listings[viewer]
         listing = []
         async for name in Pacer(self._clock).each(sorted(image.topic_ids)):
             topic = image.topic_named(name)
-            if self._access.may_see(caller, topic.topic_id):
+            is_listed = restoring or topic.restore_source is None
+            if is_listed and self._access.may_see(caller, topic.topic_id):
                 listing.append((name, topic))
         if len(listings) >= _LISTINGS_MAX:
             del listings[next(iter(listings))]
@@ -98,6 +100,8 @@ def _as_of(
     image: ClusterImage, asked: str | bytes, answer: TopicImage | LogdError
 ) -> TopicImage | LogdError:
     try:
-        return image.topic_named(asked) if isinstance(asked, str) else image.topic(TopicId(asked))
+        topic = image.topic_named(asked) if isinstance(asked, str) else image.topic(TopicId(asked))
     except UnknownTopicError as error:
         return (answer if isinstance(answer, LogdError) else error).with_traceback(None)
+    # A consumer that learned of its partitions could start before its group's offsets are back.
+    return being_restored(topic.name) if topic.restore_source else topic

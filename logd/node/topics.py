@@ -134,7 +134,7 @@ class TopicService:
         self._access.check_login(caller)
         names = asked or (
             name
-            for name, topic in await self._finder.visible(caller)
+            for name, topic in await self._finder.visible(caller, restoring=True)
             if internal or not topic.internal
         )
         async for name in Pacer(self._clock, 1).each(names):

@@ -70,7 +70,7 @@ def dump(state: State, *, compact: bool = False) -> Iterator[Piece]:
 def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     """The columns that cost most to pack are only copied here, and packed when they are taken."""
     waiting = state.waiting
-    yield "numbers", packed([state.turn, state.lease, state.seen_end, state.paused])
+    yield "numbers", packed([state.turn, state.lease, state.seen_end, state.paused + state.frozen])
     yield from dump_keys(waiting, compact)
     yield from _dump_indexes(state, compact)
     yield from dump_set("alive", state.alive)
@@ -249,7 +249,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
     """Fill a new state. Its log is replayed from `state.seen_end` on afterwards."""
     columns, waiting = Columns(pieces), state.waiting
     state.turn, state.lease, state.seen_end, paused = columns.numbers("numbers")
-    state.paused = bool(paused)
+    state.paused, state.frozen = paused > 0, paused > 1
     state.alive = columns.offset_set("alive")
     state.totals = Totals(*[sum(columns.numbers(f"totals.{name}")) for name in asdict(Totals())])
     waiting.ranks, waiting.keys = columns.offset_map("ranks"), columns.offset_map("keys")

@@ -65,7 +65,7 @@ class Jobs:
         self.seen_end = 0
         #: Offset of the latest committed checkpoint; 0: none.
         self.checkpoint = 0
-        self.paused = False
+        self.paused = self.frozen = False
         #: 0: not throttled.
         self.throttled_until_ms = 0
         #: The jobs that are not gone.

@@ -341,7 +341,7 @@ class Queue(Changes):
         self._dispatch(now_ms, wall_ms, max(judged_ms, wall_ms - _TTL_SLACK_MS))
         if self.state.expiries.chunks and 0 < self._next_expiry_ms() <= wall_ms:
             self._expire_head(wall_ms)
-        if excess := overflow(self.state, self.config, _AT_ONCE_MAX):
+        if not self.state.frozen and (excess := overflow(self.state, self.config, _AT_ONCE_MAX)):
             self._fail(_too_many(excess), wall_ms)
         self._drop_surplus(wall_ms)
         if self.state.deduplication.claims.expiries.chunks:
@@ -375,6 +375,8 @@ class Queue(Changes):
     def _kept(self) -> list[tuple[JobState, Ended, Keep]]:
         """The ended jobs whose oldest may be dropped."""
         state, config = self.state, self.config
+        if state.frozen:
+            return []
         kept = [(JobState.DONE, state.done, config.keep_done)]
         if state.failed and not state.pending_dead_letters:
             kept.append((JobState.FAILED, state.failed, config.keep_failed))
@@ -384,12 +386,12 @@ class Queue(Changes):
         """Whether something is to be moved, or a schedule's tick has come."""
         state = self.state
         is_due = state.schedules.names and state.schedules.has_work(wall_ms)
-        return bool(state.pending_dead_letters or state.forwards or is_due)
+        return bool(state.pending_dead_letters or state.forwards or is_due) and not state.frozen
 
     def _next_expiry_ms(self) -> int:
         state = self.state
         head = state.waiting.first(1)
-        return state.expiries.get(head[0]) if head else 0
+        return state.expiries.get(head[0]) if head and not state.frozen else 0
 
     def _expire_head(self, wall_ms: int) -> None:
         count = 1

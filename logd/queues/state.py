@@ -420,7 +420,7 @@ class State(Jobs):
         self._forget(offsets)
 
     def _paused(self, step: steps.Paused) -> None:
-        self.paused = step.paused
+        self.paused, self.frozen = step.paused, step.frozen
 
     def _throttled(self, step: steps.Throttled) -> None:
         self.throttled_until_ms = step.until_ms

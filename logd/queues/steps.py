@@ -212,6 +212,8 @@ class Paused(NamedTuple):
     """The step that stops or resumes leasing."""
 
     paused: bool
+    #: After a restore: until it resumes, the queue also removes nothing and sends nothing.
+    frozen: bool = False
 
 
 class Throttled(NamedTuple):

@@ -9,6 +9,7 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import KIB
 
+from logd.groups import OffsetToCommit
 from logd.metadata import CreateTopic, InconsistentLogError
 from logd.metadata.restore import Restore, RestoreStep
 from logd.model.ids import TopicId, TopicPartitionId
@@ -48,7 +49,8 @@ class BackupHandlers:
         check_range("the size of the request", request.ByteSize(), 0, RECORDS_BYTES_MAX)
         if request.step not in list(RestoreStep):
             raise InvalidRequestError(
-                f"{request.step[:64]!a} is no step of a restore", hint="use begin, add or finish"
+                f"{request.step[:64]!a} is no step of a restore",
+                hint="use begin, add, finish or serve",
             )
         try:
             records = tuple(map(decode_metadata_record, request.records))
@@ -77,6 +79,20 @@ class BackupHandlers:
         self, request: pb.RestoreLogRequest, caller: Caller
     ) -> pb.RestoreLogResponse:
         key = TopicPartitionId(TopicId(request.topic_id), request.partition)
-        write = LogWrite(request.batches, request.start_offset, request.more, request.position)
+        write = LogWrite(
+            request.batches, request.start_offset, request.more, request.position, request.freeze
+        )
         end_offset = await self._backups.restore_log(caller, request.backup_id, key, write)
         return pb.RestoreLogResponse(end_offset=end_offset)
+
+    async def restore_offsets(
+        self, request: pb.RestoreOffsetsRequest, caller: Caller
+    ) -> pb.RestoreOffsetsResponse:
+        offsets = tuple(
+            OffsetToCommit(
+                TopicId(request.topic_id), each.partition, each.offset, -1, each.metadata
+            )
+            for each in request.offsets
+        )
+        await self._backups.restore_offsets(caller, request.backup_id, request.group_id, offsets)
+        return pb.RestoreOffsetsResponse()

@@ -210,5 +210,6 @@ def _backup(edge: Edge) -> dict[str, UnaryMethod]:
         "ReadLog": UnaryMethod(backup_pb2.ReadLogRequest, backup.read_log),
         "RestoreMetadata": UnaryMethod(backup_pb2.RestoreMetadataRequest, backup.restore_metadata),
         "RestoreTopic": UnaryMethod(backup_pb2.RestoreTopicRequest, backup.restore_topic),
+        "RestoreOffsets": UnaryMethod(backup_pb2.RestoreOffsetsRequest, backup.restore_offsets),
         "RestoreLog": UnaryMethod(backup_pb2.RestoreLogRequest, backup.restore_log, waits=True),
     }

@@ -198,6 +198,7 @@ GRPC = {
         SUPER, "TOPIC_ALREADY_EXISTS", backup_id=ID, source_id=ID, request_id=ID, step="begin"
     ),
     "Backup/RestoreTopic": needs(SUPER, "INVALID_REQUEST", **T, name="u"),
+    "Backup/RestoreOffsets": needs(SUPER, "INVALID_REQUEST", **T, group_id="g", offsets=[{}]),
     "Backup/RestoreLog": needs(SUPER, "INVALID_REQUEST", **T),
 }
 

@@ -84,6 +84,7 @@ READ_METADATA: Final = "/logd.v1.Backup/ReadMetadata"
 READ_LOG: Final = "/logd.v1.Backup/ReadLog"
 RESTORE_METADATA: Final = "/logd.v1.Backup/RestoreMetadata"
 RESTORE_TOPIC: Final = "/logd.v1.Backup/RestoreTopic"
+RESTORE_OFFSETS: Final = "/logd.v1.Backup/RestoreOffsets"
 RESTORE_LOG: Final = "/logd.v1.Backup/RestoreLog"
 
 

@@ -2,7 +2,7 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
-from typing import ClassVar as _ClassVar, Optional as _Optional
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -90,7 +90,7 @@ class RestoreTopicResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RestoreLogRequest(_message.Message):
-    __slots__ = ("backup_id", "topic_id", "partition", "batches", "start_offset", "more", "position")
+    __slots__ = ("backup_id", "topic_id", "partition", "batches", "start_offset", "more", "position", "freeze")
     BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -98,6 +98,7 @@ class RestoreLogRequest(_message.Message):
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    FREEZE_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     topic_id: bytes
     partition: int
@@ -105,10 +106,36 @@ class RestoreLogRequest(_message.Message):
     start_offset: int
     more: bool
     position: int
-    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ..., start_offset: _Optional[int] = ..., more: bool = ..., position: _Optional[int] = ...) -> None: ...
+    freeze: bool
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ..., start_offset: _Optional[int] = ..., more: bool = ..., position: _Optional[int] = ..., freeze: bool = ...) -> None: ...
 
 class RestoreLogResponse(_message.Message):
     __slots__ = ("end_offset",)
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     end_offset: int
     def __init__(self, end_offset: _Optional[int] = ...) -> None: ...
+
+class RestoreOffsetsRequest(_message.Message):
+    __slots__ = ("backup_id", "topic_id", "group_id", "offsets")
+    class Offset(_message.Message):
+        __slots__ = ("partition", "offset", "metadata")
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        METADATA_FIELD_NUMBER: _ClassVar[int]
+        partition: int
+        offset: int
+        metadata: str
+        def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., metadata: _Optional[str] = ...) -> None: ...
+    BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    backup_id: bytes
+    topic_id: bytes
+    group_id: str
+    offsets: _containers.RepeatedCompositeFieldContainer[RestoreOffsetsRequest.Offset]
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ...) -> None: ...
+
+class RestoreOffsetsResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -216,10 +216,12 @@ class QueueStep(_message.Message):
         size: int
         def __init__(self, state: _Optional[str] = ..., size: _Optional[int] = ...) -> None: ...
     class Paused(_message.Message):
-        __slots__ = ("paused",)
+        __slots__ = ("paused", "frozen")
         PAUSED_FIELD_NUMBER: _ClassVar[int]
+        FROZEN_FIELD_NUMBER: _ClassVar[int]
         paused: bool
-        def __init__(self, paused: bool = ...) -> None: ...
+        frozen: bool
+        def __init__(self, paused: bool = ..., frozen: bool = ...) -> None: ...
     class Throttled(_message.Message):
         __slots__ = ("at_ms", "until_ms")
         AT_MS_FIELD_NUMBER: _ClassVar[int]

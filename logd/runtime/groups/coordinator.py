@@ -142,6 +142,8 @@ class GroupCoordinator:
         #: Names that `topics_with` has awaited in vain since the topics last changed.
         self._missing: set[str] = set()
         self._seen = ClusterImage()
+        #: Whether a topic is being restored: a change of its settings will give it partitions.
+        self._awaits_restore = False
         self._topics_changed = Signal()
         self._losses = Losses(lambda: metadata.image, bounds.own_start, clock)
         self.watch = GroupWatch(
@@ -176,9 +178,11 @@ class GroupCoordinator:
         """The metadata changed."""
         before, self._seen = self._seen, image
         same_rights = before.access is image.access
-        if same_rights and before.nodes is image.nodes and image.has_same_partitions(before):
+        is_same = same_rights and before.nodes is image.nodes and image.has_same_partitions(before)
+        if is_same and not self._awaits_restore:
             return
         topics = _topics_of(image)
+        self._awaits_restore = not all(view.partitions for view in topics.values())
         if topics != self._topics or not same_rights:
             self._topics = topics
             self._missing.clear()
@@ -428,9 +432,12 @@ async def _admitted(driver: GroupDriver, request: Commit, admit: Admit) -> None:
 
 
 def _topics_of(image: ClusterImage) -> Topics:
+    """A topic that is being restored keeps its offsets, and has no partitions to assign."""
     racks = {node.node_id: node.rack for node in image.nodes.values() if node.rack}
     return {
-        topic.name: TopicView(
+        topic.name: TopicView(topic.topic_id, 0)
+        if topic.restore_source
+        else TopicView(
             topic.topic_id,
             len(topic.partitions),
             tuple(_racks_of(state, racks) for state in topic.partitions) if racks else (),

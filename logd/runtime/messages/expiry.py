@@ -59,7 +59,7 @@ class QueueExpiry:
         config, sessions = self._dispatcher.queue.config, self._dispatcher.queue.sessions
         # A queue that cannot commit may have consumers that wait, or another leader.
         is_blocked = self._dispatcher.write_error() is not None
-        is_in_use = is_blocked or bool(sessions.consumers)
+        is_in_use = is_blocked or self._state.frozen or bool(sessions.consumers)
         if is_in_use or self._was_in_use:
             sessions.used_ms = now_ms
         self._was_in_use = is_in_use

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from logd_wire import BatchHeader, Buffer, verify_produced_batch
+from logd_wire import BatchHeader, Buffer, stamp, verify_produced_batch
 from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdError
 from logd_wire.produced import produced_header
 
@@ -22,6 +22,7 @@ from logd.queues.lengths import check_room, refuses
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.machines.drivers import TICK_MS, Drivers
 from logd.runtime.ports import Spawn
+from logd.runtime.queues.codec import encode_turn
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.driver import LoadListener, QueueDriver
 from logd.runtime.queues.event_reader import EventReader
@@ -29,6 +30,7 @@ from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.intake import Intake, Unchecked, is_crowded, is_paced, pauses
 from logd.runtime.queues.job_terms import check_claims
+from logd.runtime.queues.loading import freezing_turn
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.roles import (
     MOVED_AT_ONCE,
@@ -107,10 +109,15 @@ class QueueCoordinator:
     def led(self, partition: Partition) -> None:
         """This node has begun to lead a partition."""
         if partition.config.queue is not None and partition.id.topic_id in self._image().topics:
+
+            def serving() -> bool:
+                return self._context.serving() and not partition.config.is_restoring
+
+            context = self._context
             self._drivers.add(
                 QueueDriver(
                     partition,
-                    self._context,
+                    replace(context, serving=serving) if partition.config.is_restoring else context,
                     self._image,
                     self.watch,
                     self._loaded,
@@ -165,6 +172,12 @@ class QueueCoordinator:
         """The dispatcher of a partition, without waiting for its load."""
         driver = self._drivers.leading(partition.topic, partition.id.partition)
         return driver.machine if driver is not None and driver.partition is partition else None
+
+    async def freezing_batch(self, partition: Partition) -> bytes:
+        """The batch that ends the log of a restored queue; empty if the log has it."""
+        end = partition.view.written_end_offset
+        turn = await self._context.disk.read(partial(freezing_turn, partition.view, end))
+        return stamp(encode_turn(turn, self._context.clock.wall_ms()), end, 0) if turn else b""
 
     async def inspect(self, partition: Partition) -> Inspection:
         return Inspection(await self.driver_of(partition), self._context.disk)

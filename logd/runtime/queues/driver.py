@@ -417,7 +417,7 @@ class QueueDriver(Leadership[Dispatcher]):
         """Every change of the metadata causes a tick."""
         queue, topics = dispatcher.queue, self._image().topics
         named = {**queue.state.flows.queues, **queue.state.dependencies.queues}
-        for queue_id in [each for each in named if each not in topics]:
+        for queue_id in [each for each in named if each not in topics and not queue.state.frozen]:
             queue.orphan(queue_id, dispatcher.clock.wall_ms())
             dispatcher.wake()
 

@@ -16,7 +16,7 @@ from logd.queues.columns import Piece
 from logd.queues.offsets import OffsetSet
 from logd.queues.queue import Queue
 from logd.queues.state import State
-from logd.queues.steps import Turn
+from logd.queues.steps import Paused, Turn
 from logd.runtime.queues.codec import decode_checkpoint, decode_turn
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
@@ -123,6 +123,16 @@ def replay(state: State, view: LogView, offset: int, end_offset: int) -> int:
         state.replay(turn)
         state.placed(turn.number, at)
     return offset
+
+
+def freezing_turn(view: LogView, end_offset: int) -> Turn | None:
+    """The turn that pauses and freezes a restored queue; None if the log has that already."""
+    state = restore(view, end_offset)
+    offset = state.seen_end
+    while offset < end_offset:
+        offset = replay(state, view, offset, end_offset)
+    step = Paused(paused=True, frozen=True)
+    return None if state.frozen else Turn(state.turn + 1, state.seen_end, state.checkpoint, (step,))
 
 
 def catch_up(
