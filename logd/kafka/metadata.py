@@ -19,6 +19,7 @@ from logd.kafka.schema import NO_UUID, SCHEMAS
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Resource
 from logd.model.names import TRANSACTION_TOPIC, is_internal
+from logd.model.restore_source import RestoringError
 from logd.node.cluster import ClusterView
 from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
@@ -128,6 +129,8 @@ def _refusal(
     if isinstance(asked, bytes):
         code = Code.UNKNOWN_TOPIC_ID if isinstance(answer, UnknownTopicError) else code_of(answer)
         return {"name": None, "topic_id": asked, "error_code": code}
+    if isinstance(answer, RestoringError):
+        return {"name": asked, "error_code": Code.LEADER_NOT_AVAILABLE}
     code = _not_created(edge, asked, answer) if auto_create else code_of(answer)
     return {"name": asked, "error_code": code}
 

@@ -19,7 +19,7 @@ from logd_wire.errors import (
 )
 
 from logd.metadata import records as kinds
-from logd.metadata.commands import ChangeBinding, Command, CreateTopic, Outcome, TopologyChange
+from logd.metadata.commands import Command, CreateTopic, Outcome, TopologyChange
 from logd.metadata.image import ClusterImage
 from logd.metadata.records import MetadataRecord
 from logd.metadata.refusals import check_id
@@ -28,7 +28,7 @@ from logd.metadata.requests import done_before, noted
 from logd.metadata.schema_records import SchemaIdsReserved
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
-from logd.metadata.topology import change_binding
+from logd.metadata.topology import ChangeBinding, change_binding
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
 from logd.model.names import RESTORE_TOPIC
@@ -157,7 +157,7 @@ def _serve(image: ClusterImage, command: Restore) -> tuple[MetadataRecord, ...]:
             case kinds.DeclarationKept() if topic.topic_id in image.topology.queues_by_id:
                 records.append(replace(record, queue_id=topic.topic_id))
             case kinds.BindingAdded():
-                binding = ChangeBinding(record.binding, bound=True, queue_id=topic.topic_id)
+                binding = ChangeBinding(record.binding, True, command.request_id, topic.topic_id)
                 records += change_binding(image.topology, binding)
             case _:
                 raise InvalidRequestError(f"a record {type(record).__name__} is not the topic's")

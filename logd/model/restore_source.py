@@ -17,7 +17,10 @@ RESTORE_SOURCE: Final = Setting(
     "Names the backup from which the topic is being restored. Nobody can read or write a topic "
     "that has it. Only `logd backup restore --topic` sets and removes it.",
 )
-RESTORE_HINT: Final = "wait for `logd backup restore --topic`; if it was interrupted, run it again or delete the topic"
+RESTORE_HINT: Final = (
+    "wait for `logd backup restore --topic`; if it was interrupted, run it again or "
+    "delete the topic"
+)
 
 
 class RestoreSource(NamedTuple):

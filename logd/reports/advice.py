@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from logd.model.restore_source import RESTORE_HINT, RESTORE_SOURCE
+
 if TYPE_CHECKING:
     from logd_client import ClusterInfo, TopicInfo
 
@@ -19,6 +21,9 @@ def advice(cluster: ClusterInfo, topics: Sequence[TopicInfo]) -> Iterator[tuple[
             f" to an older release, run `logd cluster level --raise-to {reads}`"
         )
         yield "level_behind", words
+    for topic in topics:
+        if RESTORE_SOURCE.name in topic.config:
+            yield "topic_restoring", f"{topic.shown_name} is half restored: {RESTORE_HINT}"
     weak = [
         topic.name
         for topic in topics

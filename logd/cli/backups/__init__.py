@@ -1,6 +1,8 @@
 """What `logd backup` does. docs/operating/backups.md has the format, and decision 42 the reasons.
 
 creating, restoring   the two commands, as coroutines
+topic_restoring       the restore of one topic into a running cluster
+choosing, log_filling which backup a restore takes, and how it writes the logs
 calls                 their calls, each sent to the node that can answer it
 folder                the manifests and chunks in a store
 targets               which store a command names

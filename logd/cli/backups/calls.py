@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 from logd_client._administering import transactions_of
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
+from logd_proto.v1 import group_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
@@ -120,6 +121,22 @@ class Calls:
             )
 
         return await self._patiently(call)
+
+    async def restore_offsets(self, request: pb.RestoreOffsetsRequest) -> None:
+        """Send them to the group's coordinator."""
+        cluster, timeout_ms = self._cluster, self.timeout_ms / 2
+
+        async def call(is_repeated: bool) -> Any:
+            if is_repeated:
+                await cluster.refresh(())
+            find = group_pb2.FindCoordinatorRequest(group_id=request.group_id)
+            found = await cluster.ask(methods.FIND_COORDINATOR, find, timeout_ms=timeout_ms)
+            method, node_id = methods.RESTORE_OFFSETS, found.coordinator.leader_id
+            if len(self.image.nodes) == 1:
+                return await cluster.ask(method, request, timeout_ms=timeout_ms)
+            return await cluster.ask_node(node_id, method, request, timeout_ms=timeout_ms)
+
+        await self._patiently(call)
 
     async def _patiently(self, call: Callable[[bool], Awaitable[Any]]) -> Any:
         deadline_ms, pause_ms = self.clock.monotonic_ms() + self.timeout_ms, 0

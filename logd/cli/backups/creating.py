@@ -250,6 +250,9 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
         raise LogdError("this cluster is being restored", hint="finish `logd backup restore` first")
     assert image.cluster_id is not None, "a cluster that answers is formed"
     folder.begin(image.cluster_id.hex())
+    for topic in [each for each in image.topics.values() if each.restore_source]:
+        progress.say(f"{topic.name} is being restored, and is left out")
+        image = replay(image, [TopicDeleted(topic.topic_id)])
     markers, has_transactions = CopiedMarkers(), TRANSACTION_TOPIC_ID in image.topics
     if has_transactions:
         image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])

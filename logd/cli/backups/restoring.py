@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
-from functools import partial
 from hashlib import blake2b
 from typing import Final
 
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire import decode_batch, empty_batch, read_header, stamp
-from logd_wire.batch import as_control
-from logd_wire.errors import LogdError, TopicExistsError
-from logd_wire.limits import BATCH_RECORDS_MAX, KIB, MIB
+from logd_wire.errors import TopicExistsError
+from logd_wire.limits import KIB
 from logd_wire.words import counted
 
 from logd.cli.backups.calls import Calls, Progress, in_parallel
-from logd.cli.backups.folder import Backup, Folder, log_name
-from logd.cli.backups.transactions import Outcomes
+from logd.cli.backups.choosing import Choice, newest_first
+from logd.cli.backups.folder import Backup, Folder, chunk_key, log_name
+from logd.cli.backups.log_filling import LogFiller, packed
+from logd.cli.backups.store import DirectoryStore
 from logd.cli.exits import UsageProblem
-from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
 from logd.metadata import ClusterImage, TopicImage, image_records, replay
 from logd.metadata.levels import can_reach
 from logd.metadata.records import (
@@ -38,19 +35,11 @@ from logd.metadata.restore import RESTORE_LEVEL, RestoreStep, is_portable
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.access import Secret
 from logd.model.ids import TopicId
+from logd.model.names import RESTORE_TOPIC
 from logd.model.topic_config import MIN_ISR
-from logd.runtime.groups.driver import GROUP_RECORDS
-from logd.runtime.machines.log import encode_decision
 from logd.runtime.quorum.record_codec import encode_metadata_record
 
-WRITE_BYTES: Final = MIB
-#: A larger batch travels in parts.
-PART_BYTES: Final = 8 * MIB
 _PAGE_BYTES: Final = 128 * KIB
-_SETBACKS_MAX: Final = 10
-
-#: Returns the batches of a log that ends at the given offset, each with its end.
-_Source = Callable[[int], Iterator[tuple[bytes, int]]]
 
 
 def verify(folder: Folder, backup: Backup, progress: Progress) -> None:
@@ -62,28 +51,44 @@ def verify(folder: Folder, backup: Backup, progress: Progress) -> None:
             progress.add(chunk.size)
 
 
+def chosen(folder: Folder, choice: Choice, progress: Progress) -> Backup:
+    backup = choice.load(folder)
+    if folder.is_unfinished and not choice.is_given:
+        progress.say(f"the last backup was interrupted; backup {backup.number} is the one before")
+    return backup
+
+
+async def restore_cluster(
+    calls: Calls, folder: Folder, choice: Choice, factor: int | None, progress: Progress
+) -> tuple[Backup, bool]:
+    """Returns the backup, and False if an earlier run has restored it."""
+    backup = await calls.blocking(chosen, folder, choice, progress)
+    # Late damage costs the new cluster. A directory is cheap to read twice, and a bucket is not.
+    if isinstance(folder.store, DirectoryStore):
+        await calls.blocking(verify, folder, backup, progress)
+    else:
+        await calls.blocking(check_sizes, folder, backup, backup.logs)
+    if not choice.is_given:
+        backup = await _unfinished(calls, folder) or backup
+    return backup, await Restoration(calls, folder, backup, progress).run(factor)
+
+
 class Restoration:
-    """One run of `logd backup restore`, of a verified backup."""
+    """One run of `logd backup restore` into a new cluster."""
 
     def __init__(self, calls: Calls, folder: Folder, backup: Backup, progress: Progress) -> None:
         self._calls = calls
-        self._folder = folder
         self._backup = backup
         self._progress = progress
         self._steps = 0
-        #: A node holds the parts of one batch.
-        self._sending_parts = asyncio.Lock()
+        self._filler = LogFiller(calls, folder, backup, progress)
 
     async def run(self, replication_factor: int | None = None) -> bool:
         """Returns False if an earlier run has finished."""
         backup, target = self._backup, await self._calls.connect()
         if backup.backup_id in target.deleted:
             return False
-        if replication_factor and replication_factor > len(target.nodes):
-            raise UsageProblem(
-                f"--replication-factor is {replication_factor}, and the cluster has "
-                f"{counted(len(target.nodes), 'node')}"
-            )
+        check_factor(target, replication_factor)
         await self._begin(target)
         target = await self._calls.read_image()
         for name, user in backup.image.access.users.items():
@@ -146,29 +151,23 @@ class Restoration:
 
     async def _add_records(self, records: list[MetadataRecord]) -> None:
         encoded = ((encode_metadata_record(record), 0) for record in records)
-        for page, _ in _packed(encoded, _PAGE_BYTES):
+        for page, _ in packed(encoded, _PAGE_BYTES):
             await self._step(RestoreStep.ADD, page)
 
     async def _create(self, topic: TopicImage, target: ClusterImage, factor: int | None) -> None:
         if topic.topic_id in target.topics:
             return
         self._progress.show(f"creating {topic.name}")
-        had = topic.replication_factor
-        was_default = had == min(REPLICATION_FACTOR_AIM, len(self._backup.image.nodes))
-        if topic.internal or (was_default and not factor):
-            factor = target.topics[TopicId(self._backup.backup_id)].replication_factor
-        factor = factor or min(had, len(target.nodes))
-        config = topic.config
-        if int(config.get(MIN_ISR, 1)) > factor:
-            config[MIN_ISR] = str(factor)
-            self._progress.say(f"{topic.name}: {MIN_ISR} is lowered to {factor}, its replicas here")
+        default = target.topics[TopicId(self._backup.backup_id)].replication_factor
+        fitted = factor or fitted_factor(self._backup, topic, target, default)
+        factor = default if topic.internal else fitted
         request = pb.RestoreTopicRequest(
             backup_id=self._backup.backup_id,
             topic_id=topic.topic_id,
             name=topic.name,
             partitions=len(topic.partitions),
             replication_factor=factor,
-            config=config,
+            config=fitted_config(topic, factor, self._progress),
         )
         # Any client that looks for its group creates the groups' topic.
         with contextlib.suppress(TopicExistsError) if topic.internal else contextlib.nullcontext():
@@ -178,107 +177,43 @@ class Restoration:
 
     async def _restore_log(self, topic: TopicImage, partition: int) -> None:
         name = log_name(topic.topic_id, partition)
-        log = self._backup.logs[name]
-        if not log.end_offset:
-            return
-        where = pb.RestoreLogRequest(
-            backup_id=self._backup.backup_id,
-            topic_id=self._calls.image.topic_named(topic.name).topic_id,
-            partition=partition,
-        )
-        await self._fill(where, partial(self._offsets if topic.internal else self._batches, name))
-        if log.start_offset and not topic.internal:
-            await self._write(where, start_offset=log.start_offset)
-
-    async def _fill(self, where: pb.RestoreLogRequest, source: _Source) -> None:
-        """A change of leader may cut what was sent. The answer says where to go on."""
-        for _ in range(_SETBACKS_MAX):
-            for batches, end in _packed(source(await self._write(where)), WRITE_BYTES):
-                if await self._send(where, b"".join(batches)) != end:
-                    break
-            else:
-                return
-        raise LogdError(
-            "a partition does not end where this restore has written to",
-            hint="stop any other `logd backup restore` into this cluster, and run this one again",
-        )
-
-    async def _send(self, where: pb.RestoreLogRequest, batches: bytes) -> int:
-        if len(batches) <= PART_BYTES:
-            return await self._write(where, batches=batches)
-        async with self._sending_parts:
-            for at in range(0, len(batches), PART_BYTES):
-                part, more = batches[at : at + PART_BYTES], at + PART_BYTES < len(batches)
-                end = await self._write(where, batches=part, position=at, more=more)
-            return end
-
-    async def _write(self, where: pb.RestoreLogRequest, **fields: bytes | int) -> int:
-        request = pb.RestoreLogRequest(**fields)  # type: ignore[arg-type]
-        request.MergeFrom(where)
-        return int((await self._calls.at_leader(methods.RESTORE_LOG, request)).end_offset)
-
-    def _batches(self, name: str, end: int) -> Iterator[tuple[bytes, int]]:
-        """Empty batches stand for the offsets below the start, which are trimmed afterwards."""
-        log = self._backup.logs[name]
-        needed_from = max(end, log.start_offset)
-        self._progress.add(sum(each.size for each in log.chunks if each.end_offset <= needed_from))
-        # Of the whole log, because a transaction's marker may be any distance ahead.
-        outcomes = Outcomes(
-            self._folder.batches(name, log.chunks if log.has_transactions else ()),
-            frozenset(log.late_markers),
-        )
-        chunks = (chunk for chunk in log.chunks if chunk.end_offset > needed_from)
-        for header, batch in self._folder.batches(name, chunks):
-            self._progress.add(len(batch))
-            if header.next_offset <= needed_from:
-                continue
-            yield from _empty_batches(end, header.base_offset)
-            end = header.next_offset
-            if header.is_transactional:
-                yield outcomes.restored(header, batch), end
-                continue
-            is_late = header.is_control and header.base_offset >= log.decided_end
-            yield as_control(empty_batch(header.base_offset, end, 0)) if is_late else batch, end
-        yield from _empty_batches(end, log.end_offset)
-
-    def _offsets(self, name: str, end: int) -> Iterator[tuple[bytes, int]]:
-        """The offsets of groups, as if committed now. Members and epochs are the old cluster's."""
-        now_ms = round(self._calls.clock.wall_ms())
-        offsets: dict[RecordKey, OffsetCommitted] = {}
-        for _, batch in self._folder.batches(name, self._backup.logs[name].chunks):
-            self._progress.add(len(batch))
-            for stored in decode_batch(batch):
-                record = GROUP_RECORDS.decode(stored.key, stored.value)
-                if isinstance(record, OffsetCommitted):
-                    offsets[key_of(record)] = record
-                elif isinstance(record, Forgotten):
-                    offsets.pop(record.key, None)
-        renewed = (
-            replace(each, leader_epoch=-1, member_epoch=-1, sequence=0, commit_ms=now_ms)
-            for each in offsets.values()
-        )
-        for batch in encode_decision(GROUP_RECORDS, renewed, now_ms) if offsets else ():
-            base_offset, end = end, end + read_header(batch).records_count
-            yield stamp(batch, base_offset, 0), end
+        fill = self._filler.fill_groups if topic.internal else self._filler.fill
+        await fill(name, self._calls.image.topic_named(topic.name).topic_id, partition)
 
 
-def _empty_batches(offset: int, end: int) -> Iterator[tuple[bytes, int]]:
-    for base_offset in range(offset, end, BATCH_RECORDS_MAX):
-        next_offset = min(base_offset + BATCH_RECORDS_MAX, end)
-        yield empty_batch(base_offset, next_offset, 0), next_offset
+def check_sizes(folder: Folder, backup: Backup, logs: Iterable[str]) -> None:
+    """Raise DataLossError if a chunk of these logs is missing or has another size."""
+    sizes = {each.key: each.size for each in folder.store.list("logs")}
+    for name in logs:
+        for chunk in backup.logs[name].chunks:
+            if sizes.get(chunk_key(name, chunk)) != chunk.size:
+                folder.read(name, chunk)
 
 
-def _packed(
-    items: Iterable[tuple[bytes, int]], bytes_max: int
-) -> Iterator[tuple[list[bytes], int]]:
-    """Runs of items that fit `bytes_max`, or single ones, each with the number of its last."""
-    run: list[bytes] = []
-    size = last = 0
-    for data, number in items:
-        if run and size + len(data) > bytes_max:
-            yield run, last
-            run, size = [], 0
-        run.append(data)
-        size, last = size + len(data), number
-    if run:
-        yield run, last
+async def _unfinished(calls: Calls, folder: Folder) -> Backup | None:
+    """The backup that the whole cluster is being restored from, if the folder has it."""
+    if (backup_id := (await calls.connect()).topic_ids.get(RESTORE_TOPIC)) is None:
+        return None
+    found = (each for each in newest_first(folder) if each.backup_id == backup_id)
+    return await calls.blocking(lambda: next(found, None))
+
+
+def check_factor(target: ClusterImage, factor: int | None) -> None:
+    if factor and factor > len(target.nodes):
+        nodes = counted(len(target.nodes), "node")
+        raise UsageProblem(f"--replication-factor is {factor}, and the cluster has {nodes}")
+
+
+def fitted_factor(backup: Backup, topic: TopicImage, target: ClusterImage, default: int) -> int:
+    """A topic with the old cluster's default gets `default`. Others keep theirs, if it fits."""
+    had = topic.replication_factor
+    was_default = had == min(REPLICATION_FACTOR_AIM, len(backup.image.nodes))
+    return default if was_default else min(had, len(target.nodes))
+
+
+def fitted_config(topic: TopicImage, factor: int, progress: Progress) -> dict[str, str]:
+    config = topic.config
+    if int(config.get(MIN_ISR, 1)) > factor:
+        config[MIN_ISR] = str(factor)
+        progress.say(f"{topic.name}: {MIN_ISR} is lowered to {factor}, its replicas here")
+    return config

@@ -12,7 +12,7 @@ cluster therefore has no transaction to wait for, and needs nothing of `__transa
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterator
 from typing import Final
 
 from logd_wire import BatchHeader, empty_batch
@@ -96,27 +96,42 @@ class CopiedMarkers:
 class Outcomes:
     """What became of the transactions in one saved log."""
 
-    def __init__(self, batches: Iterable[tuple[BatchHeader, bytes]], late: Collection[int]) -> None:
-        """Read all its batches. `late`: the offsets of markers that do not count."""
+    def __init__(self, batches: Iterator[tuple[BatchHeader, bytes]], late: Collection[int]) -> None:
+        """`batches` are read as far as needed. `late`: offsets of markers that do not count."""
+        self._batches = batches
+        self._late = late
+        self._read_end = 0
         # By producer id: first offset and marker of each transaction that is not committed, in a
         # row. The last one may have no marker.
         self._dropped: dict[int, list[int]] = {}
-        for header, batch in batches:
-            if not header.is_transactional:
-                continue
-            edges = self._dropped.setdefault(header.producer_id, [])
-            is_open = len(edges) % 2 == 1
-            if not is_open and not is_marker(header):
+
+    def look_ahead(self, header: BatchHeader) -> None:
+        """Read up to this batch, and on to the marker of its transaction."""
+        while self._is_undecided(header) and (following := next(self._batches, None)):
+            self._note(*following)
+
+    def _is_undecided(self, header: BatchHeader) -> bool:
+        edges = self._dropped.get(header.producer_id, [])
+        is_open = len(edges) % 2 == 1 and edges[-1] <= header.base_offset
+        return is_open or self._read_end < header.next_offset
+
+    def _note(self, header: BatchHeader, batch: bytes) -> None:
+        self._read_end = header.next_offset
+        if not header.is_transactional:
+            return
+        edges = self._dropped.setdefault(header.producer_id, [])
+        is_open = len(edges) % 2 == 1
+        if not is_open and not is_marker(header):
+            edges.append(header.base_offset)
+        elif is_open and is_marker(header):
+            marker = read_marker(batch, 0, header)
+            if marker is not None and marker.commit and header.base_offset not in self._late:
+                edges.pop()
+            else:
                 edges.append(header.base_offset)
-            elif is_open and is_marker(header):
-                marker = read_marker(batch, 0, header)
-                if marker is not None and marker.commit and header.base_offset not in late:
-                    edges.pop()
-                else:
-                    edges.append(header.base_offset)
 
     def restored(self, header: BatchHeader, batch: bytes) -> bytes:
-        """Return what stands for a transactional batch or a marker in the new cluster."""
+        """Return what stands for a transactional batch or a marker, after `look_ahead`."""
         edges = self._dropped.get(header.producer_id, ())
         if is_marker(header) or bisect_right(edges, header.base_offset) % 2 == 1:
             return empty_batch(header.base_offset, header.next_offset, 0)

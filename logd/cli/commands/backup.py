@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 from logd_wire.errors import DataLossError
+from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.outbox import Schema
 from logd.cli.exits import NotFound, UsageProblem
@@ -19,7 +21,9 @@ if TYPE_CHECKING:
     from logd_client.sql import Database
 
     from logd.cli.backups.calls import Calls, Progress
+    from logd.cli.backups.choosing import Choice
     from logd.cli.backups.folder import Backup, Folder
+    from logd.cli.backups.topic_restoring import TopicRequest
 
 T = TypeVar("T")
 
@@ -35,6 +39,23 @@ MachineRole = Annotated[
 Number = Annotated[
     int | None,
     typer.Option("--number", min=1, metavar="N", help="Which backup; default: the newest."),
+]
+At = Annotated[
+    str | None,
+    typer.Option(
+        "--at", metavar="TIME", help="The last backup that began by then: 2026-11-01T10:00, -1h."
+    ),
+]
+_Topic = Annotated[
+    str | None,
+    typer.Option("--topic", metavar="NAME", help="Only this topic or queue, beside the others."),
+]
+_As = Annotated[
+    str | None, typer.Option("--as", metavar="NAME", help="With --topic: its name in the cluster.")
+]
+_Config = Annotated[
+    list[str] | None,
+    typer.Option("--config", "-c", metavar="K=V", help="With --topic: replace a saved setting."),
 ]
 _COUNTS = ("topics", "queues", "exchanges", "users", "rules")
 
@@ -106,10 +127,13 @@ def create(
     _show(invocation, created.backup, copied_bytes=created.copied_bytes)
 
 
-RESTORE_HELP = """Fill a new cluster from a backup in TARGET. It needs a super user there.
+RESTORE_HELP = """Restore a whole cluster, or one topic, from TARGET. It needs a super user.
 
-The cluster may have other addresses and another size. It must have no topic, queue or exchange,
+A new cluster may have other addresses and another size. It must have no topic, queue or exchange,
 and serves none until the restore is complete. The same command continues after an interruption.
+
+--topic restores one topic or queue into a running cluster, with its offsets and the positions of
+its groups. It never overwrites, and a queue starts paused.
 
 A database that consumers fill with run(database=) may be ahead of the backup. --database moves its
 offsets back to where the backup ends, and keeps its other rows. That also works in a later run.
@@ -118,6 +142,8 @@ offsets back to where the backup ends, and keeps its other rows. That also works
 Examples:
   logd backup restore /backups/logd -b new-1:7171
   logd backup restore /backups/logd --number 3    an earlier backup
+  logd backup restore /backups/logd --topic orders --at -1h
+  logd backup restore /backups/logd --topic orders --as orders-before
   logd backup restore /backups/logd --database postgresql://shop@localhost/shop
 """
 
@@ -143,22 +169,55 @@ def restore(
     ] = None,
     schema: Schema = None,
     machine_role: MachineRole = False,
+    at: At = None,
+    topic: _Topic = None,
+    new_name: _As = None,
+    config: _Config = None,
 ) -> None:
-    from logd.cli.backups.restoring import Restoration
+    from logd.cli.backups.restoring import restore_cluster
+    from logd.cli.backups.topic_restoring import TopicRequest
+    from logd.cli.input.arguments import parse_topic_settings
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     if schema is not None and database is None:
         invocation.warn_of_unused("--schema", "without --database: no database is rewound")
+    choice = _choice(number, at)
+    if topic is not None:
+        if database is not None:
+            raise UsageProblem("--database fits a database to a whole cluster: leave out --topic")
+        if "" in (topic, new_name):
+            raise UsageProblem("--topic and --as need a name that is not empty")
+        settings = parse_topic_settings(invocation.say, config)
+        request = TopicRequest(topic, new_name, choice, replication_factor, settings)
+        _restore_topic(invocation, folder, request)
+        return
+    if new_name is not None or config:
+        raise UsageProblem("--as and -c apply to one topic: name it with --topic")
     opened = nullcontext() if database is None else _database(database, schema)
     with opened as db, folder.locked(), _progress(invocation) as progress:
-        backup = _verified(folder, number, progress)
-        is_new = _run(
+        backup, is_new = _run(
             invocation,
-            lambda calls: Restoration(calls, folder, backup, progress).run(replication_factor),
+            lambda calls: restore_cluster(calls, folder, choice, replication_factor, progress),
         )
         progress.say(f"backup {backup.number} {'is' if is_new else 'has already been'} restored")
         more = {} if db is None else {"rewound": _rewind(invocation, backup, db)}
     _show(invocation, backup, **more)
+
+
+def _restore_topic(invocation: Invocation, folder: Folder, request: TopicRequest) -> None:
+    from logd.cli.backups.topic_restoring import restore_topic
+    from logd.cli.terminal.output import emit
+    from logd.reports.times import format_bytes
+
+    with folder.locked(), _progress(invocation) as progress:
+        done = _run(invocation, lambda calls: restore_topic(calls, folder, request, progress))
+    paused = f" and paused: `logd queue resume {shlex.quote(done.name)}` starts it"
+    invocation.say(f"{done.name} is restored" + paused * done.paused)
+    header = ("TOPIC", "BACKUP", "PARTITIONS", "SIZE", "GROUPS")
+    size = format_bytes(done.size_bytes)
+    row = (done.name, done.backup.number, done.partitions, size, len(done.groups))
+    document = done._asdict() | {"backup": _summary(done.backup)}
+    emit(invocation, document=document, tables=[("", header, [row])], names=[done.name])
 
 
 def _database(url: str, schema: str | None) -> Database:
@@ -206,11 +265,18 @@ Examples:
 
 @app.command("verify", cls=Command, help=VERIFY_HELP)
 def verify(
-    ctx: typer.Context, target: Target, number: Number = None, machine_role: MachineRole = False
+    ctx: typer.Context,
+    target: Target,
+    number: Number = None,
+    machine_role: MachineRole = False,
+    at: At = None,
 ) -> None:
+    from logd.cli.backups import restoring
+
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     with folder.locked(), _progress(invocation) as progress:
-        backup = _verified(folder, number, progress)
+        backup = restoring.chosen(folder, _choice(number, at), progress)
+        restoring.verify(folder, backup, progress)
         progress.say(f"backup {backup.number} is intact")
     _show(invocation, backup)
 
@@ -253,7 +319,11 @@ Examples:
 
 @app.command("show", cls=Command, help=SHOW_HELP)
 def show(
-    ctx: typer.Context, target: Target, number: Number = None, machine_role: MachineRole = False
+    ctx: typer.Context,
+    target: Target,
+    number: Number = None,
+    machine_role: MachineRole = False,
+    at: At = None,
 ) -> None:
     from logd.cli.backups.folder import log_name
     from logd.cli.terminal.output import emit
@@ -261,7 +331,7 @@ def show(
 
     folder = open_folder(target, machine_role)
     folder.cluster_id()
-    backup = folder.load(number)
+    backup = _choice(number, at).load(folder)
     queues = backup.image.topology.queues_by_id
     rows = []
     for topic in backup.image.topics_by_name():
@@ -286,14 +356,18 @@ def open_folder(target: str, machine_role: bool) -> Folder:
     return Folder(open_store(target, machine_role=machine_role))
 
 
-def _verified(folder: Folder, number: int | None, progress: Progress) -> Backup:
-    from logd.cli.backups import restoring
+def _choice(number: int | None, at: str | None) -> Choice:
+    from logd.cli.backups.choosing import Choice
+    from logd.reports.times import parse_time_ms
 
-    backup = folder.load(number)
-    if folder.is_unfinished and number is None:
-        progress.say(f"the last backup was interrupted; backup {backup.number} is the one before")
-    restoring.verify(folder, backup, progress)
-    return backup
+    if at is None:
+        return Choice(number)
+    if number is not None:
+        raise UsageProblem("--number and --at both choose the backup: give one of them")
+    try:
+        return Choice(at_ms=parse_time_ms(at, wall_ms()))
+    except ValueError as error:
+        raise UsageProblem(f"--at: {error}") from None
 
 
 @contextmanager

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import TitledTable, emit
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.reports.diagnosis import problems_of
 from logd.reports.nodes import states_of
 from logd.reports.topics import (
@@ -27,7 +28,10 @@ def emit_list(invocation: Invocation, topics: Sequence[TopicInfo], *, wide: bool
     document = [summary_document(info) for info in topics]
     keys = ("partitions", "replication_factor", "records", "size_bytes", "id")
     rows = [
-        [info.shown_name, *(each[key] for key in keys)]
+        [
+            info.shown_name + " (being restored)" * (RESTORE_SOURCE.name in info.config),
+            *(each[key] for key in keys),
+        ]
         for info, each in zip(topics, document, strict=True)
     ]
     header = ["NAME", "PARTITIONS", "REPLICAS", "RECORDS", "BYTES", "ID"]

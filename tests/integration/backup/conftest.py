@@ -1,6 +1,6 @@
 import pytest
 
-from logd.cli.backups import creating, restoring
+from logd.cli.backups import creating, log_filling
 from tests.integration.backup.rig import Backups
 
 
@@ -14,4 +14,4 @@ def small_steps(monkeypatch):
     """Many calls and chunks for few records."""
     monkeypatch.setattr(creating, "READ_BYTES", 400)
     monkeypatch.setattr(creating, "CHUNK_BYTES", 1_000)
-    monkeypatch.setattr(restoring, "WRITE_BYTES", 400)
+    monkeypatch.setattr(log_filling, "WRITE_BYTES", 400)

@@ -10,6 +10,7 @@ from logd_wire import decode_batch, iter_headers
 from logd.cli.backups import creating, restoring
 from logd.cli.backups.calls import Calls, Progress
 from logd.cli.backups.folder import Folder
+from logd.cli.backups.topic_restoring import TopicRequest, restore_topic
 from logd.model.ids import TopicPartitionId
 from logd.testing import MemoryCluster
 
@@ -59,6 +60,10 @@ class Backups:
         restoring.verify(self.folder, backup, self._progress())
         calls = Watched(cluster, before, principal)
         return await restoring.Restoration(calls, self.folder, backup, self._progress()).run(factor)
+
+    async def restore_topic(self, cluster, name, before=None, **options):
+        calls, request = Watched(cluster, before, ROOT), TopicRequest(name, **options)
+        return await restore_topic(calls, self.folder, request, self._progress())
 
     @contextlib.asynccontextmanager
     async def restored(self, nodes=1, **options):

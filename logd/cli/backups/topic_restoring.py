@@ -1,0 +1,263 @@
+"""Restores one topic or queue into a running cluster. See decision 127.
+
+    create it with `restore.source` -> offsets of groups -> logs -> remove that setting
+
+Every step is safe to repeat, and the setting names the backup, so another run continues.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from logd_client._transport import methods
+from logd_proto.v1 import admin_pb2
+from logd_proto.v1 import backup_pb2 as pb
+from logd_wire.errors import TopicExistsError
+from logd_wire.words import counted
+
+from logd.cli.backups import choosing
+from logd.cli.backups.calls import Calls, Progress, in_parallel
+from logd.cli.backups.choosing import Choice, described, find_topic
+from logd.cli.backups.folder import Backup, Folder, log_name
+from logd.cli.backups.log_filling import LogFiller
+from logd.cli.backups.restoring import check_factor, check_sizes, fitted_config, fitted_factor
+from logd.cli.exits import NotFound, UsageProblem
+from logd.metadata import ClusterImage, TopicImage
+from logd.metadata.queue_topics import topic_name_for
+from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
+from logd.metadata.restore import RestoreStep
+from logd.metadata.topic_levels import TOPIC_RESTORE_VERSION
+from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
+from logd.model.ids import TopicId
+from logd.model.names import GROUP_TOPIC, check_topic_name
+from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
+from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
+from logd.model.topic_config import canonical_topic_config
+from logd.runtime.quorum.record_codec import encode_metadata_record
+
+_OFFSETS_AT_ONCE: Final = 100
+_FIXED: Final = frozenset({QUEUE, QUEUE_NAME, RESTORE_SOURCE.name})
+
+
+class TopicRequest(NamedTuple):
+    """The options of `logd backup restore --topic`."""
+
+    name: str
+    new_name: str | None = None
+    choice: Choice = Choice()
+    replication_factor: int | None = None
+    config: Mapping[str, str] = {}
+
+
+class RestoredTopic(NamedTuple):
+    backup: Backup
+    name: str
+    partitions: int
+    size_bytes: int
+    groups: list[str]
+    paused: bool
+
+
+async def restore_topic(
+    calls: Calls, folder: Folder, request: TopicRequest, progress: Progress
+) -> RestoredTopic:
+    """Begin or continue the restore, and finish it."""
+    if fixed := _FIXED & request.config.keys():
+        raise UsageProblem(f"-c cannot change {min(fixed)}")
+    request = request._replace(config=dict(canonical_topic_config(request.config)))
+    target = await calls.connect()
+    check_factor(target, request.replication_factor)
+    present = find_topic(target, request.new_name or request.name)
+    backup, saved = await calls.blocking(_choose, folder, request, present, progress)
+    return await _TopicRestoration(calls, folder, backup, saved, progress).run(request)
+
+
+def _choose(
+    folder: Folder, request: TopicRequest, present: TopicImage | None, progress: Progress
+) -> tuple[Backup, TopicImage]:
+    begun = present.restore_source if present else None
+    if begun and not request.choice.is_given:
+        if begun.number not in folder.numbers():
+            raise NotFound(
+                f"the restore began with backup {begun.number}, which {folder.where} does not "
+                "have: delete the half-restored topic, and run this command again"
+            )
+        backup = folder.load(begun.number)
+    else:
+        backup = request.choice.load(folder)
+    saved = choosing.saved_topic(folder, backup, request.name)
+    if saved.internal:
+        raise UsageProblem(f"{saved.name} is the system's own: each topic brings its offsets along")
+    if not begun and (earlier := choosing.with_predecessor(folder, backup, saved)):
+        progress.say(
+            f"{request.name} was deleted and created again after {described(earlier)}; "
+            f"--number {earlier.number} restores the deleted one"
+        )
+    return backup, saved
+
+
+class _TopicRestoration:
+    """One run, of a topic that has been found in a backup."""
+
+    def __init__(
+        self, calls: Calls, folder: Folder, backup: Backup, saved: TopicImage, progress: Progress
+    ) -> None:
+        self._calls = calls
+        self._folder = folder
+        self._backup = backup
+        self._saved = saved
+        self._progress = progress
+        self._source = RestoreSource(backup.number, backup.backup_id, saved.topic_id)
+        self._filler = LogFiller(calls, folder, backup, progress)
+        self._group_logs = _logs_of(find_topic(backup.image, GROUP_TOPIC))
+
+    async def run(self, request: TopicRequest) -> RestoredTopic:
+        calls, backup, logs = self._calls, self._backup, _logs_of(self._saved)
+        name = request.new_name or backup.image.shown_name(self._saved.name)
+        await calls.blocking(check_sizes, self._folder, backup, logs + self._group_logs)
+        if topic := find_topic(calls.image, name):
+            self._check_continues(topic, name, request)
+        else:
+            topic = await self._create(name, request)
+        self._progress.say(f"{name} comes from {described(backup)}")
+        for note in (*_retention_notes(topic), *_schema_notes(backup, self._saved, calls.image)):
+            self._progress.say(note)
+        groups = await self._restore_offsets(topic.topic_id)
+        size, paused = sum(backup.logs[each].size for each in logs), is_queue(topic.config)
+        self._progress.begin("restoring", size)
+        await in_parallel(
+            lambda at: self._filler.fill(logs[at], topic.topic_id, at, freeze=paused),
+            range(len(logs)),
+        )
+        await self._serve(topic.topic_id)
+        return RestoredTopic(backup, name, len(logs), size, groups, paused)
+
+    def _check_continues(self, topic: TopicImage, name: str, request: TopicRequest) -> None:
+        if (begun := topic.restore_source) is None:
+            raise TopicExistsError(
+                f"{name} exists, and a restore never overwrites",
+                hint="restore beside it with --as NAME; or stop its clients, which may create it "
+                "again, and delete it",
+            )
+        if begun != self._source:
+            raise TopicExistsError(
+                f"{name} is half restored from another backup or topic",
+                hint=f"continue that restore with --number {begun.number}, or delete {name}",
+            )
+        is_same_factor = request.replication_factor in {None, topic.replication_factor}
+        if not (is_same_factor and request.config.items() <= topic.config.items()):
+            raise UsageProblem(
+                f"the restore of {name} began with other values of -c or -r: leave them out, or "
+                "delete the topic"
+            )
+
+    async def _create(self, name: str, request: TopicRequest) -> TopicImage:
+        """The topic gets a new id: nodes and clients may remember the old one as deleted."""
+        calls, saved, target = self._calls, self._saved, self._calls.image
+        default = min(REPLICATION_FACTOR_AIM, len(target.nodes))
+        factor = request.replication_factor or fitted_factor(self._backup, saved, target, default)
+        config = {**fitted_config(saved, factor, self._progress), **request.config}
+        config[RESTORE_SOURCE.name] = str(self._source)
+        config.pop(QUEUE_NAME, None)
+        is_for_amqp = is_queue(config) and len(saved.partitions) == 1
+        stored_name = topic_name_for(target, name) if is_for_amqp else name
+        check_topic_name(stored_name)
+        if stored_name != name:
+            config[QUEUE_NAME] = name
+        if target.level < (level := max(self._backup.image.level, TOPIC_RESTORE_VERSION)):
+            await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
+            self._progress.say(f"the cluster's level is raised to {level}")
+        creation = pb.RestoreTopicRequest(
+            backup_id=self._backup.backup_id,
+            topic_id=calls.new_id(),
+            name=stored_name,
+            partitions=len(saved.partitions),
+            replication_factor=factor,
+            config=config,
+        )
+        await calls.anywhere(methods.RESTORE_TOPIC, creation)
+        return (await calls.read_image()).topic(TopicId(creation.topic_id))
+
+    async def _restore_offsets(self, topic_id: TopicId) -> list[str]:
+        """Returns the groups that have offsets in the topic."""
+        groups: dict[str, list[pb.RestoreOffsetsRequest.Offset]] = {}
+        self._progress.begin("reading groups", 0)
+        for log in self._group_logs:
+            for each in await self._calls.blocking(self._filler.saved_offsets, log):
+                # The topic may have grown while it was backed up.
+                is_saved = each.partition < len(self._saved.partitions)
+                if is_saved and each.topic_id == self._saved.topic_id:
+                    offset = pb.RestoreOffsetsRequest.Offset(
+                        partition=each.partition, offset=each.offset, metadata=each.metadata
+                    )
+                    groups.setdefault(each.group_id, []).append(offset)
+        requests = (
+            pb.RestoreOffsetsRequest(
+                backup_id=self._backup.backup_id,
+                topic_id=topic_id,
+                group_id=group_id,
+                offsets=offsets[at : at + _OFFSETS_AT_ONCE],
+            )
+            for group_id, offsets in groups.items()
+            for at in range(0, len(offsets), _OFFSETS_AT_ONCE)
+        )
+        await in_parallel(self._calls.restore_offsets, requests)
+        return sorted(groups)
+
+    async def _serve(self, topic_id: TopicId) -> None:
+        records = self._queue_records(await self._calls.read_image(), topic_id)
+        request = pb.RestoreMetadataRequest(
+            backup_id=self._backup.backup_id,
+            source_id=topic_id,
+            step=RestoreStep.SERVE,
+            records=map(encode_metadata_record, records),
+            request_id=self._calls.new_id(),
+        )
+        await self._calls.anywhere(methods.RESTORE_METADATA, request)
+
+    def _queue_records(self, target: ClusterImage, topic_id: TopicId) -> Iterator[MetadataRecord]:
+        """A queue's declaration and bindings. Says what it had that it will lack."""
+        topology, say = self._backup.image.topology, self._progress.say
+        saved = topology.queue_by_id(self._saved.topic_id)
+        queue = target.topology.queue_by_id(topic_id)
+        if saved is None or queue is None:
+            return
+        if saved.declaration:
+            yield DeclarationKept(topic_id, saved.declaration)
+        if saved.policy != queue.policy:
+            say(f"the policy that applies to {queue.name} differs from that in the backup")
+        bindings = list(topology.incoming.get((saved.name, False), ()))
+        if bindings and queue.name != saved.name:
+            say(
+                f"{queue.name} does not get the {counted(len(bindings), 'binding')} of {saved.name}"
+            )
+            return
+        for source in dict.fromkeys(each.source for each in bindings):
+            exchange = target.topology.exchange_named(source)
+            if exchange and exchange.type == topology.exchange(source).type:
+                yield from (BindingAdded(each) for each in bindings if each.source == source)
+            else:
+                say(f"exchange {source!a} is missing or of another type: {queue.name} is not bound")
+
+
+def _logs_of(topic: TopicImage | None) -> list[str]:
+    return [log_name(topic.topic_id, each.partition) for each in topic.partitions] if topic else []
+
+
+def _retention_notes(topic: TopicImage) -> Iterator[str]:
+    for name, value in () if is_queue(topic.config) else topic.overrides:
+        if name.startswith("retention.") and int(value) >= 0:
+            yield f"{name}={value} applies at once; a restore with -c {name}=-1 keeps all records"
+
+
+def _schema_notes(backup: Backup, saved: TopicImage, target: ClusterImage) -> Iterator[str]:
+    """Records name their schemas by id, so the ids must mean the same in this cluster."""
+    before, here = backup.image.schemas, target.schemas
+    for subject in (f"{saved.name}-key", f"{saved.name}-value"):
+        ids = (version.schema_id for version in before.subjects.get(subject, ()))
+        if lacking := [at for at in ids if here.schemas.get(at) != before.schemas[at]]:
+            yield (
+                f"schema id {lacking[0]} of subject {subject} is missing here or names another "
+                "schema, so its records cannot be decoded; see `logd schema import`"
+            )
