@@ -91,6 +91,7 @@ nav:
       - operating/policies.md
       - operating/definitions.md
       - operating/recovery.md
+      - operating/restoring-a-topic.md
       - operating/restoring-together.md
       - operating/console.md
       - operating/console-streams.md

@@ -18,6 +18,7 @@ from logd_wire.errors import (
 )
 from logd_wire.platform.clock import wall_ms
 
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.reports.activity import Activity, Failure, QueueSample, is_queue
 from logd.reports.history import SPAN_MS, STEP_MS
 
@@ -207,6 +208,7 @@ class Sampler:
             each.shown_name: _queue_of(each)
             for each in topics
             if is_queue(each) or not (each.config or brief or each.internal)
+            if RESTORE_SOURCE.name not in each.config
         }
         if listed != self._listed:
             self._listed = listed

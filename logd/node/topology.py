@@ -44,6 +44,7 @@ from logd.model.access import Operation, Resource
 from logd.model.amqp_properties import handling_of
 from logd.model.ids import ID_BYTES
 from logd.model.queue_config import DEFAULT_EXCHANGE
+from logd.model.restore_source import RESTORE_SOURCE, being_restored
 from logd.model.topology import RESERVED_PREFIX, Binding, Exchange, QueueRef, Topology, not_found
 from logd.model.vhosts import (
     VHOST_LEVEL,
@@ -350,6 +351,8 @@ class TopologyService:
             raise not_found("queue", name)
         if queue.owner and queue.owner != owner.owner_id:
             raise _locked(name)
+        if RESTORE_SOURCE.name in dict(queue.overrides):
+            raise being_restored(located("queue", name))
         return queue
 
     # --- bindings ----------------------------------------------------------------------------

@@ -264,7 +264,8 @@ def _exists_unimported(module: str) -> bool:
 
 async def _queue_names(engine: AppEngine) -> set[str]:
     topics = await engine.admin.describe_topics((), include_internal=False, brief=True)
-    return {each.shown_name for each in topics if each.config.get("queue") == "true"}
+    served = (each for each in topics if "restore.source" not in each.config)
+    return {each.shown_name for each in served if each.config.get("queue") == "true"}
 
 
 async def _read_all(

@@ -235,7 +235,7 @@ class _TopicRestoration:
             return
         for source in dict.fromkeys(each.source for each in bindings):
             exchange = target.topology.exchange_named(source)
-            if exchange and exchange.type == topology.exchange(source).type:
+            if exchange and exchange.kind == topology.exchange(source).kind:
                 yield from (BindingAdded(each) for each in bindings if each.source == source)
             else:
                 say(f"exchange {source!a} is missing or of another type: {queue.name} is not bound")

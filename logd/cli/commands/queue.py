@@ -175,6 +175,7 @@ def list_queues(
 
     from logd.cli.connection.connect import open_admin
     from logd.cli.views import queue_view
+    from logd.model.restore_source import RESTORE_SOURCE
     from logd.model.vhosts import is_in
 
     invocation = invocation_of(ctx)
@@ -183,8 +184,12 @@ def list_queues(
         return
     found: dict[str, QueueCounts | None] = {}
     with open_admin(invocation, request_timeout_ms=_LIST_TIMEOUT_MS) as admin:
-        topics = {each.shown_name: each.name for each in queue_topics(admin)}
+        listed = {each.shown_name: each for each in queue_topics(admin)}
+        topics = {name: each.name for name, each in listed.items()}
         for name in filter(partial(is_in, vhost), topics):
+            if RESTORE_SOURCE.name in listed[name].config:
+                invocation.say(f"{name} is being restored from a backup, and is not listed")
+                continue
             try:
                 found[name] = admin.queue(name).counts()
             except (InvalidRequestError, UnknownTopicError):

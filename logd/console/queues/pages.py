@@ -18,6 +18,7 @@ from logd.console.queues.operations import Operations
 from logd.console.queues.search import find, find_in_each
 from logd.console.sampling import activity
 from logd.console.web import Paged, PageRequest, Problem, Response
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.reports.activity import Activity, is_queue
 
 _QUEUES_A_PAGE: Final = 40
@@ -30,6 +31,7 @@ async def queue_names(request: PageRequest) -> tuple[list[str], Activity]:
     seen, topics = await asyncio.gather(
         activity(request), request.admin.list_topics(brief=True, partitions=False)
     )
+    topics = [each for each in topics if RESTORE_SOURCE.name not in each.config]
     # The sampler also knows queues whose settings the visitor may not see.
     return sorted(t.shown_name for t in topics if is_queue(t) or t.shown_name in seen.queues), seen
 

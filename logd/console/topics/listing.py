@@ -12,6 +12,7 @@ from logd_wire.errors import UnknownTopicError
 from logd.console.sampling import activity
 from logd.console.web import PageRequest, Response
 from logd.model.queue_config import is_queue
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.reports.topics import summary_document
 
 #: The figure that each value of `?sort=` puts first.
@@ -34,6 +35,7 @@ async def topics_page(request: PageRequest) -> Response:
         {
             **summary_document(topic),
             "shown_name": topic.shown_name,
+            "is_restoring": RESTORE_SOURCE.name in topic.config,
             "is_queue": is_queue(topic.config),
             "rate": figures.rate if (figures := seen.topics.get(topic.name)) else None,
             "groups": readers[topic.name] if seen.knows("groups") else None,

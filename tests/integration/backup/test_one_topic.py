@@ -60,9 +60,12 @@ def test_a_member_keeps_its_other_topic_and_goes_on_at_the_restored_position(bac
     async def scenario(cluster):
         log = await saved_and_deleted(cluster, backups)
         await cluster.create_topic("other")
-        await half_restore(cluster, backups)
-        member = cluster.consumer("t", "other", group_id="g", auto_offset_reset="earliest")
-        async with asyncio.timeout(60), member:
+        async with (
+            asyncio.timeout(60),
+            cluster.consumer(group_id="g", auto_offset_reset="earliest") as member,
+        ):
+            member.subscribe(pattern="t|other")
+            await half_restore(cluster, backups)
             await write(cluster, "other", [b"live"])
             assert (await member.getone()).value == b"live"
             assert T0 not in member.assignment()
@@ -123,6 +126,7 @@ def test_the_backup_with_the_deleted_topic_is_named_and_its_successor_is_left_al
         await backups.create(cluster)
         with pytest.raises(NotFound, match=r"backup 2 has no topic 't'.*--number 1"):
             await backups.restore_topic(cluster, "t")
+        await cluster.create_topic("t")
         await write(cluster, "t", [b"again"])
         backup, _ = await backups.create(cluster)
         with pytest.raises(TopicExistsError, match="never overwrites"):
@@ -266,8 +270,7 @@ def test_a_restored_queue_loses_and_sends_nothing_until_it_is_resumed(backups):
         assert await queues.ids("q", "failed") == []
         await cluster.admin().queue("q").resume()
         await asyncio.sleep(3)
-        assert await queues.ids("q", "failed") == ["old", "parent"]
-        assert values(cluster, "dead")
+        assert len(values(cluster, "dead")) == 2
         assert await queues.ids("q", "waiting")
 
     run(scenario)

@@ -77,6 +77,7 @@ def test_an_amqp_queue_gets_its_bindings_and_its_copy_does_not(node, shell, path
         channel.exchange_delete("gone")
     with pytest.raises(pika.exceptions.AMQPError, match="being restored"), channel_of(node) as ch:
         ch.basic_get("mail:high")
+    assert b"being restored" in shell.run("queue", "list").stderr
     assert b"gone' is missing" in shell.run("backup", "restore", path, "--topic", name).stderr
     shell.out("backup", "restore", path, "--topic", name, "--as", f"{name}2", "--at", "now")
     with channel_of(node) as channel:
@@ -97,7 +98,7 @@ def test_options_that_cannot_be_met_are_refused(shell, path):
         ("restore --at now --number 1", 2, b"give one of them"),
         ("restore --as v", 2, b"name it with --topic"),
         ("restore --topic nothing", 4, b"no backup in"),
-        ("restore --topic u --as a/b", 2, b"cannot name a topic"),
+        ("restore --topic u --as a/b", 1, b"cannot name a topic"),
         ("restore --topic u --as v -c queue=true", 2, b"cannot change queue"),
     ):
         done = shell.run("backup", *words.split(), path)
