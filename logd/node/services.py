@@ -13,8 +13,8 @@ from logd.node.groups import GroupService
 from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
 from logd.node.metered_scheduler import MeteredScheduler
-from logd.node.policies import PolicyService
 from logd.node.monitoring import MonitoringService
+from logd.node.policies import PolicyService
 from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
