@@ -6,6 +6,7 @@ nodes and clients after the server. obstore's threads stay where they began, so 
 namespace for all its tests.
 """
 
+import asyncio
 import contextlib
 import ctypes
 import functools
@@ -16,6 +17,7 @@ import subprocess
 from unittest import mock
 
 import pytest
+from logd_client import _io_thread
 
 from logd.cli.backups.bucket import BucketStore
 from tests.support.needs import need, need_linux, need_program
@@ -39,6 +41,16 @@ def _namespace():
     return os.open(_OWN_NAMESPACE, os.O_RDONLY)
 
 
+def _enter(namespace):
+    """Move this thread, and the one that all of logd's clients in this process share."""
+
+    async def follow():
+        _libc("setns", namespace, _CLONE_NEWNET)
+
+    _libc("setns", namespace, _CLONE_NEWNET)
+    asyncio.run_coroutine_threadsafe(follow(), _io_thread._holder.get().loop).result()
+
+
 @contextlib.contextmanager
 def loopback_only():
     need_linux("network namespaces")
@@ -47,11 +59,13 @@ def loopback_only():
     with open(_OWN_NAMESPACE) as before, pytest.MonkeyPatch.context() as patch:
         for name in [name for name in os.environ if name.startswith("AWS_")]:
             patch.delenv(name)
+        # This starts the clients' thread, if need be, outside of the namespace.
+        _enter(before.fileno())
         try:
-            _libc("setns", _namespace(), _CLONE_NEWNET)
+            _enter(_namespace())
             yield
         finally:
-            _libc("setns", before.fileno(), _CLONE_NEWNET)
+            _enter(before.fileno())
 
 
 def variables(port):

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
+import time
 from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from logd_wire.errors import LogdError
 from obstore.exceptions import AlreadyExistsError, BaseError, PreconditionError
 from obstore.store import S3Store
 
@@ -30,6 +32,7 @@ T = TypeVar("T")
 _TIMEOUT: Final = "30s"
 #: A failed request is repeated only this soon after its first try.
 _RETRY_TIME: Final = timedelta(seconds=5)
+_PAUSE_S: Final = 0.1
 #: The most keys that S3 lists or deletes in one request.
 _PAGE: Final = 1_000
 
@@ -92,7 +95,16 @@ class BucketStore:
             except (AlreadyExistsError, PreconditionError):
                 return None
 
-        return self._call(request)
+        # obstore does not repeat a conditional put whose connection broke, and MinIO closes the
+        # connection after each one that it refuses.
+        deadline_s = time.monotonic() + _RETRY_TIME.total_seconds()
+        while True:
+            try:
+                return self._call(request)
+            except LogdError as error:
+                if not error.retriable or time.monotonic() >= deadline_s:
+                    raise
+            time.sleep(_PAUSE_S)
 
     def get(self, key: str) -> bytes | None:
         return found.data if (found := self.read(key)) else None

@@ -8,6 +8,7 @@ import socket
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from struct import pack
 
 import pytest
 from logd_wire.errors import LogdError
@@ -163,9 +164,8 @@ def test_a_server_that_ignores_conditions_is_refused(shell, tmp_path):
         assert careless.store().names() == set()
 
 
-@contextlib.contextmanager
 def answering(status, body):
-    """Yields the variables for a server that answers every GET with `body(headers)`."""
+    """A server that answers every GET with `body(headers)`."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -173,7 +173,12 @@ def answering(status, body):
             self.end_headers()
             self.wfile.write(body(self.headers).encode())
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as mock:
+    return mocked(Handler)
+
+
+@contextlib.contextmanager
+def mocked(handler):
+    with http.server.HTTPServer(("127.0.0.1", 0), handler) as mock:
         threading.Thread(target=mock.serve_forever, args=[0.01]).start()
         try:
             yield s3.variables(mock.server_port)
@@ -196,6 +201,26 @@ def test_an_answer_that_quotes_the_request_is_not_shown(shell, status, code, say
     with answering(status, lambda headers: f"<Code>{code}</Code>{headers.items()}") as variables:
         line = refusal(shell, "list", "s3://logd/p", AWS_SESSION_TOKEN="madeuptoken", **variables)
     assert says in line and "Signature" not in line, line
+
+
+def test_a_conditional_put_whose_connection_breaks_finds_its_own_object():
+    puts = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_PUT(self):
+            puts.append(self.rfile.read(int(self.headers["Content-Length"])))
+            if len(puts) > 1:
+                self.send_error(412)
+            else:
+                self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, pack("ii", 1, 0))
+                self.connection.close()
+
+        def do_GET(self):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\n" + puts[0])
+
+    with mocked(Handler) as variables:
+        assert s3.store_at(variables, "p").put_if_absent("a", b"1")
+    assert puts == [b"1", b"1"]
 
 
 def test_the_role_of_a_pod_gives_the_keys(shell, tmp_path):
