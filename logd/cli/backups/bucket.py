@@ -75,6 +75,12 @@ class BucketStore:
             self._lease = lease
             yield
 
+    def reading(self) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+    def has_readers(self) -> None:
+        """Unknown, because a reader's keys may not allow it to write."""
+
     def put(self, key: str, data: bytes) -> None:
         if self._lease:
             self._lease.check()

@@ -18,7 +18,10 @@ from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
 from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_parallel
-from logd.cli.backups.folder import Backup, ChunkWriter, Folder, SavedLog, log_name
+from logd.cli.backups.earlier import Earlier
+from logd.cli.backups.folder import Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
+from logd.cli.backups.merging import next_merge
+from logd.cli.backups.pruning import note_unused_chunks
 from logd.cli.backups.transactions import CopiedMarkers, wait_for_commits
 from logd.metadata import TopicImage, replay
 from logd.metadata.records import TopicDeleted
@@ -47,6 +50,7 @@ class _LogCopy:
         self,
         calls: Calls,
         folder: Folder,
+        earlier: Earlier,
         markers: CopiedMarkers,
         topic: TopicImage,
         partition: int,
@@ -54,10 +58,14 @@ class _LogCopy:
         self._markers = markers
         self._calls = calls
         self._folder = folder
+        self._earlier = earlier
         self.topic = topic
         self._partition = partition
         self.name = log_name(topic.topic_id, partition)
         self.saved = SavedLog(0, 0)
+        #: The chunks of the earlier copy that `check` reads.
+        self.suspects: list[Chunk] = []
+        self.restarts = 0
         #: Stays false if the topic is deleted meanwhile.
         self.is_complete = False
         #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
@@ -93,6 +101,34 @@ class _LogCopy:
         part = await self._read(offset, 0)
         part.batches, part.cleaned_end = empty_batch(offset, end, 0), 0
         return part
+
+    async def load(self) -> None:
+        self.saved, self.suspects = await self._calls.blocking(self._earlier.log, self.name)
+
+    async def check(self, progress: Progress) -> None:
+        try:
+            for chunk in self.suspects:
+                await self._calls.blocking(self._folder.check, self.name, chunk)
+                progress.add(chunk.size)
+        except DataLossError as error:
+            self._discard(error, progress)
+
+    def _discard(self, damage: DataLossError, progress: Progress) -> None:
+        progress.say(f"{damage.message}; that partition of {self.topic.name} is copied again")
+        self.saved = SavedLog(self.saved.start_offset, self.saved.start_offset)
+
+    async def _merge(self, progress: Progress) -> None:
+        """Make at most one merge. A chunk that retention has reached is left to expire."""
+        chunks = self.saved.chunks
+        trimmed = sum(each.base_offset < self.saved.start_offset for each in chunks)
+        if not (found := next_merge([each.size for each in chunks[trimmed:]], CHUNK_BYTES)):
+            return
+        first, end = trimmed + found.start, trimmed + found.stop
+        try:
+            merged = await self._calls.blocking(self._folder.merge, self.name, chunks[first:end])
+            self.saved = self.saved._replace(chunks=(*chunks[:first], merged, *chunks[end:]))
+        except DataLossError as error:
+            self._discard(error, progress)
 
     async def cut(self) -> None:
         """Note where the log ends. A log may be cut several times, and is copied to its last cut.
@@ -132,19 +168,22 @@ class _LogCopy:
         if await self._can_continue(first):
             kept = tuple(chunk for chunk in before.chunks if chunk.end_offset > start)
             self.saved = before._replace(start_offset=start, chunks=kept)
+            await self._merge(progress)
         else:
             self.saved = SavedLog(start, start)
-        decided_end, restarts = first.end_offset, 0
+        decided_end = first.end_offset
         while self.saved.end_offset < self._end_offset:
             part = await self._read_next(progress)
             # Retention or the cleaner has overtaken the copy, which starts again from the start.
             is_passed = not part.batches or self._may_miss_deletes(part)
             if is_passed:
-                if (restarts := restarts + 1) > _RESTARTS_MAX:
+                self.restarts += 1
+                if self.restarts > _RESTARTS_MAX:
                     raise LogdError(
                         f"{self.topic.name}-{self._partition} loses records faster than they are "
                         "copied",
                         hint="raise its retention, or delete.retention.ms if it is compacted",
+                        retriable=True,
                     )
                 self._drop_chunk()
                 self.saved = SavedLog(part.start_offset, part.start_offset)
@@ -155,9 +194,9 @@ class _LogCopy:
             if is_passed or (self._take(part) and part.cleaned_end > decided_end):
                 decided_end = self._end_offset = part.end_offset
                 self._is_later |= not is_passed
-        self._finish_chunk()
-        if self.saved.chunks != before.chunks:
-            self._folder.note(self.name, self.saved)
+            if self._writer is not None and self._writer.size >= CHUNK_BYTES:
+                await self._finish_chunk()
+        await self._finish_chunk()
         self.saved = self.saved._replace(decided_end=decided_end)
 
     def result(self) -> SavedLog:
@@ -215,9 +254,6 @@ class _LogCopy:
         self.saved = self.saved._replace(
             end_offset=end, forgotten_end=part.forgotten_end, last_batch=_mark(header)
         )
-        if self._writer.size >= CHUNK_BYTES:
-            self._finish_chunk()
-            self._folder.note(self.name, self.saved)
         return is_cleaned
 
     def _take_transactional(self, header: BatchHeader) -> None:
@@ -227,10 +263,16 @@ class _LogCopy:
         if is_marker(header):
             self._markers.add(self.name, header, self._first.end_offset)
 
-    def _finish_chunk(self) -> None:
-        if self._writer is not None:
-            chunk = self._writer.finish(self.saved.end_offset)
-            self.saved, self._writer = self.saved._replace(chunks=(*self.saved.chunks, chunk)), None
+    async def _finish_chunk(self) -> None:
+        if self._writer is None:
+            return
+        writer, self._writer = self._writer, None
+        chunk = await self._calls.blocking(writer.finish, self.saved.end_offset)
+        writer.close()
+        self.saved = self.saved._replace(chunks=(*self.saved.chunks, chunk))
+        # A small chunk is cheaper to copy again than to note.
+        if chunk.size >= CHUNK_BYTES // 4:
+            await self._calls.blocking(self._earlier.note, self.name, self.saved)
 
     def _drop_chunk(self) -> None:
         if self._writer is not None:
@@ -242,14 +284,18 @@ def _mark(header: BatchHeader) -> str:
     return f"{header.leader_epoch}-{header.crc:08x}"
 
 
-async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
-    """Add a backup to the folder, which the caller has locked."""
+async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool = False) -> Created:
+    """Add a backup to the locked folder. With `verify`, read every chunk that it builds on."""
     began_ms = round(calls.clock.wall_ms())
     image = await calls.connect()
     if is_restoring(image):
-        raise LogdError("this cluster is being restored", hint="finish `logd backup restore` first")
+        raise LogdError(
+            "this cluster is being restored",
+            hint="finish `logd backup restore` first",
+            retriable=True,
+        )
     assert image.cluster_id is not None, "a cluster that answers is formed"
-    folder.begin(image.cluster_id.hex())
+    earlier = await calls.blocking(Earlier, folder, image.cluster_id.hex(), began_ms, verify)
     for topic in [each for each in image.topics.values() if each.restore_source]:
         progress.say(f"{topic.name} is being restored, and is left out")
         image = replay(image, [TopicDeleted(topic.topic_id)])
@@ -258,13 +304,15 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
         image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])
         await wait_for_commits(calls)
     copies = [
-        _LogCopy(calls, folder, markers, topic, state.partition)
+        _LogCopy(calls, folder, earlier, markers, topic, state.partition)
         for topic in image.topics_by_name()
         for state in topic.partitions
     ]
     groups = [each for each in copies if each.topic.internal]
     others = [each for each in copies if not each.topic.internal]
-    _load_earlier(folder, groups, progress)
+    await in_parallel(_LogCopy.load, copies)
+    progress.begin("verifying the earlier", sum(x.size for each in copies for x in each.suspects))
+    await in_parallel(lambda each: each.check(progress), copies)
     await in_parallel(_LogCopy.cut, groups, _ENDS_AT_ONCE)
     of_groups = Progress(lambda _: None, progress.say)
     await in_parallel(lambda each: each.copy(of_groups), groups)
@@ -276,7 +324,6 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
         if has_transactions:
             await wait_for_commits(calls)
         await in_parallel(_LogCopy.cut, others, _ENDS_AT_ONCE)
-    _load_earlier(folder, others, progress)
     progress.begin("copying", sum(each.missing_bytes for each in others))
     await in_parallel(lambda each: each.copy(progress), others)
     copied_bytes = of_groups.done + progress.done
@@ -289,23 +336,9 @@ async def create(calls: Calls, folder: Folder, progress: Progress) -> Created:
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
     logs = {each.name: each.result() for each in copies if each.topic.topic_id in image.topics}
-    backup = Backup(max(folder.numbers(), default=0) + 1, calls.new_id(), began_ms, image, logs)
-    folder.commit(backup)
+    backup = Backup(earlier.next_number, calls.new_id(), began_ms, image, logs)
+    if earlier.was_interrupted or any(each.restarts or not each.is_complete for each in copies):
+        await calls.blocking(note_unused_chunks, folder)
+    await calls.blocking(folder.commit, backup)
+    await calls.blocking(earlier.finish)
     return Created(backup, copied_bytes)
-
-
-def _load_earlier(folder: Folder, copies: list[_LogCopy], progress: Progress) -> None:
-    """Build on what is in the folder, as far as it is intact."""
-    for each in copies:
-        with contextlib.suppress(DataLossError):
-            each.saved = folder.newest(each.name) or each.saved
-    shown = sum(each.saved.size for each in copies if not each.topic.internal)
-    progress.begin("verifying the earlier", shown)
-    for each in copies:
-        try:
-            for chunk in each.saved.chunks:
-                folder.check(each.name, chunk)
-                progress.add(chunk.size)
-        except DataLossError as error:
-            progress.say(f"{error.message}; that partition of {each.topic.name} is copied again")
-            each.saved = SavedLog(0, 0)

@@ -8,7 +8,8 @@ import hashlib
 import io
 import json
 import re
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -16,15 +17,21 @@ from logd_wire import BatchHeader, read_header
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
-from logd.cli.backups.store import DirectoryStore, Store
+from logd.cli.backups.store import DirectoryStore, Entry, Store
+from logd.cli.backups.sweeping import GRACE_MS
 from logd.cli.exits import NotFound, UsageProblem
 from logd.metadata import ClusterImage
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 
 FORMAT: Final = 1
 _IDENTITY: Final = "logd-backup.json"
-_NEWEST: Final = "newest.json"
 _UNFINISHED: Final = "unfinished"
+#: The folder of empty objects, each of which asks the next backup to check a chunk.
+DAMAGED: Final = "damaged"
+#: The folder of the object by which a reader that may outlast the grace holds sweeps off.
+READING: Final = "reading"
+_FIRST_HEARTBEAT_S: Final = GRACE_MS / 2 / 1000
+_HEARTBEAT_S: Final = 3_600
 
 
 class Chunk(NamedTuple):
@@ -98,6 +105,14 @@ def chunk_key(name: str, chunk: Chunk) -> str:
     return f"logs/{name}/{chunk.name}"
 
 
+def report_key(name: str, chunk: Chunk) -> str:
+    return f"{DAMAGED}/{name}-{chunk.name}"
+
+
+def manifest_key(number: int) -> str:
+    return f"backups/{number:06d}.json"
+
+
 class ChunkWriter:
     """Collects one chunk in memory. Only `finish` blocks."""
 
@@ -127,13 +142,17 @@ class Folder:
     Every call blocks. Damage raises DataLossError that names the object.
     """
 
-    def __init__(self, store: Store | Path) -> None:
+    def __init__(self, store: Store | Path, clock: Callable[[], float] = time.time) -> None:
         self.store: Store = DirectoryStore(store) if isinstance(store, Path) else store
         self.where = self.store.where
+        self._clock = clock
+        #: When a reader next says that it still runs.
+        self._heartbeat_s: float | None = None
 
     @contextlib.contextmanager
     def locked(self, *, writes: bool = False) -> Iterator[None]:
-        """Allow one writer, and any number of readers beside it."""
+        """Allow one writer, and any number of readers beside it, whose chunks are not pruned."""
+        self._heartbeat_s = None if writes else self._clock() + _FIRST_HEARTBEAT_S
         if not writes:
             self.cluster_id()
         elif (names := self.store.names()) and _IDENTITY not in names:
@@ -141,7 +160,7 @@ class Folder:
                 f"{self.where} has other files, such as {min(names)!r}: "
                 "name a new or empty directory or prefix"
             )
-        with self.store.writing() if writes else contextlib.nullcontext():
+        with self.store.writing() if writes else self.store.reading():
             yield
 
     def cluster_id(self) -> str:
@@ -174,24 +193,32 @@ class Folder:
 
     # --- manifests ---------------------------------------------------------------------------
 
-    def numbers(self) -> list[int]:
-        found = (re.fullmatch(r"backups/(\d+)\.json", x.key) for x in self.store.list("backups"))
-        return sorted(int(each[1]) for each in found if each)
+    def manifests(self) -> dict[int, Entry]:
+        """By their numbers."""
+        return {
+            int(found[1]): entry
+            for entry in self.store.list("backups")
+            if (found := re.fullmatch(r"backups/(\d{6}|[1-9]\d{6,})\.json", entry.key))
+        }
 
-    def _manifest(self, number: int) -> str:
-        return f"backups/{number:06d}.json"
+    def numbers(self) -> list[int]:
+        return sorted(self.manifests())
 
     def load(self, number: int | None = None) -> Backup:
         """The backup of this number, or the newest."""
-        numbers = self.numbers()
-        if not numbers:
-            raise DataLossError(
-                f"{self.where} has no complete backup",
-                hint=f"run `logd backup create {self.where}` again to finish it",
-            )
-        if number is not None and number not in numbers:
-            raise NotFound(f"{self.where} has no backup {number}: see `logd backup list`")
-        found = self._read(self._manifest(number or numbers[-1]))
+        found, tried = None if number is None else self._find(manifest_key(number)), None
+        # The newest of a listing may be pruned before it is read.
+        while found is None:
+            if not (numbers := self.numbers()):
+                raise DataLossError(
+                    f"{self.where} has no complete backup",
+                    hint=f"run `logd backup create {self.where}` again to finish it",
+                )
+            if number is not None and number not in numbers:
+                raise NotFound(f"{self.where} has no backup {number}: see `logd backup list`")
+            if (key := manifest_key(number or numbers[-1])) == tried:
+                raise self.damaged(key, "is missing")
+            found, tried = self._find(key), key
         return Backup(
             found["number"],
             bytes.fromhex(found["backup_id"]),
@@ -207,7 +234,7 @@ class Folder:
             "image": base64.b64encode(encode_image(backup.image)).decode(),
             "logs": {name: log.to_json() for name, log in backup.logs.items()},
         }
-        if not self.store.put_if_absent(self._manifest(backup.number), _seal(content)):
+        if not self.store.put_if_absent(manifest_key(backup.number), _seal(content)):
             raise LogdError(
                 f"{self.where} has got a backup {backup.number} from another run",
                 hint="run this command again",
@@ -215,39 +242,34 @@ class Folder:
             )
         self.store.delete([_UNFINISHED])
 
-    def prune(self, keep: int | None) -> None:
-        """Delete all but the newest `keep` backups, and every chunk that no backup needs."""
-        self.store.delete(map(self._manifest, self.numbers()[:-keep] if keep else ()))
-        needed: set[str] = set()
-        for number in self.numbers():
-            for name, log in self._read(self._manifest(number))["logs"].items():
-                needed.add(f"logs/{name}/{_NEWEST}")
-                needed.update(chunk_key(name, each) for each in SavedLog.from_json(log).chunks)
-        self.store.delete({each.key for each in self.store.list("logs")} - needed)
-
     # --- logs --------------------------------------------------------------------------------
-
-    def newest(self, name: str) -> SavedLog | None:
-        """What has been copied of a log, also by a backup that was interrupted."""
-        found = self._find(f"logs/{name}/{_NEWEST}")
-        return None if found is None else SavedLog.from_json(found)
-
-    def note(self, name: str, log: SavedLog) -> None:
-        self.store.put(f"logs/{name}/{_NEWEST}", _seal(log.to_json()))
 
     def new_chunk(self, name: str, base_offset: int) -> ChunkWriter:
         return ChunkWriter(self.store, name, base_offset)
 
+    def merge(self, name: str, chunks: tuple[Chunk, ...]) -> Chunk:
+        """Write one chunk with the bytes of these neighbours, unless one of them is damaged."""
+        with contextlib.closing(self.new_chunk(name, chunks[0].base_offset)) as writer:
+            for chunk in chunks:
+                writer.write(self.read(name, chunk))
+            return writer.finish(chunks[-1].end_offset)
+
     def read(self, name: str, chunk: Chunk) -> bytes:
-        """The bytes of a chunk, checked against its size and hash."""
+        """The bytes of a chunk, checked. Damage is also reported to the next backup."""
+        if self._heartbeat_s is not None and self._clock() >= self._heartbeat_s:
+            self._heartbeat_s = self._clock() + _HEARTBEAT_S
+            self._try_to_mark(f"{READING}/heartbeat")
         key = chunk_key(name, chunk)
         if (data := self.store.get(key)) is None:
-            raise self.damaged(key, "is missing")
-        if len(data) != chunk.size:
-            raise self.damaged(key, f"has {len(data)} bytes instead of {chunk.size}")
-        if hashlib.sha256(data).hexdigest() != chunk.sha256:
-            raise self.damaged(key, "does not match its checksum")
-        return data
+            problem = "is missing"
+        elif len(data) != chunk.size:
+            problem = f"has {len(data)} bytes instead of {chunk.size}"
+        elif hashlib.sha256(data).hexdigest() != chunk.sha256:
+            problem = "does not match its checksum"
+        else:
+            return data
+        self._try_to_mark(report_key(name, chunk))
+        raise self.damaged(key, problem)
 
     def check(self, name: str, chunk: Chunk) -> None:
         self.read(name, chunk)
@@ -264,14 +286,23 @@ class Folder:
     def damaged(self, key: str, problem: str) -> DataLossError:
         return DataLossError(
             f"the backup is damaged: {self.where}/{key} {problem}",
-            hint="use another copy, or another backup with --number; `logd backup create` makes a "
-            "new one while the cluster runs",
+            hint="use another copy, or another backup with --number; `logd backup create --verify` "
+            "makes a new one while the cluster runs",
         )
 
-    def _read(self, key: str) -> Any:
-        if (content := self._find(key)) is None:
-            raise self.damaged(key, "is missing")
-        return content
+    def save(self, key: str, content: dict[str, Any]) -> None:
+        self.store.put(key, _seal(content))
+
+    def recall(self, key: str) -> dict[str, Any]:
+        """What was saved, for objects that only spare work. Empty if it is missing or damaged."""
+        with contextlib.suppress(DataLossError):
+            return self._find(key) or {}
+        return {}
+
+    def _try_to_mark(self, key: str) -> None:
+        """Put an empty object. A reader may lack the right to."""
+        with contextlib.suppress(LogdError, OSError):
+            self.store.put(key, b"")
 
     def _find(self, key: str) -> Any:
         """The content of a sealed object, or None if it is missing."""

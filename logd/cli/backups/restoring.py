@@ -12,7 +12,7 @@ from typing import Final
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire.errors import TopicExistsError
+from logd_wire.errors import DataLossError, TopicExistsError
 from logd_wire.limits import KIB
 from logd_wire.words import counted
 
@@ -43,12 +43,20 @@ _PAGE_BYTES: Final = 128 * KIB
 
 
 def verify(folder: Folder, backup: Backup, progress: Progress) -> None:
-    """Read every file of the backup. Raises DataLossError."""
+    """Read every file, so that the next backup learns of all damage. Raises the first damage."""
     progress.begin("verifying", backup.size)
+    first = None
     for name, log in backup.logs.items():
         for chunk in log.chunks:
-            folder.check(name, chunk)
+            try:
+                folder.check(name, chunk)
+            except DataLossError as error:
+                if first:
+                    progress.say(error.message)
+                first = first or error
             progress.add(chunk.size)
+    if first:
+        raise first
 
 
 def chosen(folder: Folder, choice: Choice, progress: Progress) -> Backup:

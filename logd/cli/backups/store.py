@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
@@ -18,6 +19,8 @@ from logd.storage.system_files import is_system_file
 
 #: A file is named `partial.NAME.tmp` until it is durable. Earlier releases leave a `partial`.
 _PARTIAL: Final = "partial"
+#: Readers share a lock on this folder, because the writer locks the directory itself.
+_READERS_FOLDER: Final = "backups"
 
 
 class Entry(NamedTuple):
@@ -37,6 +40,12 @@ class Store(Protocol):
 
     def writing(self) -> contextlib.AbstractContextManager[None]:
         """Be the only writer, or raise BusyError. Readers need no permission."""
+
+    def reading(self) -> contextlib.AbstractContextManager[None]:
+        """Count as a reader for `has_readers`."""
+
+    def has_readers(self) -> bool | None:
+        """Whether any process is inside `reading`, or None if the store cannot tell."""
 
     def put(self, key: str, data: bytes) -> None:
         """Store an object durably. A reader sees all of it or none."""
@@ -83,6 +92,25 @@ class DirectoryStore:
                 with contextlib.suppress(PermissionError):
                     self._path.chmod(0o700)
             yield
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            while (folder := self._path / _READERS_FOLDER).is_dir():
+                try:
+                    stack.enter_context(locked(folder, exclusive=False))
+                    break
+                except BlockingIOError:
+                    # `has_readers` holds the lock for a moment.
+                    time.sleep(0.01)
+            yield
+
+    def has_readers(self) -> bool:
+        try:
+            with locked(self._path / _READERS_FOLDER, exclusive=True):
+                return False
+        except BlockingIOError:
+            return True
 
     def put(self, key: str, data: bytes) -> None:
         """The file is read back from the disk before it gets its name."""

@@ -68,6 +68,9 @@ command also continues after an interruption.
 With --every it runs until Ctrl-C or SIGTERM, and waits for a cluster or a bucket that is down. It
 ends at a mistake that no retry mends, such as a wrong key.
 
+Without --keep or --keep-days, a single run keeps all backups, and --every implies --keep-days 14:
+the newest 60 stay, and the last of each of 60 minutes, 24 hours and 14 days.
+
 \b
 Examples:
   logd backup create s3://backups/logd --every 60s --admin 127.0.0.1:7180
@@ -82,8 +85,15 @@ def create(
     target: Target,
     keep: Annotated[
         int | None,
-        typer.Option("--keep", min=1, metavar="N", help="Keep the newest N backups; default: all."),
+        typer.Option("--keep", min=1, metavar="N", help="Keep the newest N backups."),
     ] = None,
+    keep_days: Annotated[
+        int | None,
+        typer.Option("--keep-days", min=1, metavar="N", help="Thin by age, and go back N days."),
+    ] = None,
+    verify: Annotated[
+        bool, typer.Option("--verify", help="First read the earlier records, and replace damage.")
+    ] = False,
     every: Annotated[
         str | None,
         typer.Option("--every", metavar="DURATION", help="Repeat at this interval, such as 60s."),
@@ -94,21 +104,27 @@ def create(
     ] = "",
     machine_role: MachineRole = False,
 ) -> None:
-    from logd.cli.backups import creating
+    from logd.cli.backups import creating, pruning, thinning
     from logd.cli.connection.connect import open_admin
     from logd.reports.times import format_bytes
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
+    if every is not None and keep is None:
+        keep_days = keep_days or thinning.DAYS
 
     def back_up(admin: Admin, progress: Progress) -> creating.Created:
-        backup, copied = _run_with(admin, lambda calls: creating.create(calls, folder, progress))
+        nonlocal verify
+        backup, copied = _run_with(
+            admin, lambda calls: creating.create(calls, folder, progress, verify)
+        )
+        verify = False
         try:
-            folder.prune(keep)
+            pruning.prune(folder, backup, thinning.Keep(keep, keep_days))
         except DataLossError as error:
             progress.say(
                 f"no records are deleted, as an earlier manifest is unreadable: {error.message}"
             )
-        progress.say(f"backup {backup.number} is complete and verified: {format_bytes(copied)} new")
+        progress.say(f"backup {backup.number} is complete: {format_bytes(copied)} new")
         return creating.Created(backup, copied)
 
     if every is not None:

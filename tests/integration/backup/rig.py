@@ -7,9 +7,10 @@ import contextlib
 
 from logd_wire import decode_batch, iter_headers
 
-from logd.cli.backups import creating, restoring
+from logd.cli.backups import creating, pruning, restoring
 from logd.cli.backups.calls import Calls, Progress
 from logd.cli.backups.folder import Folder
+from logd.cli.backups.thinning import Keep
 from logd.cli.backups.topic_restoring import TopicRequest, restore_topic
 from logd.model.ids import TopicPartitionId
 from logd.testing import MemoryCluster
@@ -50,10 +51,14 @@ class Backups:
     def _progress(self):
         return Progress(lambda _: None, self.notes.append)
 
-    async def create(self, cluster, before=None, principal=ROOT):
+    async def create(self, cluster, before=None, principal=ROOT, *, verify=False):
         with self.folder.locked(writes=True):
             calls = Watched(cluster, before, principal)
-            return await creating.create(calls, self.folder, self._progress())
+            return await creating.create(calls, self.folder, self._progress(), verify)
+
+    def prune(self, **keep):
+        with self.folder.locked(writes=True):
+            pruning.prune(self.folder, self.folder.load(), Keep(**keep))
 
     async def restore(self, cluster, before=None, *, number=None, factor=None, principal=ROOT):
         backup = self.folder.load(number)

@@ -100,7 +100,7 @@ def test_a_backup_copies_only_what_is_new_and_keeps_the_earlier_ones(backups):
         assert 0 < (await backups.create(old)).copied_bytes < first.copied_bytes / 20
         async with backups.restored(number=1) as new:
             assert stored(new, "again") == before
-        backups.folder.prune(keep=1)
+        backups.prune(newest=1)
         files = backups.path.glob("logs/*/*.log")
         size = sum(each.stat().st_size for each in files)
         assert size == backups.folder.load().size < first.copied_bytes / 2

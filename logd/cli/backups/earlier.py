@@ -1,0 +1,77 @@
+"""What a new backup builds on: the newest manifest, and the notes of an interrupted run."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final
+
+from logd_wire.errors import DataLossError
+
+from logd.cli.backups.folder import DAMAGED, Chunk, Folder, SavedLog, chunk_key, report_key
+from logd.cli.backups.sweeping import is_due
+
+#: Every run lists the chunks while that takes one request, and after that only now and then.
+LISTED_MAX: Final = 1_000
+_LISTED: Final = "listed.json"
+
+
+class Earlier:
+    """The copies of logs that a folder holds when a run begins. Its methods block."""
+
+    def __init__(self, folder: Folder, cluster_id: str, now_ms: int, verify: bool) -> None:
+        """Begin a run. With `verify`, every chunk is suspect."""
+        self._folder = folder
+        self._now_ms = now_ms
+        self._suspects_all = verify
+        self.was_interrupted = folder.is_unfinished
+        folder.begin(cluster_id)
+        numbers = folder.numbers()
+        self.next_number = max(numbers, default=0) + 1
+        self._logs = self._newest_logs(numbers)
+        self._reports = {each.key for each in folder.store.list(DAMAGED)}
+        self._sizes = self._list_sizes()
+        #: The logs that have a note.
+        self._noted: set[str] = set()
+
+    def _newest_logs(self, numbers: list[int]) -> dict[str, SavedLog]:
+        for number in reversed(numbers):
+            with contextlib.suppress(DataLossError):
+                return self._folder.load(number).logs
+            # An older manifest may name damaged chunks whose reports have been cleared.
+            self._suspects_all = True
+        return {}
+
+    def _list_sizes(self) -> dict[str, int] | None:
+        if not is_due(self._folder.recall(_LISTED).get("at_ms"), self._now_ms):
+            return None
+        return {each.key: each.size for each in self._folder.store.list("logs")}
+
+    def log(self, name: str) -> tuple[SavedLog, list[Chunk]]:
+        """The copy of a log, and those of its chunks that must be read before it is trusted."""
+        saved = self._logs.get(name, SavedLog(0, 0))
+        if self.was_interrupted and (note := self._folder.recall(_note_key(name))):
+            self._noted.add(name)
+            saved = SavedLog.from_json(note)
+        return saved, [each for each in saved.chunks if self._is_suspect(name, each)]
+
+    def _is_suspect(self, name: str, chunk: Chunk) -> bool:
+        key = chunk_key(name, chunk)
+        if self._suspects_all or report_key(name, chunk) in self._reports:
+            return True
+        return self._sizes is not None and self._sizes.get(key) != chunk.size
+
+    def note(self, name: str, log: SavedLog) -> None:
+        """Record progress, for the next run if this one is interrupted."""
+        self._noted.add(name)
+        self._folder.save(_note_key(name), log.to_json())
+
+    def finish(self) -> None:
+        """Clear what the new manifest has made obsolete."""
+        self._folder.store.delete(map(_note_key, self._noted))
+        self._folder.store.delete(self._reports)
+        if self._sizes is not None and len(self._sizes) > LISTED_MAX:
+            self._folder.save(_LISTED, {"at_ms": self._now_ms})
+
+
+def _note_key(name: str) -> str:
+    return f"logs/{name}/newest.json"
