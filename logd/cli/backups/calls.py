@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 
 from logd_client._administering import transactions_of
@@ -161,13 +162,13 @@ async def in_parallel(
     """Do the work for each item, `at_once` at a time. The first error ends all, and is raised."""
     waiting = iter(items)
 
-    async def work_through() -> None:
-        for item in waiting:
+    async def work_through(first: T) -> None:
+        for item in chain([first], waiting):
             await work(item)
 
     try:
         async with asyncio.TaskGroup() as tasks:
-            for _ in range(at_once):
-                tasks.create_task(work_through())
+            for first in islice(waiting, at_once):
+                tasks.create_task(work_through(first))
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from None
