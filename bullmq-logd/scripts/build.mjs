@@ -24,6 +24,6 @@ if (!existsSync("node_modules/typescript")) {
 }
 rmSync("dist", { recursive: true, force: true });
 node("node_modules/typescript/bin/tsc");
-for (const name of ["common", "log", "admin", "queue"]) {
+for (const name of ["common", "exchange", "log", "admin", "queue"]) {
   cpSync(`../proto/logd/v1/${name}.proto`, `dist/proto/logd/v1/${name}.proto`);
 }
