@@ -17,7 +17,7 @@ import subprocess
 from unittest import mock
 
 import pytest
-from logd_client import _io_thread
+from logd_client._io_thread import io_thread
 
 from logd.cli.backups.bucket import BucketStore
 from tests.support.needs import need, need_linux, need_program
@@ -48,7 +48,7 @@ def _enter(namespace):
         _libc("setns", namespace, _CLONE_NEWNET)
 
     _libc("setns", namespace, _CLONE_NEWNET)
-    asyncio.run_coroutine_threadsafe(follow(), _io_thread._holder.get().loop).result()
+    asyncio.run_coroutine_threadsafe(follow(), io_thread().loop).result()
 
 
 @contextlib.contextmanager

@@ -18,13 +18,13 @@ class Bucket:
     def __init__(self, ignores=lambda _tag: False):
         self.objects, self.now_s, self.swaps = {}, 0, 0
         self.ignores = ignores
-        self.after_reading_the_lease = lambda: None
+        self.after_reading_the_lease = []
         self.loses_answers = False
 
     def read(self, key):
         found = self.objects.get(key)
-        if key == WRITER:
-            self.after_reading_the_lease()
+        if key == WRITER and self.after_reading_the_lease:
+            self.after_reading_the_lease.pop()()
         return found
 
     def swap(self, key, data, tag):
@@ -47,7 +47,7 @@ def taken(bucket, lease_s=LONG_S):
 @pytest.mark.parametrize("lease_s", [0, 0.2], ids=["at the last moment", "in time"])
 def test_a_holder_that_renews_keeps_the_lease(lease_s):
     bucket = Bucket()
-    bucket.after_reading_the_lease = taken(bucket).confirm
+    bucket.after_reading_the_lease.append(taken(bucket).confirm)
     with pytest.raises(BusyError, match=r"is using s3://b/p: process \d+ on "):
         taken(bucket, lease_s)
 
