@@ -96,6 +96,23 @@ def test_keep_deletes_the_oldest(shell, path):
     assert refusal(shell, "verify", path, "--number", 1)[0] == 4
 
 
+def test_keep_days_thins_and_a_plain_create_does_not(shell, path):
+    folder = Folder(path)
+    first = folder.load()
+    for number in range(2, 63):
+        folder.commit(first._replace(number=number))
+    shell.out("backup", "create", str(path))
+    assert folder.numbers() == list(range(1, 64))
+    shell.out("backup", "create", str(path), "--keep-days", "1")
+    assert folder.numbers() == list(range(5, 65))
+
+
+def test_create_with_verify_replaces_damage(shell, path):
+    flip(next(path.glob("logs/*/*.log")))
+    shell.out("backup", "create", str(path), "--verify")
+    assert shell.out("backup", "verify", str(path), "-F", "name") == b"2\n"
+
+
 def test_a_directory_with_other_files_is_left_alone(shell, tmp_path):
     (tmp_path / "notes").touch()
     assert refusal(shell, "create", tmp_path)[0] == 2

@@ -1,0 +1,1 @@
+"""What backups cost. See `python -m bench.backups --help`."""
