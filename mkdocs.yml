@@ -88,6 +88,7 @@ nav:
       - operating/mistakes.md
       - operating/backups.md
       - operating/buckets.md
+      - operating/backup-retention.md
       - operating/policies.md
       - operating/definitions.md
       - operating/recovery.md
