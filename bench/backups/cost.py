@@ -21,7 +21,7 @@ from logd_client import Producer
 from logd.cli.backups.folder import Folder
 from tests.support.nodes import environment
 from tests.support.quorum import LONG_SESSIONS, LOOPBACK, RealCluster
-from tests.support.s3 import Minio, minio, variables
+from tests.support.s3 import Server, minio, variables
 
 MANY_BACKUPS = 100
 #: Enough runs for each partition to have one merge.
@@ -56,7 +56,7 @@ def counting_proxy(port: int) -> Iterator[tuple[int, list[tuple[int, int]]]]:
             proxy.shutdown()
 
 
-def create(cluster: RealCluster, s3: Minio, *options: str) -> Cost:
+def create(cluster: RealCluster, s3: Server, *options: str) -> Cost:
     words = ["backup", "create", s3.url(), "-b", cluster.bootstrap, *options]
     peak_kib = 0
     with (
@@ -79,7 +79,7 @@ def create(cluster: RealCluster, s3: Minio, *options: str) -> Cost:
 
 
 def measure(
-    cluster: RealCluster, s3: Minio, megabytes: int, partitions: int
+    cluster: RealCluster, s3: Server, megabytes: int, partitions: int
 ) -> Iterator[tuple[str, Cost]]:
     """Grow the backup by `megabytes`, and then by 1 MB at a time."""
 
