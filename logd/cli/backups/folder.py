@@ -9,13 +9,11 @@ import io
 import json
 import re
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from logd_wire import BatchHeader, read_header
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
-from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.cli.backups.store import DirectoryStore, Entry, Store
 from logd.cli.backups.sweeping import GRACE_MS
@@ -273,13 +271,6 @@ class Folder:
 
     def check(self, name: str, chunk: Chunk) -> None:
         self.read(name, chunk)
-
-    def batches(self, name: str, chunks: Iterable[Chunk]) -> Iterator[tuple[BatchHeader, bytes]]:
-        for chunk in chunks:
-            with io.BytesIO(self.read(name, chunk)) as file:
-                while head := file.read(BATCH_HEADER_BYTES):
-                    header = read_header(head)
-                    yield header, head + file.read(header.size - len(head))
 
     # --- objects -----------------------------------------------------------------------------
 

@@ -119,7 +119,8 @@ class LogFiller:
     def saved_offsets(self, name: str) -> list[OffsetCommitted]:
         """The committed offsets in a saved partition of the groups' topic. It blocks."""
         offsets: dict[RecordKey, OffsetCommitted] = {}
-        for _, batch in self._folder.batches(name, self._backup.logs[name].chunks):
+        chunks = (self._folder.read(name, each) for each in self._backup.logs[name].chunks)
+        for _, batch in _batches_in(chunks):
             self._progress.add(len(batch))
             for stored in decode_batch(batch):
                 record = GROUP_RECORDS.decode(stored.key, stored.value)
@@ -146,6 +147,8 @@ def _batches_in(chunks: Iterable[bytes]) -> Iterator[tuple[BatchHeader, bytes]]:
     for data in chunks:
         for position, header in iter_headers(data):
             yield header, data[position : position + header.size]
+        # Frees it before the next one is read.
+        del data
 
 
 def _empty_batches(offset: int, end: int) -> Iterator[tuple[bytes, int]]:

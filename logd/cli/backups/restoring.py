@@ -62,7 +62,9 @@ def verify(folder: Folder, backup: Backup, progress: Progress) -> None:
 def chosen(folder: Folder, choice: Choice, progress: Progress) -> Backup:
     backup = choice.load(folder)
     if folder.is_unfinished and not choice.is_given:
-        progress.say(f"the last backup was interrupted; backup {backup.number} is the one before")
+        progress.say(
+            f"a backup is under way or was interrupted; backup {backup.number} is the one before"
+        )
     return backup
 
 
