@@ -1,7 +1,7 @@
 """What backups cost: `python -m bench.backups`.
 
 cost      requests, bytes and memory for 1 MB more, on 1 GB and 10 GB; 5 minutes, 21 GB of disk
-month     objects and manifest during a simulated month at one run a minute; 3 minutes
+month     objects and manifest during a simulated month at one run a minute; 5 minutes
 producer  what a producer loses beside `--every 10s`; 80 seconds
 
 `cost` and `producer` need root, for a network namespace, and `minio` on the PATH.

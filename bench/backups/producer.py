@@ -18,7 +18,7 @@ from logd_client import Producer
 from logd.cli.backups.folder import Folder
 from tests.support.continuous_backup import BackupProcess
 from tests.support.nodes import environment
-from tests.support.quorum import RealCluster
+from tests.support.quorum import RealCluster, wait_for
 from tests.support.s3 import minio
 
 EVERY_S = 10
@@ -48,6 +48,8 @@ def report(folder: Path, load: str, partitions: int, pairs: int) -> None:
         admin.create_topic("saved", partitions=partitions)
         environ = environment(**s3.env, LOGD_BOOTSTRAP=cluster.bootstrap)
         with BackupProcess(s3.url(), f"{EVERY_S}s", environ, folder / "backup.log") as backup:
+            wait_for("the first run is complete", lambda: backup.metric("completed_runs_total") > 0)
+            backup.process.send_signal(signal.SIGSTOP)
             produce(cluster, "saved", load)
             for turn in range(2 * pairs):
                 if turn % 4 in (0, 3):
@@ -64,5 +66,6 @@ def report(folder: Path, load: str, partitions: int, pairs: int) -> None:
     print(
         f"{load}: {statistics.median(alone):.0f} -> {statistics.median(beside):.0f} records/s, "
         f"{statistics.median(losses):+.1f} % lost ({losses[0]:+.0f} to {losses[-1]:+.0f}; "
-        f"goal: under 10 %); {newest.number} runs saved {newest.size / 1e6:.0f} MB"
+        f"goal: under 10 %); {newest.number - 1} runs in {pairs} turns saved "
+        f" {newest.size / 1e6:.0f} MB"
     )
