@@ -67,5 +67,5 @@ def report(folder: Path, load: str, partitions: int, pairs: int) -> None:
         f"{load}: {statistics.median(alone):.0f} -> {statistics.median(beside):.0f} records/s, "
         f"{statistics.median(losses):+.1f} % lost ({losses[0]:+.0f} to {losses[-1]:+.0f}; "
         f"goal: under 10 %); {newest.number - 1} runs in {pairs} turns saved "
-        f" {newest.size / 1e6:.0f} MB"
+        f"{newest.size / 1e6:.0f} MB"
     )

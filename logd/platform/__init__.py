@@ -12,6 +12,7 @@ name alone.
 * `files`: syncs that reach the medium, and reserved space.
 * `folders`: locks and rights in the folders that commands write.
 * `hardware`: the processor, the memory and the load.
+* `heap`: large buffers that return to the system when they are freed.
 * `inner_sockets`: private sockets between a gRPC port and grpcio.
 * `keyboard`: single keys of a terminal.
 * `node_support`: the refusal of a node on Windows.

@@ -368,7 +368,9 @@ def show(
 def open_folder(target: str, machine_role: bool) -> Folder:
     from logd.cli.backups.folder import Folder
     from logd.cli.backups.targets import open_store
+    from logd.platform.heap import map_large_buffers
 
+    map_large_buffers()
     return Folder(open_store(target, machine_role=machine_role))
 
 
