@@ -95,7 +95,8 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
     of_nodes(
         "soak",
         "three secured nodes serve every kind of work for two hours, with a kill every three "
-        "minutes: nothing acknowledged is lost, and their resources are level in the second hour",
+        "minutes and a sick disk every nine: nothing acknowledged is lost, their continuous backup "
+        "restores, and their resources are level in the second hour",
         "test_soak.py",
     ),
     of_nodes(

@@ -1,5 +1,6 @@
 """Three secured nodes under every kind of work for two hours, with a kill every three minutes.
 
+Disks turn slow or hang in between. A continuous backup runs throughout, and is restored at the end.
 SOAK_MINUTES in the environment changes the length. The nodes need half an hour to become level.
 """
 
@@ -15,6 +16,7 @@ from logd_client import Admin
 from pika.exceptions import ConsumerCancelled
 
 from tests.acceptance.soak import threads
+from tests.acceptance.soak.backups import Backups
 from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
 from tests.acceptance.soak.jobs import Jobs
 from tests.acceptance.soak.messages import Messages
@@ -24,6 +26,7 @@ from tests.acceptance.soak.threads import Threads
 from tests.acceptance.soak.visitors import Visitors, next_body
 from tests.support.needs import need_psutil
 from tests.support.quorum import wait_for
+from tests.support.secured_cluster import SecuredCluster
 
 pytestmark = pytest.mark.acceptance
 
@@ -41,35 +44,50 @@ def soak(folder, kills, every_s):
             raise errors.get(timeout=max(until - time.monotonic(), 0))
 
     with ExitStack() as stack:
-        cluster = stack.enter_context(SoakCluster(folder))
+        cluster = stack.enter_context(SoakCluster(folder, faulty_disks=kills >= 3))
         cluster.add_user()
         admin = stack.enter_context(Admin(**cluster.login()))
         loads = [kind(cluster, admin) for kind in (Orders, Jobs, Prices, Messages, Visitors)]
-        orders, jobs, *_ = loads
-        resources = Resources(cluster, stack.enter_context(jobs.worker()))
+        orders, jobs, prices, *_ = loads
+        backups = Backups(cluster, [orders, jobs, prices], folder / "backups", min(every_s / 3, 30))
+        worker, backup = map(stack.enter_context, (jobs.worker(), backups.command))
+        backup.wait_ready()
+        resources = Resources(cluster, worker=worker, backup=backup.process)
         stack.callback(receivers.stop)
         stack.callback(senders.stop)
+        receivers.start(backups.watch)
         for load in loads:
             senders.start(*load.senders)
             receivers.start(*load.receivers)
         began = time.monotonic()
         for step in range(1, kills * SAMPLES_PER_KILL + 1):
             watch(began + step * every_s / SAMPLES_PER_KILL)
+            backup.check_alive()
             resources.sample()
             if step % SAMPLES_PER_KILL == SAMPLES_PER_KILL * 2 // 3:
                 cluster.kill_one(down_s=rng.uniform(0, every_s / 12))
                 orders.audit()
             elif step % (3 * SAMPLES_PER_KILL) == SAMPLES_PER_KILL + 3:
                 cluster.freeze_survivor()
+            elif step % (3 * SAMPLES_PER_KILL) == 2 * SAMPLES_PER_KILL + 3:
+                cluster.sicken_one()
+        wait_for("each partition has a copy", lambda: all(orders.copies))
+        backup.wait_runs(more=2)
+        backup.stop()
         senders.stop()
         watch(0)
+        # A sick node may have answered with an outdated leader epoch.
+        jobs.looks = [each for each in jobs.looks if not cluster.was_sick(each.answered)]
         counts = {name: count for load in loads for name, count in load.check().items()}
     watch(0)
+    with SecuredCluster(folder / "restored", 1) as restored:
+        counts |= backups.restore(restored)
     assert [path.name for path in folder.glob("*.log") if "Traceback" in path.read_text()] == []
     faults = {
         "nodes killed": cluster.kills,
         "of them controllers": cluster.controllers_killed,
         "freezes of node 1": cluster.freezes,
+        "slow or hung disks": len(cluster.sick_times),
     }
     return faults | counts, resources.series
 
@@ -100,6 +118,7 @@ def test_a_steady_client_makes_up_for_slow_turns(monkeypatch):
     assert starts == [10, 20, 45, 46, 50]
 
 
+@pytest.mark.timeout(360)
 def test_all_kinds_of_work_outlast_a_kill(tmp_path):
     counts, _ = soak(tmp_path / "soak", kills=1, every_s=15)
     assert all(count for name, count in counts.items() if "acknowledged" in name)

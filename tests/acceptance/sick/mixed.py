@@ -12,7 +12,7 @@ from pika.exceptions import ConnectionClosedByBroker
 
 from tests.acceptance import kafka_load
 from tests.acceptance.soak.jobs import Jobs
-from tests.acceptance.soak.messages import Messages
+from tests.acceptance.soak.messages import Messages, is_out_of_service
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
 from tests.support.load import read_all
@@ -33,7 +33,7 @@ class MessagesAtEachNode(Messages):
             with self.cluster.connect_amqp(node) as connection:
                 work(connection.channel(), turns)
         except ConnectionClosedByBroker as closed:
-            if closed.reply_code != 320 or "is out of service" not in closed.reply_text:
+            if not is_out_of_service(closed):
                 raise
             self.at(node % 3 + 1, work, turns)
 

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 import pika
 from logd_client import Acl
 
+from tests.support.faulty_disk import HUNG, FaultyDisk
 from tests.support.nodes import free_port
 from tests.support.quorum import LOOPBACK, wait_for
 from tests.support.secured_cluster import SecuredCluster
@@ -26,17 +27,27 @@ SETTINGS = {
 }
 #: Longer than the time between two kills, so that each record is read again after one.
 RETENTION = {"retention.ms": "5m"}
+DISK_FAULTS = (
+    {"sync_ms": HUNG, "io_ms": HUNG},
+    {"sync_ms": 300},
+    {"sync_ms": HUNG},
+    {"sync_ms": 300, "io_ms": 300},
+)
+SICK_S = 15
 
 
 class SoakCluster(SecuredCluster):
     """Three secured nodes with all ports. The user `app` has its rights by rules."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, *, faulty_disks=False):
         super().__init__(folder, 3, SETTINGS)
         self.admin_ports = {number: free_port() for number in self.nodes}
         for number, node in self.nodes.items():
             node.with_kafka().with_amqp()
             node.set("LOGD__LISTENERS__ADMIN", f"{LOOPBACK}:{self.admin_ports[number]}")
+        self._disks = {number: FaultyDisk(self.nodes[number]) for number in (2, 3) if faulty_disks}
+        #: The start and the end of each fault of a disk, on the wall clock.
+        self.sick_times = []
         self.kills = self.freezes = self.controllers_killed = 0
         #: When the last fault ended, on the monotonic clock; infinity during one.
         self.calm_since = 0.0
@@ -85,6 +96,23 @@ class SoakCluster(SecuredCluster):
             time.sleep(4.5)
             self.nodes[SURVIVOR].thaw()
         self.freezes += 1
+
+    def sicken_one(self):
+        """Eight calls give nodes 2 and 3 each fault of a disk."""
+        turn, began = len(self.sick_times), time.time()
+        rounds, kind = divmod(turn, len(DISK_FAULTS))
+        number = (2, 3)[(rounds + kind) % 2]
+        with self._fault():
+            with self._disks[number].fault(**DISK_FAULTS[kind]):
+                time.sleep(SICK_S)
+            if turn:
+                # Later probations take up to 15 minutes, unless the node restarts.
+                self.nodes[number].kill()
+                self.nodes[number].start()
+        self.sick_times.append((began, time.time()))
+
+    def was_sick(self, at):
+        return any(began <= at <= ended for began, ended in self.sick_times)
 
     @contextmanager
     def _fault(self):

@@ -10,6 +10,10 @@ from tests.acceptance.soak.cluster import RETENTION
 from tests.support.quorum import wait_for
 
 
+def is_out_of_service(closed):
+    return closed.reply_code == 320 and "is out of service" in closed.reply_text
+
+
 class Messages:
     """A publisher and a consumer of pika. No number is published twice."""
 
@@ -26,14 +30,15 @@ class Messages:
         self.receivers = [partial(self.reconnecting, self.consume)]
 
     def reconnecting(self, work, turns):
-        """Only a broken socket is expected: a nack, a return or an AMQP error ends the soak."""
+        """A socket may break, and a sick node may close it. Any other error ends the soak."""
         for _ in turns(0.1):
             try:
                 with self.cluster.connect_amqp() as connection:
                     # Without an end, each client would stay at the node that is never killed.
                     work(connection.channel(), lambda pause: itertools.islice(turns(pause), 1_000))
-            except ConnectionClosedByBroker:
-                raise
+            except ConnectionClosedByBroker as closed:
+                if not is_out_of_service(closed):
+                    raise
             except (AMQPConnectionError, OSError):
                 continue
 

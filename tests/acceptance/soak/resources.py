@@ -24,15 +24,15 @@ GROWTH_MAX = {
 
 
 class Resources:
-    """Samples of the nodes and the worker. They also go to `resources.jsonl`, for a plot."""
+    """Samples of the nodes and other processes. They also go to `resources.jsonl`, for a plot."""
 
-    def __init__(self, cluster, worker):
-        self.cluster, self.worker = cluster, worker
+    def __init__(self, cluster, **processes):
+        self.cluster, self.processes = cluster, processes
         #: (process, resource) -> values in the order of time.
         self.series = defaultdict(list)
 
     def sample(self):
-        found = {"worker": _of_process(self.worker.pid)}
+        found = {name: _of_process(each.pid) for name, each in self.processes.items()}
         for number, node in self.cluster.nodes.items():
             sizes = list(_sizes(node.data_dir))
             found[f"node {number}"] = _of_process(node.pid) | {
