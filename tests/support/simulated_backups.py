@@ -6,7 +6,7 @@ import functools
 from collections import defaultdict
 
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire import stamp
+from logd_wire import iter_headers, stamp
 
 from logd.cli.backups import creating, pruning
 from logd.cli.backups.calls import Progress
@@ -154,5 +154,6 @@ class SimulatedBackups:
     def check(self, backup, folder=None):
         """Read a backup, and assert that it has each offset once."""
         for name, log in backup.logs.items():
-            found = [x.base_offset for x, _ in (folder or self.folder).batches(name, log.chunks)]
+            chunks = ((folder or self.folder).read(name, chunk) for chunk in log.chunks)
+            found = [header.base_offset for data in chunks for _, header in iter_headers(data)]
             assert found == list(range(min(found[0], log.start_offset), log.end_offset))
