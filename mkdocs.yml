@@ -78,6 +78,7 @@ nav:
       - migrating/celery.md
       - migrating/bullmq.md
   - Operating:
+      - operating/docker-compose.md
       - operating/platforms.md
       - operating/deploying.md
       - operating/upgrading.md

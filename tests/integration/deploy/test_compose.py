@@ -21,7 +21,7 @@ def services(name):
     return yaml.safe_load(text)["services"]
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/operating/operations.md"])
+@pytest.mark.parametrize("page", ["README.md", "docs/operating/docker-compose.md"])
 def test_cluster_test_runs_the_documented_command(page):
     assert " ".join([*COMPOSE, *UP]) in (ROOT / page).read_text()
 
