@@ -1,4 +1,4 @@
-"""The setting that marks a topic while it is restored into a running cluster. See decision 127."""
+"""The setting that marks a topic while it is restored into a running cluster. See decision 42."""
 
 from __future__ import annotations
 
