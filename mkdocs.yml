@@ -84,6 +84,9 @@ nav:
       - operating/upgrading.md
       - operating/securing.md
       - operating/operations.md
+      - operating/nodes.md
+      - operating/retention.md
+      - operating/disks.md
       - operating/runbook.md
       - operating/faults.md
       - operating/mistakes.md
@@ -114,12 +117,20 @@ nav:
           - asyncio: reference/python-asyncio.md
           - Integrations: reference/python-integrations.md
           - Types in signatures: reference/python-types.md
+      - reference/producer.md
+      - reference/consumer.md
+      - reference/transactions.md
+      - reference/databases.md
+      - reference/serializers.md
+      - reference/scripting.md
       - reference/functions.md
       - reference/commands.md
       - reference/errors.md
       - reference/settings.md
       - reference/metrics.md
       - reference/limits.md
+      - reference/cluster.md
+      - reference/storage.md
       - reference/unused-options.md
       - reference/security.md
       - reference/rabbitmq-users.md

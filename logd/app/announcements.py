@@ -146,7 +146,7 @@ async def warn_of_refused_writes(node: Node, watch: NodeWatch) -> None:
             of_replicas = _too_few_in_sync(image, node.config.node.id)
         problems = dict([*await watch.disk_problems(), *of_replicas])
         for name in sorted(problems.keys() - logged):
-            _logger.error("%s: %s; see docs/operating/operations.md", name, problems[name])
+            _logger.error("%s: %s; see docs/operating/disks.md", name, problems[name])
         for name in sorted(logged - problems.keys()):
             _logger.info("%s is over", name)
         logged = set(problems)

@@ -1,4 +1,4 @@
-"""One real node grows into a cluster under load, by the steps of docs/operating/operations.md."""
+"""One real node grows into a cluster under load, by the steps of docs/operating/nodes.md."""
 
 from __future__ import annotations
 
