@@ -128,7 +128,7 @@ def _each_field(model: Any, make: Callable[[Field], Any], *, avro: bool) -> dict
     except (TypeError, ValueError, NameError, ArithmeticError) as problem:
         raise ConfigError(
             f"{where} has no schema: {problem}",
-            hint="use a type that docs/streams/schemas.md lists, or give the schema as text",
+            hint="use a type from docs/reference/serializers.md, or give the schema as text",
         ) from problem
     return made
 

@@ -1,4 +1,4 @@
-"""The examples of docs/streams/databases.md."""
+"""The examples of docs/streams/databases.md and its reference."""
 
 from logd_client import Admin
 
@@ -12,7 +12,8 @@ def test_the_examples_run_as_printed(address, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     with Admin() as admin:
         admin.create_topic("order-events", partitions=1)
-    page = blocks((ROOT / "docs/streams/databases.md").read_text())
+    paths = (ROOT / "docs" / folder / "databases.md" for folder in ("streams", "reference"))
+    page = blocks("".join(path.read_text() for path in paths))
     program = "\n".join(code for language, code in page if language == "python")
     # The consumer ends at its last record, and not after a time without one.
     ending = 'def pay(tx, record):\n    if record.key == b"9": consumer.wakeup()'
