@@ -123,6 +123,12 @@ nav:
       - reference/databases.md
       - reference/serializers.md
       - reference/scripting.md
+      - reference/queues.md
+      - reference/workers.md
+      - reference/schedules.md
+      - reference/job-events.md
+      - reference/job-integrations.md
+      - reference/testing.md
       - reference/functions.md
       - reference/commands.md
       - reference/errors.md
@@ -136,6 +142,9 @@ nav:
       - reference/rabbitmq-users.md
       - reference/schema-registry.md
       - reference/management-api.md
+      - reference/backups.md
+      - reference/console.md
+      - reference/policies.md
       - reference/values-as-json.md
       - reference/input-files.md
       - reference/on-disk-format.md

@@ -23,9 +23,16 @@ __all__ = ["node"]
 
 MANUAL = (ROOT / "docs/jobs/queues.md").read_text()
 README = (ROOT / "README.md").read_text().split("## Background jobs")[1].split("\n## ")[0]
+# tests/integration/jobs runs the separate programs of these two sections.
+WORKERS = re.sub(
+    r"(?s)\n## (Child processes|Hooks)\n.*?(?=\n## )",
+    "",
+    (ROOT / "docs/jobs/workers.md").read_text(),
+)
 PAGES = {
     "manual": (MANUAL, "emails"),
     "readme": (README, "emails"),
+    "workers": (WORKERS, "pages"),
     "schedules": ((ROOT / "docs/jobs/schedules.md").read_text(), "reports"),
     "flows": ((ROOT / "docs/jobs/flows.md").read_text(), "documents"),
 }

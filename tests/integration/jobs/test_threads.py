@@ -170,7 +170,7 @@ def test_an_exit_from_any_thread_leaves_the_worker_running(app, queue):
 
 def test_the_example_of_the_manual_runs(node):
     page = (Path(__file__).parents[3] / "docs/jobs/workers.md").read_text()
-    code, names = re.search(r"(?s)```python\n(.*?)```", page)[1], {}
+    code, names = re.search(r"(?s)## Hooks.*?```python\n(.*?)```", page)[1], {}
     exec(code.replace("localhost:7171", node.grpc), names)
     names["app"].close()
     assert list(names["seconds"]) == ["sweep"]
