@@ -48,17 +48,17 @@ nav:
   - Comparison: comparison.md
   - Glossary: glossary.md
   - Streams:
-      - streams/producing.md
-      - streams/consuming.md
-      - streams/handlers.md
-      - streams/replay.md
-      - streams/transactions.md
-      - streams/schemas.md
-      - streams/command-line.md
-      - streams/admin.md
-      - streams/databases.md
-      - streams/database-setup.md
-      - streams/relay.md
+      - Producing: streams/producing.md
+      - Consuming: streams/consuming.md
+      - Retries and concurrency: streams/handlers.md
+      - Replay: streams/replay.md
+      - Transactions: streams/transactions.md
+      - Schemas: streams/schemas.md
+      - Command line: streams/command-line.md
+      - Admin client: streams/admin.md
+      - Databases: streams/databases.md
+      - Database setup: streams/database-setup.md
+      - Outbox relay: streams/relay.md
   - Jobs:
       - jobs/queues.md
       - jobs/workers.md
