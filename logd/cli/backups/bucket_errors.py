@@ -64,7 +64,7 @@ def _unanswered(text: str, where: str, environ: Mapping[str, str]) -> LogdError:
     if re.search("TimedOut|timed out", text):
         return LogdError(
             f"the server of {where} does not answer in time",
-            hint="run the command again to continue; on a slow link, raise AWS_TIMEOUT",
+            hint="on a slow link, raise AWS_TIMEOUT; a retry continues where this run stopped",
             retriable=True,
         )
     if re.search("Header missing|invalid list response", text):

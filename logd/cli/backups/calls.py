@@ -115,7 +115,7 @@ class Calls:
             if self._cluster.address_of(leader_id) is None:
                 raise NotLeaderError(
                     f"{topic.name}-{request.partition} has no leader",
-                    hint="see `logd cluster health`, then run this command again to continue",
+                    hint="see `logd cluster health`; a retry continues where this run stopped",
                 )
             return await self._cluster.ask_node(
                 leader_id, method, request, timeout_ms=self.timeout_ms / 2

@@ -235,7 +235,7 @@ class Folder:
         if not self.store.put_if_absent(manifest_key(backup.number), _seal(content)):
             raise LogdError(
                 f"{self.where} has got a backup {backup.number} from another run",
-                hint="run this command again",
+                hint="a retry uses the next free number",
                 retriable=True,
             )
         self.store.delete([_UNFINISHED])

@@ -39,7 +39,7 @@ async def wait_for_commits(calls: Calls) -> None:
                 f"the commit of {min(awaited)[0]!a} has not reached all of its partitions"
                 if awaited
                 else "a coordinator of transactions is missing",
-                hint="see `logd cluster health`, then run this command again to continue",
+                hint="see `logd cluster health`; a retry continues where this run stopped",
                 retriable=True,
             )
         pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)

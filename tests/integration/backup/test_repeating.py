@@ -9,6 +9,7 @@ import time
 import pytest
 from logd_wire.errors import AuthError, DataLossError, NetworkError, TimeoutError
 
+from logd.cli.backups.bucket_errors import explain
 from logd.cli.backups.creating import Created
 from logd.cli.backups.folder import Folder
 from logd.cli.backups.repeating import ContinuousBackup
@@ -49,6 +50,13 @@ def test_runs_begin_an_interval_apart_and_missed_ones_are_not_made_up(tmp_path):
 def test_an_outage_is_retried_with_growing_pauses(tmp_path, error):
     assert pauses_after(tmp_path, 60, *[error] * 6, 1, error) == [1, 2, 4, 8, 15, 15, 59, 1]
     assert pauses_after(tmp_path, 3, *[error] * 3) == [1, 2, 3]
+
+
+def test_a_retry_warning_gives_advice_but_does_not_ask_for_another_run(tmp_path, caplog):
+    pauses_after(tmp_path, 60, explain("timed out", "s3://logd/p", {}))
+    (warning,) = caplog.messages
+    assert "next try in 1 s" in warning and "raise AWS_TIMEOUT" in warning
+    assert "again" not in warning
 
 
 @pytest.mark.parametrize(
