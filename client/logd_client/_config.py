@@ -266,7 +266,7 @@ def group_config(
     """Checked settings of a member; None without a group. Raises ConfigError."""
     if group_id is None:
         if group_instance_id is not None:
-            raise ConfigError("group_instance_id is of use only with a group_id")
+            raise ConfigError("group_instance_id needs a group_id")
         return None
     _name_of("group_id", group_id, GROUP_ID_BYTES_MAX)
     if group_instance_id is not None:
@@ -399,12 +399,12 @@ _ALIASES: Final = {
 #: What clients of Kafka are told besides, by the beginning of its name, and why there is no such
 #: option.
 _NOT_OFFERED: Final = {
-    "heartbeat_interval_ms": "the node says how often; session.timeout.ms is the time that counts",
+    "heartbeat_interval_ms": "the node sets the interval; use session.timeout.ms instead",
     "max_in_flight_requests_per_connection": "the client chooses, and keeps the order",
-    "max_poll_interval_ms": "a handler may take as long as it likes; rebalance.timeout.ms bounds "
-    "how long it may keep a partition that has to go",
-    "retries": "delivery.timeout.ms says how long a record is tried",
-    "retry_backoff": "the client chooses; delivery.timeout.ms says how long a record is tried",
+    "max_poll_interval_ms": "a handler may take as long as it likes; rebalance.timeout.ms limits "
+    "how long it may keep a revoked partition",
+    "retries": "delivery.timeout.ms limits how long a record is retried",
+    "retry_backoff": "the client chooses; delivery.timeout.ms limits how long a record is retried",
     **NOT_OFFERED,
 }
 

@@ -219,7 +219,7 @@ def wait_for_batches(
         if not wait_event(_event_of(batch), left) and not batch.done:
             raise TimeoutError(
                 f"outcome unknown: {batch.topic}[{batch.partition}] did not answer within "
-                f"{timeout:g} s; the records stay under way",
+                f"{timeout:g} s; the producer keeps trying to deliver the records",
                 hint="wait again with result(), or see delivery_timeout_ms",
             )
 

@@ -232,7 +232,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
     def flush(self, timeout: float | None = None) -> None:
         """Wait until everything sent so far has its outcome; failures are in the handles.
 
-        Raises TimeoutError after `timeout` seconds; the records stay under way. ConfigError in a
+        Raises TimeoutError after `timeout` seconds; delivery still continues. ConfigError in a
         signal handler that has interrupted a `send`.
         """
         engine = self._started()

@@ -66,7 +66,7 @@ _MISSING_IN_REGISTRY = frozenset({40401, 40402, 40403, 40404, 40406})
 
 #: What the client calls bootstrap_servers has other names on the command line.
 _NOBODY_THERE = (
-    "start a node with `logd serve --dev`, or say where one is with -b HOST:PORT or LOGD_BOOTSTRAP"
+    "start a node with `logd serve --dev`, or set its address with -b HOST:PORT or LOGD_BOOTSTRAP"
 )
 
 

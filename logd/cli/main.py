@@ -17,18 +17,19 @@ from logd.cli.options import Group, group, invocation_of
 from logd.cli.process import startup
 from logd.cli.tree import COMMANDS
 
-HELP = f"""logd: a partitioned, append-only log, with Kafka's model and Kafka's words.
+HELP = f"""logd: a partitioned, append-only log, with Kafka's concepts and terms.
 
 \b
 Begin with:
-  logd serve --dev                      a node of your own, gone when it stops
-  logd dev up                           or three of them, which stay
+  logd serve --dev                      run a temporary local node
+  logd dev up                           or a three-node cluster that keeps its data
   echo hello | logd produce greetings
-  logd consume greetings -e             read it, to the end
+  logd consume greetings -e             read the topic to its end
   logd help produce                     every command has examples
 
 Data goes to stdout, everything else to stderr. Lists are tables on a terminal and tab-separated
-otherwise; -F json is a stable interface. Settings: flag, then environment, then profile.
+otherwise; -F json is a stable interface. Flags override environment variables, which override the
+profile.
 
 {EXIT_CODES_HELP}
 """

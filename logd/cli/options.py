@@ -86,12 +86,12 @@ ConsolePort = Annotated[
         min=0,
         max=65535,
         metavar="N",
-        help="Port of the web console, 7188 by default; a free one if it is taken, or for 0.",
+        help="Port of the web console, 7188 by default. If it is taken or 0, a free port is used.",
     ),
 ]
-NoConsole = Annotated[bool, typer.Option("--no-console", help="Without the web console.")]
+NoConsole = Annotated[bool, typer.Option("--no-console", help="Do not start the web console.")]
 VhostFilter = Annotated[
-    str | None, typer.Option("--vhost", metavar="HOST", help="Only those of this virtual host.")
+    str | None, typer.Option("--vhost", metavar="HOST", help="Only this virtual host.")
 ]
 
 
@@ -159,32 +159,33 @@ def _option(names: str, help_text: str, **options: Any) -> TyperOption:
 _GLOBAL_PARAMETERS = [
     _option(
         "bootstrap --bootstrap -b",
-        "Nodes to connect to first. Env LOGD_BOOTSTRAP; else the profile's, else localhost:7171.",
+        "Nodes to connect to first. Default: LOGD_BOOTSTRAP, then the profile, then "
+        "localhost:7171.",
         metavar="HOST:PORT[,…]",
     ),
     _option(
         "profile --profile",
-        "Profile of the configuration file. Env LOGD_PROFILE.",
+        "Connection profile to use. Also set by LOGD_PROFILE.",
         metavar="NAME",
         autocompletion=_complete_profile,
     ),
     _option(
         "properties -X",
-        "Client setting, such as linger.ms=5; repeatable. Env LOGD_LINGER_MS.",
+        "Client setting, such as linger.ms=5; repeatable. As a variable: LOGD_LINGER_MS=5.",
         metavar="KEY=VALUE",
         multiple=True,
         callback=_store_property,
     ),
     _option(
         "format_ --format -F",
-        "How to print. Default: a table on a terminal, else tab-separated.",
+        "Output format. Default: a table on a terminal, else tab-separated.",
         type=TyperChoice([each.value for each in Format]),
         callback=_store_format,
     ),
-    _option("quiet --quiet -q", "Only data and errors.", is_flag=True, default=False),
+    _option("quiet --quiet -q", "Print only data and errors.", is_flag=True, default=False),
     _option(
         "verbose --verbose -v",
-        "Say more; -vv adds tracebacks and the client's log.",
+        "Print more detail; -vv adds tracebacks and the client's log.",
         type=int,
         count=True,
         default=0,
@@ -194,11 +195,11 @@ _GLOBAL_PARAMETERS = [
     _option("no_color --no-color", "No colour, as with env NO_COLOR.", is_flag=True, default=False),
     _option(
         "timeout --timeout",
-        "Give up after so long (5, 500ms, 2m) with exit code 124.",
+        "Fail with exit code 124 after this time (5, 500ms, 2m).",
         metavar="TIME",
         callback=_store_timeout,
     ),
-    _option("yes --yes -y", "Do it without asking: delete, move.", is_flag=True, default=False),
+    _option("yes --yes -y", "Confirm without a prompt.", is_flag=True, default=False),
 ]
 _GLOBAL_NAMES = frozenset(parameter.name for parameter in _GLOBAL_PARAMETERS)
 #: The commands that run a node, or read its data directory.

@@ -159,7 +159,7 @@ def test_a_login_that_the_node_delays_is_waited_for(serve):
         ({"ssl_cafile": ""}, "not the path"),
         ({"ssl_cafile": __file__ + ".missing"}, "cannot read ssl_cafile"),
         ({"ssl_cafile": __file__}, "holds no certificate"),
-        ({"ssl_keyfile": "key"}, "only with ssl_certfile"),
+        ({"ssl_keyfile": "key"}, "needs ssl_certfile"),
         # A constructor connects to nothing.
         ({**LOGIN, "bootstrap_servers": "localhost,node.invalid"}, "not sent to node.invalid"),
         ({"bootstrap_servers": f"ann:{SECRET}@localhost"}, "holds a login"),

@@ -225,7 +225,7 @@ def _check_topics(topics: Sequence[object]) -> None:
     for topic in topics:
         if not isinstance(topic, str):
             raise ConfigError(
-                f"a topic is named by a str, not by {topic!r}", hint='as in Consumer("a", "b")'
+                f"a topic name must be a str, not {topic!r}", hint='as in Consumer("a", "b")'
             )
         # A queue may be named `mail:high` or `mail:9`.
         if re.search(r":[0-9]{4,5}(,|$)", topic):

@@ -118,8 +118,8 @@ class RetryingCalls:
             what = method.rpartition("/")[2]
             raise OutcomeUnknownError(
                 f"outcome unknown: {what} was refused ({error.message}), but it had been sent "
-                "before and no answer came: that may still be carried out",
-                hint="look whether it happened before trying again",
+                "before and no answer came: the first request may still take effect",
+                hint="check whether it took effect before you retry",
                 broker=error.broker,
                 retriable=False,
             ) from error
@@ -148,7 +148,7 @@ class RetryingCalls:
             what = method.rpartition("/")[2]
             raise OutcomeUnknownError(
                 f"outcome unknown: {what} was sent, and no answer came ({error.message})",
-                hint="look whether it happened before trying again",
+                hint="check whether it took effect before you retry",
                 broker=error.broker,
                 retriable=False,
             ) from error

@@ -23,7 +23,7 @@ class TlsFiles:
         ssl_keyfile: str | None = None,
     ) -> None:
         if ssl_keyfile and not ssl_certfile:
-            raise ConfigError("ssl_keyfile is of use only with ssl_certfile")
+            raise ConfigError("ssl_keyfile needs ssl_certfile")
         self._ca: str | None = ssl_cafile or ssl.get_default_verify_paths().cafile
         self._paths = (ssl_certfile, ssl_keyfile or ssl_certfile) if ssl_certfile else None
         self._usable = self._checked(self._read())

@@ -269,7 +269,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
     async def flush(self, timeout: float | None = None) -> None:
         """Wait until everything sent so far has its outcome; failures are in the handles.
 
-        Raises TimeoutError after `timeout` seconds; the records stay under way.
+        Raises TimeoutError after `timeout` seconds; delivery still continues.
         """
         engine = self._started()
         if engine is not None:

@@ -24,8 +24,8 @@ def reset_of(offset: str) -> str:
     """Raises UsageProblem for a place that is not for groups."""
     if offset not in NAMED:
         raise UsageProblem(
-            f"-o {offset} with -g: a group goes on where it has committed, and -o start or end "
-            "says where it begins without that; move it with `logd group seek`"
+            f"-o {offset} with -g: a group resumes at its committed offsets, and -o start or end "
+            "applies only if it has none; reset them with `logd group seek`"
         )
     return "earliest" if NAMED[offset] == START else "latest"
 

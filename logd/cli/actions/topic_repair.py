@@ -32,7 +32,7 @@ def repair_topic(
         lost = {number: one.lost for number, one in found.items() if one.lost}
         if accept_data_loss and lost:
             what = "; ".join(f"{_in_words(spans)} of {name}-{n}" for n, spans in lost.items())
-            confirm(invocation, f"Give up offsets {what} for good?")
+            confirm(invocation, f"Give up offsets {what} permanently?")
             check_same_topic(admin, info)
             for number, spans in lost.items():
                 found[number] = admin.repair_partition(name, number, give_up=spans)

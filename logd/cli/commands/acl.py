@@ -15,7 +15,7 @@ from logd.cli.exits import ExitCode, NotFound, UsageProblem
 from logd.cli.options import Format, group, invocation_of
 from logd.cli.views.access_view import emit_escaped, emit_rules, permission_table, rule_text
 
-app = group("Say who may do what: Kafka's ACLs and RabbitMQ's permissions.", name="acl")
+app = group("Manage access rights: Kafka ACLs and RabbitMQ permissions.", name="acl")
 
 
 class _RuleCommand(LocalCommand):
@@ -44,15 +44,21 @@ Operations = Annotated[
         "IDEMPOTENT_WRITE or ALL.",
     ),
 ]
-Topics = Annotated[Many, typer.Option("--topic", metavar="TOPIC", help="For --operation.")]
-Cluster = Annotated[bool, typer.Option("--cluster", help="For --operation.")]
+Topics = Annotated[
+    Many, typer.Option("--topic", metavar="TOPIC", help="The resource that --operation applies to.")
+]
+Cluster = Annotated[
+    bool, typer.Option("--cluster", help="The resource that --operation applies to.")
+]
 Ids = Annotated[
     Many,
     typer.Option(
         "--transactional-id", metavar="ID", help="WRITE and DESCRIBE on it, or --operation."
     ),
 ]
-Literal = Annotated[bool, typer.Option("--literal", help="A * within a name is part of it.")]
+Literal = Annotated[
+    bool, typer.Option("--literal", help="Treat * within a name as a plain character.")
+]
 Vhost = Annotated[
     str | None,
     typer.Option(
@@ -62,8 +68,8 @@ Vhost = Annotated[
 
 ALLOW_HELP = """Give a user rights, and print the rules for them.
 
-'orders.*' is a prefix. '*' is every name but those of logd's own topics and of other virtual hosts
-than /. Flags are repeatable, except --vhost.
+'orders.*' is a prefix. '*' matches every name, except logd's internal topics and names in virtual
+hosts other than /. Flags are repeatable, except --vhost.
 
 \b
 Examples:
@@ -209,7 +215,7 @@ def remove(
 
 CHECK_HELP = """Tell whether a user has a right, and which rule says so. Exit code 0: yes; 5: no.
 
-The answer is that of mode enforced, whatever the mode is.
+The check assumes the security mode enforced, even if the cluster is in another mode.
 
 \b
 Examples:

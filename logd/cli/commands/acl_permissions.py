@@ -40,7 +40,7 @@ def _emit(invocation: Invocation, users: Sequence[UserInfo]) -> None:
 
 PERMIT_HELP = """Set what a user may do over AMQP in a virtual host, as RabbitMQ does.
 
-A pattern is a regular expression that may match anywhere in a name. One that is left out allows
+A pattern is a regular expression that may match anywhere in a name. An omitted pattern allows
 nothing. The default exchange is amq.default. With --exchange, --write and --read limit the routing
 keys of a topic exchange instead.
 

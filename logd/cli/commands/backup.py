@@ -48,7 +48,7 @@ At = Annotated[
 ]
 _Topic = Annotated[
     str | None,
-    typer.Option("--topic", metavar="NAME", help="Only this topic or queue, beside the others."),
+    typer.Option("--topic", metavar="NAME", help="Restore only this topic or queue."),
 ]
 _As = Annotated[
     str | None, typer.Option("--as", metavar="NAME", help="With --topic: its name in the cluster.")
@@ -66,10 +66,11 @@ jobs with their states, exchanges, users and rules. Only what TARGET lacks is co
 command also continues after an interruption.
 
 With --every it runs until Ctrl-C or SIGTERM, and waits for a cluster or a bucket that is down. It
-ends at a mistake that no retry mends, such as a wrong key.
+exits on an error that a retry cannot fix, such as a wrong access key.
 
 Without --keep or --keep-days, a single run keeps all backups, and --every implies --keep-days 14:
-the newest 60 stay, and the last of each of 60 minutes, 24 hours and 14 days.
+it keeps the newest 60 backups, plus one per minute for 60 minutes, one per hour for 24 hours and
+one per day for 14 days.
 
 \b
 Examples:
@@ -89,10 +90,12 @@ def create(
     ] = None,
     keep_days: Annotated[
         int | None,
-        typer.Option("--keep-days", min=1, metavar="N", help="Thin by age, and go back N days."),
+        typer.Option(
+            "--keep-days", min=1, metavar="N", help="Keep backups for N days, fewer as they age."
+        ),
     ] = None,
     verify: Annotated[
-        bool, typer.Option("--verify", help="First read the earlier records, and replace damage.")
+        bool, typer.Option("--verify", help="First check earlier backup data, and repair it.")
     ] = False,
     every: Annotated[
         str | None,
@@ -181,7 +184,7 @@ def restore(
     ] = None,
     database: Annotated[
         str | None,
-        typer.Option("--database", metavar="URL", help="Also fit this database's offsets to it."),
+        typer.Option("--database", metavar="URL", help="Also rewind this database's offsets."),
     ] = None,
     schema: Schema = None,
     machine_role: MachineRole = False,

@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 app = group(
     """Measure throughput and latency.
 
-Without -b a node is started for the measurement, in a process of its own, with a folder of its
-own; and the same payloads are sent over a bare gRPC stream that does nothing with them, between two
-more processes, for comparison: in the same protobuf messages ("bare"), and as raw bytes without
-protobuf ("raw"). With -b the cluster named is measured, without the comparison.
+Without -b, it starts a temporary node in a separate process. For comparison, two more processes
+send the same payloads over a gRPC stream that does no other work: as the same protobuf messages
+("bare"), and as bytes without protobuf ("raw"). With -b, it measures that cluster and skips the
+comparison.
 
 \b
 Examples:
@@ -66,7 +66,10 @@ def _size(text: str | int) -> int:
 
 
 Records = Annotated[
-    str, typer.Option("--records", metavar="N", callback=_number, help="How many; 1_000_000 too.")
+    str,
+    typer.Option(
+        "--records", metavar="N", callback=_number, help="Number of records, such as 1_000_000."
+    ),
 ]
 Size = Annotated[
     str, typer.Option("--size", metavar="SIZE", callback=_size, help="Size of a value.")
@@ -86,12 +89,12 @@ Partitions = Annotated[
 KeyBytes = Annotated[
     int, typer.Option("--key-bytes", min=0, metavar="BYTES", help="Bytes of a key; 0: no key.")
 ]
-AcksOption = Annotated[Acks, typer.Option("--acks", help="Who must have a record.")]
+AcksOption = Annotated[Acks, typer.Option("--acks", help="Acknowledgements to wait for.")]
 Compression = Annotated[
     str, typer.Option("--compression", metavar="CODEC", help="none, gzip, lz4 or zstd.")
 ]
 Rate = Annotated[
-    float, typer.Option("--rate", min=0, metavar="N", help="Records a second; 0: no limit.")
+    float, typer.Option("--rate", min=0, metavar="N", help="Records per second; 0 is unlimited.")
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object, as -F json does.")]
 CsvOption = Annotated[
@@ -106,13 +109,13 @@ Everyday = Annotated[
     bool,
     typer.Option(
         "--everyday",
-        help="What applications do: JSON of 100 to 500 bytes with a text key and two headers, "
+        help="A typical workload: JSON of 100 to 500 bytes with a text key and two headers, "
         "12 partitions, a delivery callback, a consumer group. No bare stream is compared.",
     ),
 ]
 DataDir = Annotated[
     str | None,
-    typer.Option("--data-dir", metavar="DIR", help="Where the own node's folder is made."),
+    typer.Option("--data-dir", metavar="DIR", help="Where the temporary node stores data."),
 ]
 
 
@@ -192,7 +195,7 @@ def e2e(
     no_progress: NoProgress = False,
     data_dir: DataDir = None,
 ) -> None:
-    """Produce at a steady rate and read at once: the latency from one end to the other.
+    """Measure end-to-end latency while producing and consuming at a steady rate.
 
     \b
     Examples:

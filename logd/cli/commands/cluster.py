@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from logd.reports.health import Health
 
-app = group("Look at the cluster.", name="cluster")
-config_app = group("Look at configuration.", name="config")
+app = group("Check the cluster's health, list its nodes and move replicas.", name="cluster")
+config_app = group("Show the configuration of a node or a topic.", name="config")
 
 INFO_HELP = """Show the cluster's identity, its controller, its voters and its nodes.
 
@@ -47,7 +47,7 @@ def info(ctx: typer.Context) -> None:
     emit_cluster(invocation, found)
 
 
-NODES_HELP = """List the nodes: where they are, who votes, who is counted on, how far they are.
+NODES_HELP = """List the nodes with their addresses, roles, states and metadata lag.
 
 LAG is how many entries of the metadata log a node lacks, as the controller knows it.
 
@@ -72,14 +72,14 @@ def nodes(ctx: typer.Context) -> None:
     tell_no_quorum(invocation, found)
 
 
-CLIENTS_HELP = """List the client connections of all ports, the loudest first.
+CLIENTS_HELP = """List the client connections of all ports, the busiest first.
 
-LOOP% is the part of the last seconds that the node's event loop has worked for a connection.
-SLOWED says that it was over its share, and has waited for quieter ones.
+LOOP% is the share of the node's event loop time that a connection used in the last few seconds.
+SLOWED means that the connection exceeded its fair share and was throttled.
 
 \b
 Examples:
-  logd cluster clients                    the 20 loudest of all nodes
+  logd cluster clients                    the 20 busiest of all nodes
   logd cluster clients --node 2 -n 5
   logd cluster clients --limit 0 -F json  every connection
 """
@@ -90,10 +90,12 @@ def clients(
     ctx: typer.Context,
     node: Annotated[
         int | None,
-        typer.Option("--node", metavar="ID", min=0, help="Only this one.", autocompletion=node_ids),
+        typer.Option(
+            "--node", metavar="ID", min=0, help="Only this node.", autocompletion=node_ids
+        ),
     ] = None,
     limit: Annotated[
-        int, typer.Option("--limit", "-n", metavar="N", min=0, help="At most so many; 0: all.")
+        int, typer.Option("--limit", "-n", metavar="N", min=0, help="Maximum rows; 0 for all.")
     ] = 20,
     local: Local = None,
 ) -> None:
@@ -107,10 +109,10 @@ def clients(
 
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
 
-A release can join the cluster if it reads the level. A new cluster starts at the highest level. An
-upgrade leaves the level as it is, so that nodes can go back. It then rises with the first use of a
-feature that needs it, or with --raise-to, and only if every node is in service and reads it. It
-cannot be lowered.
+The level is the metadata version in use. A node can join if its release supports that level. A new
+cluster starts at the highest level. An upgrade keeps the level, so you can roll back. The level
+rises when a feature first needs it, or with --raise-to, and only if every node is in service and
+supports the new level. It cannot be lowered.
 
 \b
 Examples:
@@ -143,18 +145,18 @@ def level(
     emit_level(invocation, found)
 
 
-PARTITIONS_HELP = """List partitions: who leads, who is in sync, and what is wrong with replicas.
+PARTITIONS_HELP = """List partitions with their leaders, in-sync replicas and problems.
 
-ISR are the replicas in sync. ELIGIBLE are those that left it when it was too small to acknowledge
-anything: they still hold all that was acknowledged, and may lead.
+ISR lists the in-sync replicas. ELIGIBLE lists replicas that left the ISR when it was too small to
+acknowledge writes. They still have every acknowledged record, and can become the leader.
 
 \b
 Examples:
   logd cluster partitions
   logd cluster partitions orders payments
-  logd cluster partitions --under-replicated          only those of which a replica is not in sync
-  logd cluster partitions --under-replicated -F name  one TOPIC:PARTITION a line, for scripts
-  logd cluster partitions --moving                    what is being reassigned, and how far it is
+  logd cluster partitions --under-replicated          only partitions with an out-of-sync replica
+  logd cluster partitions --under-replicated -F name  one TOPIC:PARTITION per line, for scripts
+  logd cluster partitions --moving                    reassignments and their progress
 """
 
 
@@ -166,7 +168,7 @@ def partitions(
         typer.Argument(metavar="TOPIC", help="Only these topics.", autocompletion=topic_names),
     ] = None,
     under_replicated: Annotated[
-        bool, typer.Option("--under-replicated", help="Only those that lack a replica in sync.")
+        bool, typer.Option("--under-replicated", help="Only those with an out-of-sync replica.")
     ] = False,
     moving: Annotated[
         bool, typer.Option("--moving", help="Only those whose replicas move to other nodes.")
@@ -210,7 +212,7 @@ def transfer_leader(
     partition: Annotated[
         str,
         typer.Argument(
-            metavar="TOPIC:PARTITION", help="What to lead.", autocompletion=partition_names
+            metavar="TOPIC:PARTITION", help="The partition.", autocompletion=partition_names
         ),
     ],
     node: Annotated[
@@ -249,10 +251,10 @@ def _named(text: str) -> tuple[str, int | None]:
 
 REASSIGN_HELP = """Move replicas to other nodes, while records are written and read.
 
---to names the nodes to be, preferred leader first. Of a whole topic every partition gets replicas
-on all of them, and who is preferred takes turns. Replicas leave once the new ones are in sync, so
-nothing acknowledged is lost. The command returns when that is decided; --wait stays until it is
-done, and Ctrl-C then ends only the waiting.
+--to lists the target nodes, preferred leader first. For a whole topic, every partition gets
+replicas on all of them, and the preferred leader rotates. Old replicas are removed once the new
+replicas are in sync, so no acknowledged record is lost. The command returns when the move starts,
+or with --wait when it is done. Ctrl-C does not cancel the move.
 
 \b
 Examples:
@@ -276,15 +278,11 @@ def reassign(
     ],
     to: Annotated[
         str | None,
-        typer.Option(
-            "--to", metavar="N,N,...", help="Ids of the nodes to be.", autocompletion=node_ids
-        ),
+        typer.Option("--to", metavar="N,N,...", help="Target node ids.", autocompletion=node_ids),
     ] = None,
-    cancel: Annotated[
-        bool, typer.Option("--cancel", help="Back to where the replicas were.")
-    ] = False,
+    cancel: Annotated[bool, typer.Option("--cancel", help="Cancel a move in progress.")] = False,
     wait: Annotated[
-        bool, typer.Option("--wait", help="Stay until it is done, and show how far it is.")
+        bool, typer.Option("--wait", help="Wait until done, and show the progress.")
     ] = False,
 ) -> None:
     from logd_wire.errors import ErrorCode, UnknownTopicError
@@ -315,10 +313,10 @@ def _node_ids(text: str) -> list[int]:
 
 DRAIN_HELP = """Move every replica, and with it every leadership, from a node to the others.
 
-Other nodes in service take over by rack, then by how much they have. It waits until the node holds
-nothing; Ctrl-C ends the waiting, not the moving, and the same command goes on where it was. It is
-refused where the other nodes are too few for the replicas. The node still votes: remove it next,
-or give it replicas again.
+Target nodes are chosen by rack, then by how much they hold. The command waits until the node is
+empty. Ctrl-C does not cancel moves in progress; repeat the command to continue. It fails if too few
+other nodes are in service for the replicas. The node still votes: remove it next, or give it
+replicas again.
 
 --leaders prepares a restart, and moves no replica. It waits while replicas on other nodes in
 service catch up, and then lets in-sync replicas lead in the node's place.
@@ -336,10 +334,10 @@ Examples:
 def drain(
     ctx: typer.Context,
     number: Annotated[
-        int, typer.Argument(metavar="NODE", min=0, help="Its id.", autocompletion=node_ids)
+        int, typer.Argument(metavar="NODE", min=0, help="Node id.", autocompletion=node_ids)
     ],
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Say what would happen, and change nothing.")
+        bool, typer.Option("--dry-run", help="Show what would happen, and change nothing.")
     ] = False,
     leaders: Annotated[
         bool, typer.Option("--leaders", help="Move only the leaderships, before a restart.")
@@ -366,18 +364,18 @@ def drain(
 
 app.command("balance", cls=LocalCommand, help=BALANCE_HELP)(balance)
 
-HEALTH_HELP = """Tell whether all is well, in words and with an exit code: 0 healthy, 10 not.
+HEALTH_HELP = """Check the cluster's health. The exit code is 0 if it is healthy, 10 if not.
 
-Asks the cluster as its clients see it: the controller, every node, every partition. With --local
-it asks one node, on its admin port, whether it is ready; that needs no cluster, and suits the
-health check of a container. --local DATA_DIR asks through the node's socket file whether it is in
-service. --local --up only asks whether it answers: there, or else at -b. --local needs no login.
+It checks the controller, every node and every partition. --local checks only that one node is
+ready, on its admin port. That needs no cluster or login, and suits a Docker health check. With
+DATA_DIR, it checks through the node's socket file that it is in service. With --up, it only checks
+that the node responds, on that socket or else at -b.
 
 \b
 Examples:
   logd cluster health
   logd cluster health --exit-when-healthy --timeout 60s    wait for a cluster to come up
-  logd cluster health -w                                   tell every change until Ctrl-C
+  logd cluster health -w                                   print every change until Ctrl-C
   logd cluster health --local --timeout 2s                 is the node on this machine ready?
 """
 
@@ -385,9 +383,9 @@ Examples:
 @app.command("health", cls=LocalCommand, help=HEALTH_HELP)
 def health(
     ctx: typer.Context,
-    watch: Annotated[bool, typer.Option("--watch", "-w", help="Go on, and tell changes.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", "-w", help="Keep printing changes.")] = False,
     exit_when_healthy: Annotated[
-        bool, typer.Option("--exit-when-healthy", help="Wait until all is well.")
+        bool, typer.Option("--exit-when-healthy", help="Wait until healthy.")
     ] = False,
     local: Annotated[
         str | None,
@@ -397,7 +395,7 @@ def health(
             help="Ask one node on its admin port (--admin), or through its socket file.",
         ),
     ] = None,
-    up: Annotated[bool, typer.Option("--up", help="Only ask whether the node answers.")] = False,
+    up: Annotated[bool, typer.Option("--up", help="Only check that the node responds.")] = False,
     admin: Annotated[
         str | None,
         typer.Option(
@@ -440,7 +438,7 @@ class Kind(StrEnum):
     TOPIC = "topic"
 
 
-DESCRIBE_HELP = """Show every configuration value in force, and where it comes from.
+DESCRIBE_HELP = """Show every configuration value in effect, and where it comes from.
 
 \b
 Examples:

@@ -13,11 +13,11 @@ from logd.cli.options import DryRun, invocation_of
 BALANCE_HELP = """Spread replicas and leaders evenly over the nodes, as after adding some.
 
 It covers topics, queues and internal topics, follows racks and sizes, and moves nothing in a
-balanced cluster. A few partitions move at a time, while records are written and read. After
-Ctrl-C those finish, and the same command goes on with the rest.
+balanced cluster. A few partitions move at a time, while records are written and read. After Ctrl-C
+the moves in progress finish; repeat the command to continue.
 
---replicas also lets enough nodes vote, so that the cluster outlives one of them. Each node sends
-at most its replication.move_bytes_per_second, and a quarter of that beside clients.
+--replicas also adds enough voters for the cluster to survive the loss of a node. Each node sends at
+most its replication.move_bytes_per_second, and a quarter of that while it serves clients.
 
 \b
 Examples:
@@ -54,7 +54,7 @@ def balance(
             "--rate",
             metavar="SIZE",
             parser=_rate,
-            help="Pause between moves, to copy so much a second on average.",
+            help="Pause between moves, to average this many bytes per second.",
         ),
     ] = None,
     dry_run: DryRun = False,

@@ -12,11 +12,11 @@ from logd_wire.security_names import FILES
 from logd.cli.exits import UsageProblem
 from logd.cli.options import CONSOLE_PORT_DEFAULT, Invocation, command, invocation_of
 
-HELP = """Serve the web console until Ctrl-C or SIGTERM, and print its address.
+HELP = """Serve the web console, and print its address. Ctrl-C or SIGTERM stops it.
 
 The console has no rights of its own. On a secured cluster each visitor logs in, and no login or
-certificate of a profile or the environment is used. Beyond loopback it needs TLS and a cluster
-that enforces logins, or --insecure. GET /healthz answers probes.
+certificate of a profile or the environment is used. To listen on a non-loopback address, it needs
+TLS and a cluster that enforces logins, or --insecure. Use GET /healthz for health checks.
 
 \b
 Examples:
@@ -35,7 +35,8 @@ def console(
         str, typer.Option("--host", metavar="ADDRESS", help="Address to listen on.")
     ] = "127.0.0.1",
     port: Annotated[
-        int, typer.Option("--port", min=0, max=65535, metavar="N", help="Port; 0: a free one.")
+        int,
+        typer.Option("--port", min=0, max=65535, metavar="N", help="Port; 0 picks a free port."),
     ] = CONSOLE_PORT_DEFAULT,
     read_only: Annotated[bool, typer.Option("--read-only", help="Refuse every change.")] = False,
     allow_host: Annotated[
@@ -43,7 +44,7 @@ def console(
         typer.Option(
             "--allow-host",
             metavar="NAME",
-            help="A name that browsers use for it, beside localhost and --host; repeatable.",
+            help="A host name to accept, besides localhost and --host; repeatable.",
         ),
     ] = None,
     prefix: Annotated[
@@ -54,7 +55,7 @@ def console(
         str | None, typer.Option("--tls-cert", metavar="FILE", help="Certificate for HTTPS, PEM.")
     ] = None,
     tls_key: Annotated[
-        str | None, typer.Option("--tls-key", metavar="FILE", help="Its key, PEM.")
+        str | None, typer.Option("--tls-key", metavar="FILE", help="Private key for HTTPS, PEM.")
     ] = None,
     insecure: Annotated[
         bool, typer.Option("--insecure", help="Listen beyond loopback without TLS or logins.")

@@ -32,16 +32,16 @@ if TYPE_CHECKING:
 HELP = """Read records and print them.
 
 Without -f and -J the value's bytes are printed unchanged, each followed by a newline. Reading
-begins at the start of every partition and goes on until Ctrl-C, unless -e, -n or the end of a
-range says otherwise. Partitions that are added meanwhile are read from their start.
+begins at the start of every partition. It continues until Ctrl-C, or until -e, -n or the end of a
+range stops it. Partitions that are added meanwhile are read from their start.
 
 \b
 -o, for each partition:
-  start | end          the first record kept | only what comes from now on
+  start | end          from the oldest record | only new records
   earliest | latest    the same
   42 | +5 | -10        from offset 42 | from 5 after the start | the last 10
   @1700000000000       from a time: ms or s since 1970, -1h, now, 2026-11-01T10:00:00Z
-  10:20  :end  @-1h:end    a range of what is there: the first included, the second excluded
+  10:20  :end  @-1h:end    a range of existing records; its end is excluded
 
 \b
 -f, byte for byte (nothing is added, so end it with \\n):
@@ -49,9 +49,9 @@ range says otherwise. Partitions that are added meanwhile are read from their st
   %T time in ms  %K %S sizes of key and value  %% percent  \\n \\t \\xHH
 
 \b
--g: as a member of a group, with other members; what was printed is committed, and -o start or end
-says where the group begins in partitions of which it has committed nothing. Ctrl-C and SIGTERM
-finish the write in progress first; if that fails or takes over 2 s, its records come again.
+-g: join a consumer group, and commit the offsets of printed records. -o start or -o end
+applies only to partitions in which the group has no committed offset. Ctrl-C and SIGTERM
+finish the write in progress first; if that fails or takes over 2 s, its records are redelivered.
 
 \b
 --decode: keys and values that were written with a schema become JSON, also for -f, -J and --grep.
@@ -59,7 +59,7 @@ All else is printed as stored. A value that cannot be decoded is named on stderr
 
 \b
 Examples:
-  logd consume orders                        everything, and what comes
+  logd consume orders                        all records, then wait for new records
   logd consume orders -o -10 -e              the last 10 of each partition
   logd consume orders -o @-1h:end -J         the last hour, as JSON
   logd consume orders -g mailers             as a member of the group mailers
@@ -119,7 +119,7 @@ def consume(
     ctx: typer.Context,
     topics: Annotated[
         list[str],
-        typer.Argument(metavar="TOPIC", help="What to read.", autocompletion=topic_names),
+        typer.Argument(metavar="TOPIC", help="Topic to read.", autocompletion=topic_names),
     ],
     offset: Annotated[
         str | None,
@@ -133,17 +133,18 @@ def consume(
     ] = None,
     number: Annotated[
         int | None,
-        typer.Option("--number", "-n", min=0, metavar="N", help="Stop after so many in all."),
+        typer.Option("--number", "-n", min=0, metavar="N", help="Stop after N records in total."),
     ] = None,
     exit_at_end: Annotated[
         bool,
-        typer.Option("--exit-at-end", "-e", help="Stop at the end offset seen at the beginning."),
+        typer.Option("--exit-at-end", "-e", help="Exit after the records that existed at startup."),
     ] = False,
     template: Annotated[
-        str | None, typer.Option("--template", "-f", metavar="FORMAT", help="How to print.")
+        str | None,
+        typer.Option("--template", "-f", metavar="FORMAT", help="Output template; see above."),
     ] = None,
     json_lines: Annotated[
-        bool, typer.Option("--json", "-J", help="One JSON document a line, with kcat's keys.")
+        bool, typer.Option("--json", "-J", help="One JSON document per line, with kcat's keys.")
     ] = False,
     pretty: Annotated[bool, typer.Option("--pretty", help="JSON over several lines.")] = False,
     grep: Annotated[
@@ -185,7 +186,7 @@ def _consume(
 
     if group is not None:
         if numbers is not None:
-            raise UsageProblem("-p with -g: the group says which partitions are read")
+            raise UsageProblem("-p with -g: the group assigns the partitions, so leave out -p")
         _consume_as_member(invocation, reading, group, offset)
         return
     try:

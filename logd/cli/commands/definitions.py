@@ -47,8 +47,8 @@ def import_definitions(
 
 EXPORT_HELP = """Write the definitions in the format that RabbitMQ and logd import.
 
-They have the hashes of passwords, so only its owner can read FILE. Without FILE they go to a pipe,
-and with - also to a terminal. It needs a super user.
+The output contains password hashes, so only its owner can read FILE. Without FILE it goes to
+stdout, unless that is a terminal; pass - to print it there too. It needs a super user.
 
 \b
 Examples:

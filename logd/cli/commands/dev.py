@@ -23,19 +23,16 @@ if TYPE_CHECKING:
 
     from logd.cli.local.layout import LocalCluster
 
-app = group(
-    "Run a cluster of three nodes on this machine, each in a process of its own.", name="dev"
-)
+app = group("Run a local three-node cluster, one process per node.", name="dev")
 
-UP_HELP = """Start the cluster, or those of its nodes that do not run; return once writes succeed.
+UP_HELP = """Start the cluster, or its stopped nodes, and wait until it accepts writes.
 
-The nodes go on in the background, with their data, their logs and their configuration in
-$XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). What was written is there again after a
-`down` and an `up`. Topics are created by producing to them. Clients find the nodes at ports from
---base-port on, the nodes find each other at the ports after these, and health and metrics are at
-the ports after those. Kafka clients use the ports from 9092 on, AMQP clients those from 5672 on,
-and the schema registry, if its extra is installed, those from 8081 on. These move with --base-port
-and give way to other programs; logd dev status shows them.
+The nodes run in the background, with their data, their logs and their configuration in
+$XDG_STATE_HOME/logd/dev (~/.local/state/logd/dev). The data survives a `down` and an `up`. Topics
+are created by producing to them. Ports are numbered from --base-port: first for clients, then for
+traffic between nodes, then for health and metrics. Kafka ports start at 9092, AMQP ports at 5672,
+and schema registry ports at 8081 if that extra is installed. These shift with --base-port and avoid
+ports that are in use; `logd dev status` shows them.
 
 The web console is at port 7188, or at a free one, until the last node has ended.
 
@@ -51,7 +48,7 @@ Examples:
   logd dev kill 2 && logd cluster nodes
 """
 
-Number = Annotated[int, typer.Argument(metavar="N", help="Number of the node.", show_default=False)]
+Number = Annotated[int, typer.Argument(metavar="N", help="Id of the node.", show_default=False)]
 
 
 @app.command("up", cls=Command, help=UP_HELP)
@@ -59,7 +56,9 @@ def up(
     ctx: typer.Context,
     nodes: Annotated[
         int | None,
-        typer.Option("--nodes", min=1, max=9, metavar="N", help="How many; 3 unless it exists."),
+        typer.Option(
+            "--nodes", min=1, max=9, metavar="N", help="Number of nodes; 3 for a new cluster."
+        ),
     ] = None,
     base_port: Annotated[
         int | None,
@@ -68,7 +67,7 @@ def up(
             min=1,
             max=65535,
             metavar="PORT",
-            help="First of the ports; 7171 unless the cluster exists.",
+            help="First port; 7171 for a new cluster.",
         ),
     ] = None,
     secure: Annotated[
@@ -142,7 +141,7 @@ def _chosen(
     return existing
 
 
-DOWN_HELP = """Stop every node in good order. The data stays, unless --delete is given.
+DOWN_HELP = """Stop every node cleanly. The data stays, unless --delete is given.
 
 \b
 Examples:
@@ -197,8 +196,8 @@ def _to_be_deleted(folder: Path) -> LocalCluster:
 
 STATUS_HELP = """Show which nodes run, where, and with which data.
 
-A node is running, starting (its process is there and its port does not answer yet) or stopped.
-What the nodes think of each other: logd cluster nodes.
+A node is running, starting (its process exists, but its port does not respond yet) or stopped. For
+the cluster's own view of its nodes, run `logd cluster nodes`.
 
 \b
 Examples:
@@ -215,7 +214,7 @@ def status(ctx: typer.Context) -> None:
     _emit(invocation, layout.load(layout.state_folder(invocation.environ)))
 
 
-KILL_HELP = """End a node at once, as a crash would (SIGKILL). Nothing starts it again by itself.
+KILL_HELP = """Kill a node with SIGKILL to simulate a crash. It does not restart automatically.
 
 \b
 Examples:
@@ -233,7 +232,7 @@ def kill(ctx: typer.Context, number: Number) -> None:
         cluster.kill(existing.node(number), invocation.say)
 
 
-START_HELP = """Start a node that was killed or has stopped; return once it serves.
+START_HELP = """Start a node that was killed or has stopped, and wait until it is ready.
 
 \b
 Examples:

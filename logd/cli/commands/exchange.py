@@ -13,7 +13,7 @@ from logd.cli.terminal.completion import exchange_names
 if TYPE_CHECKING:
     from logd_client import ExchangeInfo, MessageRoute
 
-app = group("Show the exchanges of AMQP clients; route and publish messages.", name="exchange")
+app = group("Show AMQP exchanges; route and publish messages.", name="exchange")
 
 _STDIN_BYTES_MAX = 2**20
 _HEADER = ("EXCHANGE", "TYPE", "BINDINGS", "FEATURES", "ALTERNATE", "POLICY")

@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 
 HELP = """Print the newest value of a key.
 
-It is a scan: every record of the topic is read, from the first to the last one there is now, and
-how many those were is said on stderr. A compacted topic or -p makes it shorter; for many keys, read
-the topic once with consume. The scan stops at an open transaction, and says so on stderr.
+This scans the whole topic, and prints the number of records read to stderr. A compacted topic or -p
+makes it faster; for many keys, read the topic once with consume. The scan stops at an open
+transaction, and says so on stderr.
 
-A key can be in several partitions: after partitions were added, or when a producer chose them. Of
-its last records in these, the one with the latest timestamp counts. Exit code 4: there is no record
-of the key, or the newest one has no value (the key was deleted).
+A key can be in several partitions: after partitions were added, or when a producer chose them. In
+that case its last record in each partition is compared, and the latest timestamp wins. Exit code 4:
+there is no record of the key, or the newest one has no value (the key was deleted).
 
 \b
 Examples:
@@ -67,9 +67,9 @@ def get(
     ctx: typer.Context,
     topic: Annotated[
         str,
-        typer.Argument(metavar="TOPIC", help="Where to look.", autocompletion=topic_names),
+        typer.Argument(metavar="TOPIC", help="Topic to search.", autocompletion=topic_names),
     ],
-    key: Annotated[str, typer.Argument(metavar="KEY", help="Its bytes, as UTF-8.")],
+    key: Annotated[str, typer.Argument(metavar="KEY", help="Key to find, as UTF-8.")],
     partition: Annotated[
         int | None,
         typer.Option("--partition", "-p", min=0, metavar="N", help="Look only in this partition."),

@@ -17,10 +17,10 @@ from logd.cli.terminal.completion import group_ids, topic_names
 if TYPE_CHECKING:
     from logd_client import Admin
 
-app = group("List, describe, move, delete consumer groups; see how far they are.", name="group")
+app = group("Manage consumer groups, show their lag and replay records.", name="group")
 
 GroupId = Annotated[str, typer.Argument(metavar="GROUP", autocompletion=group_ids)]
-Watch = Annotated[bool, typer.Option("--watch", "-w", help="Again every two seconds.")]
+Watch = Annotated[bool, typer.Option("--watch", "-w", help="Refresh every two seconds.")]
 #: How often --watch looks.
 INTERVAL_S = 2.0
 
@@ -57,14 +57,14 @@ app.command("list", cls=Command, help=LIST_HELP)(list_groups)
 app.command("ls", cls=Command, help="The same as list.", hidden=True)(list_groups)
 
 
-DESCRIBE_HELP = """Describe a consumer group: members, what each has, commits and lag.
+DESCRIBE_HELP = """Describe a consumer group: members, assigned partitions, offsets and lag.
 
 \b
 Examples:
   logd group describe mailers
   logd group describe mailers -m         only the members
   logd group describe mailers -c         committed offsets and lag of each partition
-  logd group describe mailers -t -w      lag by topic, again and again
+  logd group describe mailers -t -w      lag by topic, refreshed until Ctrl-C
   logd group describe mailers -F json
 """
 
@@ -100,16 +100,16 @@ def describe(
         _again(watch, show)
 
 
-LAG_HELP = """Show how far groups are behind, in records and in time; all groups when none is named.
+LAG_HELP = """Show consumer lag in records and in time, for the given groups or for all.
 
-The time is how long ago the first record was appended that the group has not finished. PROBLEM
-names the records that were removed before the group had read them; --fail-over counts them too.
+The time lag is the age of the oldest record that the group has not committed. PROBLEM names the
+records that were removed before the group had read them; --fail-over counts them too.
 
 \b
 Examples:
   logd group lag
   logd group lag mailers -w
-  logd group lag mailers --fail-over 1000    exit 10 when the lag is above
+  logd group lag mailers --fail-over 1000    exit 10 if the lag exceeds 1000
 """
 
 
@@ -126,7 +126,7 @@ def lag(
             "--fail-over",
             min=0,
             metavar="N",
-            help="Exit 10 when a group is more records behind, or nobody knows how many.",
+            help="Exit with code 10 if a group's lag exceeds N records or is unknown.",
         ),
     ] = None,
 ) -> None:
@@ -163,13 +163,13 @@ def _group_ids(admin: Admin) -> list[str]:
     return [each.group_id for each in admin.list_groups()]
 
 
-SEEK_HELP = """Move a group to replay or skip records; shows a preview, and applies it with -y.
+SEEK_HELP = """Reset a group's offsets to replay or skip records. Without -y, only preview.
 
-Stop the group's members first. The group moves in the partitions where it has committed, or in
-those of --topic and -p. A group that does not exist is created.
+Stop the group's consumers first. By default, every partition with a committed offset is reset;
+choose partitions with --topic and -p. A group that does not exist is created.
 
-+N and -N count from the committed offset, and stop at the ends of the log. An offset that a
-partition does not have is refused, and then no partition moves.
++N and -N count from the committed offset, and stop at the ends of the log. If an absolute offset is
+out of range for any partition, the command fails and changes nothing.
 
 `end` and times such as @-1h are looked up on each run. To apply exactly what a preview shows, save
 it and give that file to --to-file.
@@ -197,11 +197,15 @@ def seek(
     to_group: Annotated[
         str | None,
         typer.Option(
-            "--to-group", metavar="GROUP", help="Where this group is.", autocompletion=group_ids
+            "--to-group",
+            metavar="GROUP",
+            help="Copy this group's offsets.",
+            autocompletion=group_ids,
         ),
     ] = None,
     to_file: Annotated[
-        str | None, typer.Option("--to-file", metavar="FILE", help="Offsets of a file; - is stdin.")
+        str | None,
+        typer.Option("--to-file", metavar="FILE", help="Read offsets from a file; - is stdin."),
     ] = None,
     topics: Annotated[
         list[str] | None,
@@ -209,7 +213,7 @@ def seek(
             "--topic",
             "-t",
             metavar="TOPIC",
-            help="Only this; repeatable.",
+            help="Only this topic; repeatable.",
             autocompletion=topic_names,
         ),
     ] = None,
@@ -238,7 +242,7 @@ def seek(
         if to_group is not None:
             place = {"to": admin.group_offsets(to_group)}
             if not place["to"]:
-                raise UsageProblem(f"--to-group: {to_group} has committed nothing")
+                raise UsageProblem(f"--to-group: {to_group} has no committed offsets")
         is_new = group_seek.is_new(admin, group_id)
         changes = group_seek.move(admin, group_id, place, topics or (), numbers, dry_run=dry_run)
     group_view.emit_changes(invocation, changes, dry_run=dry_run)
@@ -250,9 +254,9 @@ def seek(
         invocation.say(f"nothing to move: {printable(source)} has no offsets{where}")
 
 
-DELETE_HELP = """Forget groups that have no members, with their committed offsets.
+DELETE_HELP = """Delete groups that have no members, and their committed offsets.
 
-It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
@@ -269,7 +273,7 @@ def delete(
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
-    confirm(invocation, f"Forget {printable(', '.join(names))} and where they are?")
+    confirm(invocation, f"Delete {printable(', '.join(names))} with all committed offsets?")
     with open_admin(invocation) as admin:
         for group_id in names:
             admin.delete_group(group_id)
@@ -294,11 +298,11 @@ def config(
     group_id: GroupId,
     pairs: Annotated[
         list[str] | None,
-        typer.Option("--config", "-c", metavar="KEY=VALUE", help="Set this; repeatable."),
+        typer.Option("--config", "-c", metavar="KEY=VALUE", help="Setting to change; repeatable."),
     ] = None,
     delete_config: Annotated[
         list[str] | None,
-        typer.Option("--delete-config", metavar="KEY", help="Back to the default; repeatable."),
+        typer.Option("--delete-config", metavar="KEY", help="Reset to the default; repeatable."),
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_admin

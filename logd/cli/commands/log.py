@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from logd.storage.dump import DumpEntry
     from logd.storage.inspect import PartitionReport, VerifyReport
 
-app = group("Read what lies on disk, without a node.", name="log")
+app = group("Inspect and verify data files, without a running node.", name="log")
 
-DUMP_HELP = """Show what a file of a data directory holds: one line a batch, entry or producer.
+DUMP_HELP = """Show what a file of a data directory holds: one line per batch, entry or producer.
 
 FILE is a segment (.log), one of the files beside it, leader-epochs, a ledger or a file of the
 journal. Exit code 1 when something in it is damaged.
@@ -85,9 +85,9 @@ def _emit_entries(invocation: Invocation, entries: Sequence[DumpEntry]) -> None:
 
 VERIFY_HELP = """Check every byte of a data directory, or of one partition's directory.
 
-Nothing is changed. Stop the node before: of a running one the newest batches may be missed. After a
-crash, segments count as the next start restores them from the journal. Exit code 1 when something
-is damaged.
+Nothing is changed. Stop the node first, or the newest batches may be missed. After a crash,
+segments are checked as they will be once the next start has replayed the journal. Exit code 1 when
+something is damaged.
 
 \b
 Examples:

@@ -14,7 +14,7 @@ app = group("Add, remove, replace and recover the nodes of a cluster.", name="no
 
 Number = Annotated[int, typer.Argument(metavar="N", min=0, autocompletion=node_ids)]
 DryRun = Annotated[
-    bool, typer.Option("--dry-run", help="Say what would happen, and change nothing.")
+    bool, typer.Option("--dry-run", help="Show what would happen, and change nothing.")
 ]
 Wait = Annotated[
     str,
@@ -24,9 +24,9 @@ Wait = Annotated[
 
 ADD_HELP = """Make a node a voter of the metadata quorum.
 
-The node must run, and have registered itself; until now it has observed. While it has still to
-catch up, the command waits and shows how far it is. A node that votes already is no error. The
-nodes that cluster.peers names become voters by themselves.
+The node must be running and registered as an observer. The command shows progress while the node
+catches up, and succeeds if it is already a voter. Nodes listed in cluster.peers become voters
+automatically.
 
 \b
 Examples:
@@ -47,12 +47,12 @@ def add(ctx: typer.Context, number: Number, dry_run: DryRun = False, wait: Wait 
         voter_changes.add(invocation, admin, number, dry_run=dry_run, wait_seconds=seconds)
 
 
-REMOVE_HELP = """Take a node out of the cluster for good.
+REMOVE_HELP = """Permanently remove a node from the cluster.
 
-It votes no more, its registration ends, and its data directory can never come back. The node may
-be down. It is refused while partitions have replicas on the node, unless --drain moves them to
-other nodes first, and where those that stay could decide nothing. It asks first when it runs at a
-terminal; elsewhere, and with -y, it does not.
+The node stops voting and is unregistered, and its data directory can never rejoin. The node may be
+down. The command fails if the remaining nodes would have no quorum, or if the node still has
+replicas; --drain moves them to other nodes first. It asks for confirmation only in a terminal, and
+-y skips that.
 
 \b
 Examples:
@@ -83,11 +83,11 @@ def remove(
         )
 
 
-REPLACE_HELP = """Give up the lost data directory of a node, so that it may come back with another.
+REPLACE_HELP = """Let a node that lost its data directory rejoin with an empty directory.
 
-The node keeps its id and its replicas, which are filled again. It must be down, and it is refused
-where its directory holds the only full copy of a partition. It asks first when it runs at a
-terminal; elsewhere, and with -y, it does not.
+The node keeps its id and its replicas, which are filled again. It must be down, and the command
+fails if its directory holds the only full copy of a partition. It asks for confirmation only in a
+terminal, and -y skips that.
 
 \b
 Examples:
@@ -106,7 +106,7 @@ def replace(
         bool,
         typer.Option(
             "--accept-data-loss",
-            help="Also where records are lost that no other node has.",
+            help="Proceed even if this loses the only copy of records.",
         ),
     ] = False,
     wait: Wait = "30s",
@@ -127,14 +127,14 @@ def replace(
         )
 
 
-RECOVER_HELP = """Let a stopped node serve alone, after most voters are lost for good.
+RECOVER_HELP = """Let a stopped node serve alone, after most voters are permanently lost.
 
 Run it on one survivor, as the user of the node. It lists what may be lost, and gives up the data
 directories of all other nodes. Start the survivor, and then the others with empty directories: they
 copy everything. It also rebuilds the damaged metadata of a node that has no peer to copy it from.
 
 It is refused while the node runs, or the others answer with a quorum. It is safe to interrupt and
-to repeat. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+to repeat. It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:

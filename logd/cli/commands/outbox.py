@@ -42,12 +42,12 @@ _FAILED_SHOWN = 100
 
 RELAY_HELP = """Send the rows of a database's outbox to their topics and queues, each once.
 
-It runs until Ctrl-C or SIGTERM, and then finishes the rows in hand. A second signal, or a wait of
-20 s, ends it at once with exit code 1. That loses nothing either.
+It runs until Ctrl-C or SIGTERM, and then finishes sending the current rows. A second signal, or a
+wait of 20 s, ends it at once with exit code 1. No row is lost in either case.
 
 A second relay takes over from the first, which exits with 1. With --standby it waits until the
-first stops, or leaves rows waiting for 10 s. A database or cluster that is down
-ends a relay only at its start, with exit code 3. Later the relay waits for it.
+first stops, or leaves rows waiting for 10 s. If the database or the cluster is down at startup, the
+relay exits with code 3. During later outages it waits.
 
 Other users of the machine can see a password in the arguments. Set DATABASE_URL or PGPASSWORD.
 
@@ -155,7 +155,7 @@ def status(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schem
     )
 
 
-RETRY_HELP = """Let the relay try again the rows that the cluster has refused.
+RETRY_HELP = """Make the relay retry the rows that the cluster has refused.
 
 \b
 Examples:
@@ -182,10 +182,11 @@ def retry(ctx: typer.Context, url: Url, outbox: OneOutbox = None, schema: Schema
     )
 
 
-RESUME_HELP = """Let a relay go on that has stopped after a restore of the database or the cluster.
+RESUME_HELP = """Unblock a relay that stopped after a restore of the database or the cluster.
 
-You accept what its error has named: records that the cluster has lost stay lost, and rows in doubt
-are sent again with the same logd-id. Start the relay afterwards.
+This accepts the consequences listed in the relay's error: records that the cluster has lost stay
+lost, and rows that may already have been sent are sent again with the same logd-id. Start the relay
+afterwards.
 
 \b
 Examples:

@@ -26,7 +26,7 @@ _LAST_WAIT_SECONDS = 5.0
 _REFUSALS_SHOWN = 5
 _YOUNG_OBJECTS_MAX = 50_000
 
-HELP = """Append records read from standard input, one a line.
+HELP = """Append records read from standard input, one per line.
 
 Each line's bytes become a record's value unchanged, without the newline. The summary goes to
 stderr; -F json prints it to stdout instead.
@@ -70,7 +70,7 @@ KeyDelimiter = Annotated[
         "--key-delimiter",
         "-K",
         metavar="TEXT",
-        help="A line is KEY, this text, VALUE; one without it is a value.",
+        help="Split each line into key and value here. A line without it is only a value.",
     ),
 ]
 
@@ -80,7 +80,7 @@ Delimiter = Annotated[
         "--delimiter",
         "-D",
         metavar="TEXT",
-        help="What ends a record of input, instead of a newline; implies --raw.",
+        help="Record separator to use instead of a newline; implies --raw.",
     ),
 ]
 
@@ -96,9 +96,7 @@ Raw = Annotated[
 
 Skip = Annotated[
     int,
-    typer.Option(
-        "--skip", min=0, metavar="N", help="Leave out the first N lines: a header, or those sent."
-    ),
+    typer.Option("--skip", min=0, metavar="N", help="Skip the first N lines, such as a header."),
 ]
 
 TransactionalId = Annotated[
@@ -149,7 +147,7 @@ Message = Annotated[
 def produce(
     ctx: typer.Context,
     topic: Annotated[
-        str, typer.Argument(metavar="TOPIC", help="Where to.", autocompletion=topic_names)
+        str, typer.Argument(metavar="TOPIC", help="Topic to write to.", autocompletion=topic_names)
     ],
     key: Annotated[
         str | None, typer.Option("--key", "-k", metavar="KEY", help="The key of every record.")
@@ -158,7 +156,13 @@ def produce(
     headers: Headers = None,
     partition: Annotated[
         int | None,
-        typer.Option("--partition", "-p", min=0, metavar="N", help="Default: by key, else spread."),
+        typer.Option(
+            "--partition",
+            "-p",
+            min=0,
+            metavar="N",
+            help="Partition to write to. Default: chosen by key, or spread if there is no key.",
+        ),
     ] = None,
     codec: Annotated[
         Codec | None, typer.Option("--compression", "-z", help="How batches are compressed.")
@@ -172,7 +176,7 @@ def produce(
             "--template",
             "-f",
             metavar="FORMAT",
-            help="How a line is made: %k key, %v or %s value, %p partition, %T time in ms, "
+            help="Input line format: %k key, %v or %s value, %p partition, %T time in ms, "
             "%h headers as k=v,k=v.",
         ),
     ] = None,
@@ -189,14 +193,15 @@ def produce(
         typer.Option("--acks", help="all: every in-sync replica has it on disk (default)."),
     ] = None,
     rate: Annotated[
-        float, typer.Option("--rate", min=0, metavar="N", help="Records a second; 0: no limit.")
+        float,
+        typer.Option("--rate", min=0, metavar="N", help="Records per second; 0 is unlimited."),
     ] = 0,
     transactional_id: TransactionalId = None,
     schema: ValueSchema = None,
     key_schema: KeySchema = None,
     message: Message = None,
 ) -> None:
-    """Append records read from standard input, one a line."""
+    """Append records read from standard input, one per line."""
     invocation = invocation_of(ctx)
     refuse_list_formats(invocation, "produce knows -F json")
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
@@ -231,7 +236,7 @@ def _recipe(
     from logd.cli.input.template import InputTemplate
 
     if json_lines and (key_delimiter is not None or template is not None):
-        raise UsageProblem("-J excludes -K and -f: a document says what is key and value")
+        raise UsageProblem("-J excludes -K and -f: each JSON document has its own key and value")
     if key_delimiter is not None and template is not None:
         raise UsageProblem("-K and -f exclude each other: -f '%k:%v\\n' is what -K : does")
     if key_delimiter == "":
@@ -295,7 +300,7 @@ def _input(file: str | None, invocation: Invocation) -> Iterator[BinaryIO]:
             yield stream
         return
     if sys.stdin.isatty():
-        invocation.say(f"reading records from the terminal, one a line; {END_OF_INPUT} ends")
+        invocation.say(f"reading records from the terminal, one per line; {END_OF_INPUT} ends")
     yield sys.stdin.buffer
 
 

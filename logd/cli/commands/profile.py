@@ -27,7 +27,7 @@ from logd.cli.terminal.output import emit
 from logd.platform.editors import EDITOR, command_words
 
 app = group(
-    "Named sets of connection settings, in ~/.config/logd/config.toml.",
+    "Manage saved connection settings. They are in ~/.config/logd/config.toml.",
     name="profile",
 )
 
@@ -78,7 +78,7 @@ def _bootstrap(settings: Mapping[str, Scalar]) -> str | None:
     return next(named, None)
 
 
-USE_HELP = """Use this profile from now on; without NAME: none.
+USE_HELP = """Use this profile from now on. Without NAME, use no profile.
 
 \b
 Examples:
@@ -98,7 +98,7 @@ def use(ctx: typer.Context, name: OptionalName = None) -> None:
     invocation.say("no profile is in use" if name is None else f"profile {name} is in use")
 
 
-DELETE_HELP = """Delete a profile; if it was in use, none is then.
+DELETE_HELP = """Delete a profile. If it was active, no profile is active afterwards.
 
 \b
 Examples:
@@ -118,15 +118,15 @@ def delete(ctx: typer.Context, name: ProfileName) -> None:
     invocation.say(f"profile {name} deleted")
 
 
-SHOW_HELP = """Show the settings in force, each with where it comes from.
+SHOW_HELP = """Show the settings in effect, each with where it comes from.
 
-With NAME: what that profile holds.
+With NAME, show the settings saved in that profile.
 
 \b
 Examples:
   logd profile show
   logd profile show prod
-  logd --profile prod profile show       what would be in force with it
+  logd --profile prod profile show       what would be in effect with it
 """
 
 
@@ -154,10 +154,10 @@ def show(ctx: typer.Context, name: OptionalName = None) -> None:
     )
 
 
-SET_HELP = """Set values of a profile; it is made when it does not exist. KEY= removes a key.
+SET_HELP = """Create or update a profile. KEY= removes a key.
 
-The file is written anew: comments in it are lost. Only its owner can read it.
-sasl.password=- asks for the password, or reads it from a pipe.
+The file is rewritten, so comments in it are lost. Only its owner can read it. sasl.password=- asks
+for the password, or reads it from a pipe.
 
 \b
 Examples:

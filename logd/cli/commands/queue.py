@@ -44,9 +44,7 @@ from logd.cli.terminal.completion import (
 if TYPE_CHECKING:
     from logd_client import Admin
 
-app = group(
-    "Create and watch job queues; add, schedule, list, retry and cancel jobs.", name="queue"
-)
+app = group("Manage job queues; add, schedule, retry and cancel jobs.", name="queue")
 
 #: The time over which `stats` measures rates.
 _INTERVAL_S = 1.0
@@ -84,16 +82,27 @@ def create(
     ] = None,
     partitions: Annotated[
         int,
-        typer.Option("--partitions", "-p", min=1, metavar="N", help="Limits hold in each."),
+        typer.Option(
+            "--partitions",
+            "-p",
+            min=1,
+            metavar="N",
+            help="Number of partitions. Limits apply per partition.",
+        ),
     ] = 1,
     replication_factor: Annotated[
         int,
         typer.Option(
-            "--replication-factor", "--rf", "-r", min=-1, metavar="N", help="-1: the default."
+            "--replication-factor",
+            "--rf",
+            "-r",
+            min=-1,
+            metavar="N",
+            help="Replicas per partition; -1 uses the cluster's default.",
         ),
     ] = -1,
     if_not_exists: Annotated[
-        bool, typer.Option("--if-not-exists", help="An existing queue is no error.")
+        bool, typer.Option("--if-not-exists", help="Succeed if the queue exists.")
     ] = False,
     dry_run: DryRun = False,
 ) -> None:
@@ -150,9 +159,9 @@ def _check_exists(admin: Admin, name: str, refusal: LogdError, *, may_exist: boo
 
 LIST_HELP = """List queues with the number of jobs in each state.
 
-A queue whose leader does not answer has no numbers, and makes the exit code 1. The queue
+A queue whose leader does not respond is listed without counts, and makes the exit code 1. The queue
 orders of the virtual host shop is amq.vhost/shop/orders. AMQP queues that are exclusive or not
-durable have a list of their own, because the other commands do not reach them.
+durable are listed only with --in-memory; the other commands cannot access them.
 
 \b
 Examples:
@@ -259,7 +268,7 @@ Examples:
 def stats(
     ctx: typer.Context,
     name: Name,
-    watch: Annotated[bool, typer.Option("--watch", "-w", help="Again every second.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", "-w", help="Refresh every second.")] = False,
 ) -> None:
     from logd.cli.terminal.output import hand_over
     from logd.cli.views import queue_view
@@ -315,7 +324,7 @@ def resume(ctx: typer.Context, name: Name) -> None:
 
 DELETE_HELP = """Delete queues with all their jobs.
 
-It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
@@ -328,9 +337,7 @@ Examples:
 def delete(
     ctx: typer.Context,
     names: Annotated[list[str], typer.Argument(metavar="QUEUE", autocompletion=queue_names)],
-    if_exists: Annotated[
-        bool, typer.Option("--if-exists", help="A missing queue is no error.")
-    ] = False,
+    if_exists: Annotated[bool, typer.Option("--if-exists", help="Ignore missing queues.")] = False,
 ) -> None:
     invocation = invocation_of(ctx)
     confirm(invocation, f"Delete {', '.join(names)} with all jobs?")

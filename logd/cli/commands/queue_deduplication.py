@@ -14,8 +14,8 @@ app = typer.Typer()
 
 DEDUP_HELP = """Print the id of the job that holds a deduplication id, or free that id.
 
-The exit code tells if no job holds it. With --release the job stays, and the next one with this
-deduplication id is added.
+The exit code is not 0 if no job holds the id. With --release the job stays, and the next job with
+this deduplication id is added.
 
 \b
 Examples:

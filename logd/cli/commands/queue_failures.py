@@ -28,7 +28,7 @@ The column WHERE selects exactly that group for `jobs`, `retry` and `discard`.
 \b
 Examples:
   logd queue failures emails
-  logd queue failures emails --by pattern    whatever numbers and ids they have
+  logd queue failures emails --by pattern    ignore numbers and ids in the errors
   logd queue failures emails --by type       by the class of the exception
   logd queue failures emails --limit 1000    only the newest failures
 """
@@ -38,10 +38,10 @@ Examples:
 def failures(
     ctx: typer.Context,
     name: Name,
-    by: Annotated[By, typer.Option("--by", help="What the jobs of a group share.")] = By.ERROR,
+    by: Annotated[By, typer.Option("--by", help="How to group the failures.")] = By.ERROR,
     where: Where = None,
     limit: Annotated[
-        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="The newest so many.")
+        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="Only the newest N.")
     ] = None,
 ) -> None:
     from logd.cli.terminal.output import hand_over

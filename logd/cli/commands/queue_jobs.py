@@ -50,13 +50,13 @@ Where = Annotated[
         "--where",
         metavar="CONDITION",
         help="FIELD=TEXT (equals) or FIELD~TEXT (contains), of error, pattern, type, reason, "
-        "name, id, key, data or header.NAME; text~TEXT looks in all. Repeatable: all must hold.",
+        "name, id, key, data or header.NAME; text~TEXT looks in all. Repeatable: all must match.",
     ),
 ]
 Positions = Annotated[
     list[str] | None,
     typer.Option(
-        "--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is; repeatable."
+        "--at", metavar="PARTITION-OFFSET", help="Select a job by its position; repeatable."
     ),
 ]
 DedupId = Annotated[
@@ -65,11 +65,15 @@ DedupId = Annotated[
 ]
 DedupTtl = Annotated[
     str | None,
-    typer.Option("--dedup-ttl", metavar="TIME", help="Hold that id so long, not until its end."),
+    typer.Option(
+        "--dedup-ttl",
+        metavar="TIME",
+        help="Hold the --dedup id for this time, instead of until the job ends.",
+    ),
 ]
 DedupModes = Annotated[
     list[DedupMode] | None,
-    typer.Option("--dedup-mode", help="What it does to the holder of that id; repeatable."),
+    typer.Option("--dedup-mode", help="How a duplicate affects the existing job; repeatable."),
 ]
 IDS = typer.Argument(metavar="ID", autocompletion=failed_job_ids)
 
@@ -133,7 +137,7 @@ def add(
     ] = None,
     ttl: Annotated[
         str | None,
-        typer.Option("--ttl", metavar="TIME", help="Fail if it has to wait for longer."),
+        typer.Option("--ttl", metavar="TIME", help="Fail the job if it waits longer."),
     ] = None,
     key: Annotated[
         str | None,
@@ -219,11 +223,12 @@ def seconds_of(option: str, text: str | None) -> float | None:
         raise UsageProblem(f"{option}: {error}") from None
 
 
-RETRY_HELP = """Let failed jobs run again, with all their attempts.
+RETRY_HELP = """Retry failed jobs, with a fresh set of attempts.
 
-Without ids it takes the jobs that have failed so far, oldest failure first; after an interruption,
-run it again for the rest. Before it retries all of them, it asks at a terminal, and leaves the jobs
-that fail after the question. An id may also name a job that is done.
+Without ids it retries the jobs that have failed so far, oldest failure first; after an
+interruption, run it again for the rest. In a terminal it asks for confirmation before it retries
+all of them, and skips jobs that fail while the prompt waits. An id may also name a job that is
+done.
 
 \b
 Examples:
@@ -240,7 +245,7 @@ def retry(
     ids: Annotated[list[str] | None, IDS] = None,
     where: Where = None,
     limit: Annotated[
-        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="At most so many.")
+        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="Stop after N.")
     ] = None,
     rate: Annotated[
         str | None, typer.Option("--rate", metavar="RATE", help="No faster than 10/s, 100/m.")
@@ -292,7 +297,7 @@ def retry(
         )
 
 
-RESCHEDULE_HELP = """Let delayed jobs run now, or change when waiting and delayed jobs run.
+RESCHEDULE_HELP = """Run delayed jobs now, or change when waiting and delayed jobs run.
 
 Without options, the jobs are due at once. --priority alone leaves their time as it is.
 
@@ -329,8 +334,8 @@ CANCEL_HELP = """Cancel jobs that have not ended.
 A job that no worker holds fails at once, with the reason cancelled. The worker of a running job is
 told to stop it. `logd queue retry` lets a cancelled job run again.
 
-With --flow it cancels the whole flow of each job, in all its queues. It asks first when it runs at
-a terminal; elsewhere, and with -y, it does not. After an interruption, run it again for the rest.
+With --flow it cancels the whole flow of each job, in all its queues. It asks for confirmation only
+in a terminal, and -y skips that. After an interruption, run it again for the rest.
 
 \b
 Examples:
@@ -372,8 +377,8 @@ def cancel(
 
 DISCARD_HELP = """Remove jobs that no worker holds, and free their ids.
 
-With --where it takes the failed jobs that match. It asks first when it runs at a terminal;
-elsewhere, and with -y, it does not. Jobs that fail after the question stay.
+With --where it discards the matching failed jobs. It asks for confirmation only in a terminal, and
+-y skips that. Jobs that fail while the prompt waits are kept.
 
 \b
 Examples:

@@ -31,7 +31,7 @@ def keys(
     limit: Annotated[
         int,
         typer.Option(
-            "--limit", "-n", min=1, max=LISTED_KEYS_MAX, metavar="N", help="At most so many."
+            "--limit", "-n", min=1, max=LISTED_KEYS_MAX, metavar="N", help="Stop after N."
         ),
     ] = 10,
 ) -> None:

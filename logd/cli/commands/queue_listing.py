@@ -16,8 +16,8 @@ app = typer.Typer()
 
 JOBS_HELP = """List the jobs in one state.
 
-Waiting and delayed jobs come in their order of running, failed and done ones newest first.
-Held jobs wait for their children. The order leaves out the turns and limits of keys.
+Waiting and delayed jobs are listed in the order they will run, ignoring fairness and per-key
+limits. Failed and done jobs are listed newest first. Held jobs are waiting for their children.
 
 \b
 Examples:
@@ -36,7 +36,7 @@ def jobs(
     state: Annotated[State, typer.Option("--state", "-s", help="Which jobs.")] = State.WAITING,
     where: Where = None,
     limit: Annotated[
-        int, typer.Option("--limit", "-n", min=1, metavar="N", help="At most so many.")
+        int, typer.Option("--limit", "-n", min=1, metavar="N", help="Stop after N.")
     ] = 50,
     everything: Annotated[bool, typer.Option("--all", "-a", help="Without a limit.")] = False,
 ) -> None:
@@ -80,7 +80,7 @@ def show(
     job_id: Annotated[str | None, IDS] = None,
     at: Annotated[
         str | None,
-        typer.Option("--at", metavar="PARTITION-OFFSET", help="The job there, whatever its id is."),
+        typer.Option("--at", metavar="PARTITION-OFFSET", help="Select a job by its position."),
     ] = None,
 ) -> None:
     from logd.cli.views import queue_view

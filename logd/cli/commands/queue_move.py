@@ -24,9 +24,9 @@ _DELIVERY_TIMEOUT_MS = 30_000
 
 MOVE_HELP = """Move dead letters back to their queues, or messages and jobs to another queue.
 
-It takes those that wait at its start, in their order. Each leaves SOURCE only when its target has
-it, so after an interruption run it again for the rest. What cannot be moved stays, and the exit
-code is not 0. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+It moves the messages that are waiting when it starts, in order. A message leaves SOURCE only after
+the target has stored it, so after an interruption run it again for the rest. What cannot be moved
+stays, and the exit code is not 0. It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
@@ -45,12 +45,12 @@ def move(
         typer.Option(
             "--to",
             metavar="QUEUE",
-            help="The target. By default, the queue in which each has died last.",
+            help="Target queue. Default: the queue that last dead-lettered the message.",
             autocompletion=queue_names,
         ),
     ] = None,
     limit: Annotated[
-        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="At most so many.")
+        int | None, typer.Option("--limit", "-n", min=1, metavar="N", help="Stop after N.")
     ] = None,
     dry_run: DryRun = False,
 ) -> None:

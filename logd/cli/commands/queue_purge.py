@@ -20,9 +20,9 @@ app = typer.Typer()
 
 PURGE_HELP = """Discard all waiting and delayed jobs, or those in other states.
 
-Leased jobs stay. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
-Jobs that come to these states after the question stay too, unless the question says otherwise: it
-does for more than 100 000 jobs, and without the right to read them.
+Jobs that a worker holds (leased jobs) are kept. It asks for confirmation only in a terminal, and -y
+skips that. Jobs that enter these states while the prompt waits are kept too, unless there are more
+than 100 000 jobs or you lack the right to read them. The prompt warns you in those cases.
 
 \b
 Examples:
@@ -37,7 +37,7 @@ def purge(
     name: Name,
     states: Annotated[
         list[State] | None,
-        typer.Option("--state", "-s", metavar="STATE", help="Any but leased; repeatable."),
+        typer.Option("--state", "-s", metavar="STATE", help="Any state except leased; repeatable."),
     ] = None,
 ) -> None:
     invocation = invocation_of(ctx)

@@ -41,9 +41,9 @@ def _text(flag: str, metavar: str, words: str) -> Any:
     return typer.Option(flag, metavar=metavar, help=words)
 
 
-SCHEDULES_HELP = """List schedules with their next tick, of one queue or of all.
+SCHEDULES_HELP = """List schedules with their next run time, for one queue or for all.
 
-Times are in UTC. A schedule without a next tick has reached its end or its limit.
+Times are in UTC. A schedule without a next run has reached its end or its limit.
 
 \b
 Examples:
@@ -90,10 +90,10 @@ def _of_all_queues(invocation: Invocation) -> tuple[list[Schedule], bool]:
     return found, is_complete
 
 
-SCHEDULE_HELP = """Add a job at each tick of a cron line or an interval.
+SCHEDULE_HELP = """Schedule a recurring job with a cron expression or an interval.
 
-DATA is a JSON object of the task's arguments; - reads it from stdin. The same schedule again
-changes nothing, and a different one of this NAME replaces it.
+DATA is a JSON object of the task's arguments; - reads it from stdin. Repeating the command changes
+nothing. A different schedule with the same NAME replaces the existing schedule.
 
 \b
 Examples:
@@ -111,7 +111,7 @@ def schedule(
     task: Annotated[str, typer.Argument(metavar="TASK")],
     data: Annotated[str, typer.Argument(metavar="DATA")] = "{}",
     cron: Annotated[str | None, _text("--cron", "LINE", "As in crontab: '0 8 * * *'.")] = None,
-    tz: Annotated[str | None, _text("--tz", "ZONE", "Of --cron; by default UTC.")] = None,
+    tz: Annotated[str | None, _text("--tz", "ZONE", "Time zone of --cron; default: UTC.")] = None,
     every: Annotated[str | None, _text("--every", "TIME", "An interval: 30s, 1h, 7d.")] = None,
     phase: Annotated[
         str | None, _text("--phase", "TIME", "Shifts --every: by 15m, or onto 2026-11-02T09:00.")
@@ -122,15 +122,19 @@ def schedule(
     ] = None,
     missed: Annotated[
         Missed | None,
-        typer.Option("--missed", help="Of ticks without a leader, add the latest or none."),
+        typer.Option(
+            "--missed", help="After an outage, add the latest missed run (once) or none (skip)."
+        ),
     ] = None,
-    start: Annotated[str | None, _text("--start", "WHEN", "No tick before 2026-11-01.")] = None,
-    end: Annotated[str | None, _text("--end", "WHEN", "No tick after this time.")] = None,
+    start: Annotated[
+        str | None, _text("--start", "WHEN", "No run before this time, such as 2026-11-01.")
+    ] = None,
+    end: Annotated[str | None, _text("--end", "WHEN", "No run after this time.")] = None,
     limit: Annotated[
-        int | None, typer.Option("--limit", min=1, metavar="N", help="So many ticks in all.")
+        int | None, typer.Option("--limit", min=1, metavar="N", help="Stop after N runs.")
     ] = None,
     priority: Annotated[
-        int | None, typer.Option("--priority", min=0, metavar="N", help="Of its jobs.")
+        int | None, typer.Option("--priority", min=0, metavar="N", help="Priority of its jobs.")
     ] = None,
     ttl: Annotated[str | None, _text("--ttl", "TIME", "A job fails if it waits longer.")] = None,
     key: Annotated[
@@ -179,7 +183,7 @@ def _moment(option: str, text: str | None) -> datetime | None:
 
 RUN_HELP = """Add the job of a schedule at once, and print its id.
 
-The schedule keeps its next tick, and the job does not count toward its limit.
+The schedule keeps its next run time, and the job does not count toward its limit.
 
 \b
 Examples:
@@ -221,7 +225,7 @@ def unschedule(
     name: Name,
     names: Annotated[list[str], typer.Argument(metavar="NAME", autocompletion=schedule_names)],
     if_exists: Annotated[
-        bool, typer.Option("--if-exists", help="A missing schedule is no error.")
+        bool, typer.Option("--if-exists", help="Ignore missing schedules.")
     ] = False,
 ) -> None:
     from logd.cli.views import queue_view

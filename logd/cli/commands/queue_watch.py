@@ -16,11 +16,11 @@ from logd.reports.times import parse_time_ms
 
 app = typer.Typer()
 
-EVENTS_HELP = """Print what happens to the jobs of a queue, one event a line.
+EVENTS_HELP = """Print what happens to the jobs of a queue, one event per line.
 
-Reading begins with the oldest event that is kept and goes on until Ctrl-C, unless -e or -n says
-otherwise. A line has the time, the kind, the job's id and name, and its progress, result, log line
-or error. The cursor in a line of -J or -F wide continues behind that line.
+Reading begins with the oldest event that is kept and continues until Ctrl-C, or until -e or -n
+stops it. A line has the time, the kind, the job's id and name, and its progress, result, log line
+or error. -J and -F wide also print a cursor: pass it to --since to resume after that event.
 
 \b
 Kinds:
@@ -29,7 +29,7 @@ Kinds:
 
 \b
 Examples:
-  logd queue events emails --since now              only what comes
+  logd queue events emails --since now              only new events
   logd queue events emails --since -1h -e -J        the last hour, as JSON
   logd queue events emails --kind done --kind failed
   logd queue events emails --job welcome:1 --kind progress,log
@@ -54,13 +54,13 @@ def events(
         list[str] | None, typer.Option("--job", metavar="ID", help="Only this job; repeatable.")
     ] = None,
     number: Annotated[
-        int | None, typer.Option("--number", "-n", min=1, metavar="N", help="Stop after so many.")
+        int | None, typer.Option("--number", "-n", min=1, metavar="N", help="Stop after N events.")
     ] = None,
     exit_at_end: Annotated[
-        bool, typer.Option("--exit-at-end", "-e", help="Stop when no more events are there.")
+        bool, typer.Option("--exit-at-end", "-e", help="Exit after the last existing event.")
     ] = False,
     json_lines: Annotated[
-        bool, typer.Option("--json", "-J", help="One JSON document a line.")
+        bool, typer.Option("--json", "-J", help="One JSON document per line.")
     ] = False,
 ) -> None:
     from logd.cli.terminal.output import hand_over, refuse_list_formats
@@ -109,8 +109,8 @@ def _kinds(given: list[str] | None) -> set[str]:
 
 WORKERS_HELP = """List the workers of a queue, and the jobs that each holds.
 
-A worker that is not connected keeps its jobs until its session ends. SESSION is the one in the
-histories of `logd queue show`. A table has the first 10 jobs of a worker.
+A worker that is not connected keeps its jobs until its session ends. SESSION matches the session in
+the job histories of `logd queue show`. A table has the first 10 jobs of a worker.
 
 \b
 Examples:

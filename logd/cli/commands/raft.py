@@ -11,18 +11,18 @@ from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, group, invocation_of
 from logd.cli.terminal.completion import node_ids
 
-app = group("Look at the metadata quorum and its log.", name="raft")
+app = group("Inspect the metadata quorum and its log.", name="raft")
 
 NodeOption = Annotated[
     int | None,
     typer.Option(
-        "--node", min=0, metavar="N", autocompletion=node_ids, help="Only as this node knows it."
+        "--node", min=0, metavar="N", autocompletion=node_ids, help="Query only this node."
     ),
 ]
 
-STATUS_HELP = """Show each node's part in the metadata quorum, and how far the others are.
+STATUS_HELP = """Show each node's role in the metadata quorum, and its replication progress.
 
-Every node is asked for itself. One that does not answer is shown with the reason.
+Each node reports its own state. A node that does not respond is shown with the reason.
 
 \b
 Examples:
@@ -47,7 +47,7 @@ def status(ctx: typer.Context, node: NodeOption = None) -> None:
     raft_view.emit_status(invocation, found)
 
 
-LOG_HELP = """Show the metadata log in words, one line a record.
+LOG_HELP = """Show the metadata log as text, one line per record.
 
 The newest records are shown, or those from --from on. A log is read from a node that answers, from
 the one that is named, or offline from the data directory of a node that is stopped.
@@ -56,7 +56,7 @@ the one that is named, or offline from the data directory of a node that is stop
 Examples:
   logd raft log
   logd raft log --from 0 -n 50
-  logd raft log -f                       and go on with what comes
+  logd raft log -f                       follow new entries
   logd raft log --node 2 -F json
   logd raft log --data-dir /var/lib/logd
 """
@@ -72,7 +72,7 @@ def log(
         int, typer.Option("--number", "-n", min=1, metavar="N", help="How many entries.")
     ] = 20,
     follow: Annotated[
-        bool, typer.Option("--follow", "-f", help="Go on with what comes, until Ctrl-C.")
+        bool, typer.Option("--follow", "-f", help="Follow new entries until Ctrl-C.")
     ] = False,
     node: NodeOption = None,
     data_dir: Annotated[

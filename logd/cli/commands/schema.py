@@ -63,8 +63,8 @@ References = Annotated[
 Version = Annotated[
     int | None, typer.Option("--version", min=1, metavar="N", help="Only this version.")
 ]
-Deleted = Annotated[bool, typer.Option("--deleted", help="Also what is soft-deleted.")]
-Unset = Annotated[bool, typer.Option("--unset", help="Let the subject follow the registry.")]
+Deleted = Annotated[bool, typer.Option("--deleted", help="Include soft-deleted versions.")]
+Unset = Annotated[bool, typer.Option("--unset", help="Use the registry's default again.")]
 
 
 @contextlib.contextmanager
@@ -149,8 +149,9 @@ def get(
 
 ADD_HELP = """Add a schema as the next version of a subject, and print its id.
 
-A schema that the subject has already adds no version. One that breaks the subject's compatibility
-level is refused, with the field and the rule. A byte-order mark, CRLF or UTF-16 changes no id.
+If the subject already has this schema, no version is added. A schema that breaks the subject's
+compatibility level is refused, with the field and the rule. A byte-order mark, CRLF or UTF-16
+changes no id.
 
 \b
 Examples:
@@ -182,7 +183,7 @@ def add(
     emit_result(invocation, version_summary(found), str(found.id))
 
 
-CHECK_HELP = """Check whether a subject would take a schema, and change nothing.
+CHECK_HELP = """Check whether a subject would accept a schema, and change nothing.
 
 Each problem is a line that names the field and the rule, and the exit code is then 1. A valid
 schema passes if the subject does not exist yet. --version compares it with that version alone.
@@ -229,7 +230,7 @@ def check(
 DELETE_HELP = """Delete a subject, or one of its versions.
 
 The delete is soft: records still decode. After --permanent they do not, unless another version has
-the same schema. It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+the same schema. It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
@@ -244,7 +245,7 @@ def delete(
     subject: Subject,
     version: Version = None,
     permanent: Annotated[
-        bool, typer.Option("--permanent", help="Remove it for good, soft-deleted or not.")
+        bool, typer.Option("--permanent", help="Delete permanently, soft-deleted or not.")
     ] = False,
     local: Local = None,
 ) -> None:
@@ -282,8 +283,8 @@ COMPATIBILITY_HELP = """Show or set the compatibility level of a subject, or of 
   BACKWARD   a new schema reads the latest version's records; the default
   FORWARD    the latest version reads a new schema's records
   FULL       both
-  NONE       any valid schema is taken
-With _TRANSITIVE behind the first three, all versions count.
+  NONE       any valid schema is accepted
+Append _TRANSITIVE to any of the first three to check against all versions.
 
 \b
 Examples:
@@ -314,7 +315,7 @@ def compatibility(
 
 MODE_HELP = """Show or set the mode of a subject, or of the registry.
 
-READWRITE is the default. READONLY takes no change, and IMPORT only schemas that bring their ids.
+READWRITE is the default. READONLY rejects changes. IMPORT accepts only schemas with explicit ids.
 
 \b
 Examples:
@@ -372,9 +373,7 @@ def import_schemas(
     ] = None,
     ca_file: Annotated[
         str | None,
-        typer.Option(
-            "--ca-file", metavar="FILE", help="The authority of the source's certificate."
-        ),
+        typer.Option("--ca-file", metavar="FILE", help="CA certificate to verify the source with."),
     ] = None,
     drop_rules: Annotated[
         bool,

@@ -50,7 +50,7 @@ def status(ctx: typer.Context, local: Local = None) -> None:
 
 REPORT_HELP = """Switch to mode report: let everybody in, and count who would be refused.
 
-It is the step before `logd security enforce`, and also takes that step back.
+Use it to test your rules before `logd security enforce`, or to undo that command.
 
 \b
 Examples:
@@ -63,7 +63,7 @@ def report(ctx: typer.Context, local: Local = None) -> None:
     _set_mode(invocation_of(ctx), local, "report")
 
 
-DENIED_HELP = """List who was or would be refused, of what, how often and since when.
+DENIED_HELP = """List requests that were or would be denied, with users, counts and times.
 
 Each node counts since its start. Exit code 3: a node did not answer, so the list is incomplete.
 
@@ -124,11 +124,11 @@ Examples:
 def open_up(ctx: typer.Context, local: Local = None) -> None:
 
     invocation = invocation_of(ctx)
-    confirm(invocation, "Let whoever reaches the cluster do everything?")
+    confirm(invocation, "Give full access to anyone who can reach the cluster?")
     _set_mode(invocation, local, "open")
 
 
-WHOAMI_HELP = """Show who the cluster takes you for.
+WHOAMI_HELP = """Show which user you are logged in as.
 
 \b
 Examples:

@@ -47,10 +47,10 @@ Examples:
 def serve(
     ctx: typer.Context,
     config: Annotated[
-        str | None, typer.Option("--config", metavar="FILE", help="Configuration, TOML.")
+        str | None, typer.Option("--config", metavar="FILE", help="TOML configuration file.")
     ] = None,
     node_id: Annotated[
-        int | None, typer.Option("--node-id", min=0, metavar="N", help="Number of this node.")
+        int | None, typer.Option("--node-id", min=0, metavar="N", help="Id of this node.")
     ] = None,
     data_dir: Annotated[
         str | None, typer.Option("--data-dir", metavar="DIR", help="Where everything is stored.")
@@ -68,7 +68,7 @@ def serve(
     port: Annotated[
         int | None,
         typer.Option(
-            "--port", min=0, max=65535, metavar="N", help="Port for clients; 0: a free one."
+            "--port", min=0, max=65535, metavar="N", help="Port for clients; 0 picks a free port."
         ),
     ] = None,
     print_config: Annotated[

@@ -37,7 +37,8 @@ Hosts = Annotated[
 INIT_HELP = """Make a certificate authority, and a certificate for each node.
 
 A node's certificate is valid for its name, each --host, and localhost. Give each node its own two
-files and ca.pem, and clients ca.pem. Keep ca.key away from both: it can make nodes.
+files and ca.pem, and clients ca.pem. Keep ca.key away from both: anyone who has it can issue node
+certificates.
 
 \b
 Examples:
@@ -78,7 +79,8 @@ def init(
 
 ISSUE_HELP = """Make or renew the certificate of a user or a node.
 
-The authority is that of `logd tls init`. A running node takes up renewed files within 10 seconds.
+It signs with the certificate authority from `logd tls init`. A running node reloads renewed files
+within 10 seconds.
 
 \b
 Examples:

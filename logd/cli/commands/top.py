@@ -14,27 +14,30 @@ app = typer.Typer()
 
 _INTERVAL_S_MIN = 0.2
 
-HELP = """Show what needs attention, the nodes, and the busiest topics, groups and queues.
+HELP = """Monitor the cluster. See problems, nodes, and busy topics, groups and queues.
 
-A terminal shows it live until q or Ctrl-C, also while the cluster does not answer. With --once, in
-a pipe or as JSON, it is printed once, with the rates of one second; there --interval repeats it.
+In a terminal, the view refreshes until q or Ctrl-C, even while the cluster is unreachable. With
+--once, in a pipe or as JSON, it prints one snapshot with rates measured over one second. Add
+--interval to repeat the snapshot.
 
 \b
 Examples:
   logd top
   logd top --once -n 5
   logd top --once --json
-  logd top --json --interval 10s    one document a line, until Ctrl-C
+  logd top --json --interval 10s    one document per line, until Ctrl-C
 """
 
 
 @app.command("top", cls=Command, help=HELP)
 def top(
     ctx: typer.Context,
-    once: Annotated[bool, typer.Option("--once", help="Print once, and end.")] = False,
+    once: Annotated[bool, typer.Option("--once", help="Print once and exit.")] = False,
     interval: Annotated[
         str | None,
-        typer.Option("--interval", metavar="TIME", help="Between updates; live, 1s by default."),
+        typer.Option(
+            "--interval", metavar="TIME", help="Time between updates; 1s in the live view."
+        ),
     ] = None,
     number: Annotated[
         int | None,
@@ -43,7 +46,7 @@ def top(
             "-n",
             min=1,
             metavar="N",
-            help="Topics, groups and queues, of each. Default: what fits; printed, 20; JSON, all.",
+            help="Rows per list. Default: what fits on screen, 20 in a snapshot, all in JSON.",
         ),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", "-J", help="The same as -F json.")] = False,

@@ -15,7 +15,7 @@ from logd.cli.input.arguments import parse_assignment, parse_partitions, parse_t
 from logd.cli.options import Command, DryRun, confirm, group, invocation_of, will_ask
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
-app = group("Create, list, describe, alter, delete, trim, compact and repair topics.", name="topic")
+app = group("Create, inspect, change, repair and delete topics.", name="topic")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", autocompletion=topic_names)]
 Names = Annotated[list[str], typer.Argument(metavar="NAME", autocompletion=topic_names)]
@@ -61,7 +61,7 @@ def create(
             "-p",
             min=1,
             metavar="N",
-            help="How many partitions; else as the node's num.partitions says.",
+            help="Number of partitions. Default: the node's num.partitions.",
         ),
     ] = None,
     replication_factor: Annotated[
@@ -72,13 +72,13 @@ def create(
             "-r",
             min=-1,
             metavar="N",
-            help="Replicas; -1: as many as the cluster's default says.",
+            help="Replicas per partition; -1 uses the cluster's default.",
         ),
     ] = -1,
     replica_assignment: AssignmentOption = None,
     config: ConfigOption = None,
     if_not_exists: Annotated[
-        bool, typer.Option("--if-not-exists", help="An existing topic is no error.")
+        bool, typer.Option("--if-not-exists", help="Succeed if the topic exists.")
     ] = False,
     dry_run: DryRun = False,
 ) -> None:
@@ -125,14 +125,14 @@ Examples:
 def list_topics(
     ctx: typer.Context,
     detailed: Annotated[
-        bool, typer.Option("--detailed", "-d", help="With ids, offsets and sizes.")
+        bool, typer.Option("--detailed", "-d", help="Add ids, offsets and sizes.")
     ] = False,
     internal: Annotated[
-        bool, typer.Option("--internal", "-i", help="With topics of the system itself.")
+        bool, typer.Option("--internal", "-i", help="Include internal topics.")
     ] = False,
     regex: Annotated[
         str | None,
-        typer.Option("--regex", "-r", metavar="REGEX", help="Only names it is found in."),
+        typer.Option("--regex", "-r", metavar="REGEX", help="Only matching names."),
     ] = None,
 ) -> None:
     """List topics."""
@@ -156,7 +156,7 @@ app.command("list", cls=Command, help=LIST_HELP)(list_topics)
 app.command("ls", cls=Command, help="The same as list.", hidden=True)(list_topics)
 
 
-DESCRIBE_HELP = """Describe topics: partitions, offsets, configuration, and what a record survives.
+DESCRIBE_HELP = """Describe topics: partitions, offsets, configuration and durability.
 
 Settings that have their default are shown with -c, -F wide, -F json and -F yaml.
 
@@ -165,7 +165,7 @@ Examples:
   logd topic describe orders
   logd topic describe orders -p          only the partitions
   logd topic describe orders -c          every setting, the defaults too
-  logd topic describe orders --cleanup   what is deletable and cleanable, when next, and why not
+  logd topic describe orders --cleanup   what cleanup removes next, when, and what delays it
   logd topic describe orders -F json     one object; an array when there are several names
 """
 
@@ -179,7 +179,7 @@ def describe(
     ] = False,
     config: Annotated[bool, typer.Option("--config", "-c", help="Only the configuration.")] = False,
     cleanup: Annotated[
-        bool, typer.Option("--cleanup", help="Only what goes next, when, and why not now.")
+        bool, typer.Option("--cleanup", help="Only retention and compaction status.")
     ] = False,
 ) -> None:
     """Describe topics."""
@@ -218,8 +218,9 @@ app.command("info", cls=Command, help="The same as describe.", hidden=True)(desc
 
 ALTER_HELP = """Change a topic's configuration, or add partitions.
 
-Adding partitions changes which partition a key goes to. A shorter retention says how many records
-it deletes, and which groups have not read them. At a terminal it then asks, unless -y is given.
+Adding partitions changes which partition a key goes to. If you shorten the retention, the command
+shows how many records would be deleted, and which groups have not read them. In a terminal it then
+asks for confirmation, unless -y is given.
 
 \b
 Examples:
@@ -242,7 +243,7 @@ def alter(
         typer.Option(
             "--delete-config",
             metavar="KEY",
-            help="Back to the default; repeatable.",
+            help="Reset to the default; repeatable.",
             autocompletion=topic_setting_names,
         ),
     ] = None,
@@ -287,7 +288,7 @@ def alter(
 
 DELETE_HELP = """Delete topics with everything in them.
 
-It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
@@ -300,9 +301,7 @@ Examples:
 def delete(
     ctx: typer.Context,
     names: Names,
-    if_exists: Annotated[
-        bool, typer.Option("--if-exists", help="A missing topic is no error.")
-    ] = False,
+    if_exists: Annotated[bool, typer.Option("--if-exists", help="Ignore missing topics.")] = False,
 ) -> None:
     from logd.cli.actions.topic_trim import check_same_topic
     from logd.cli.connection.connect import open_admin, suggest_topic
@@ -326,7 +325,7 @@ def delete(
             invocation.say(f"{name} deleted")
 
 
-TRIM_HELP = """Remove the oldest records of a topic for good.
+TRIM_HELP = """Permanently delete the oldest records of a topic.
 
 \b
 Examples:
@@ -359,11 +358,11 @@ def trim(
     topic_trim.trim_topic(invocation, name, bound, numbers, dry_run=dry_run)
 
 
-REPAIR_HELP = """Repair damaged records from other replicas, and list those that none has.
+REPAIR_HELP = """Repair damaged records from other replicas, and list unrecoverable records.
 
-Nodes do this by themselves for the damage that a read or the scrubber has found. A range that no
-replica has stops its readers until it is given up. It then becomes a gap, which readers pass over.
-Nothing is given up while a replica does not answer. The exit code is 1 if damage is left.
+Nodes automatically repair damage that a read or the scrubber finds. If no replica has an intact
+copy of a range, consumers stop there. --accept-data-loss turns the range into a gap that consumers
+skip, but only if every replica responds. The exit code is 1 if damage is left.
 
 NAME may also be a queue or an internal topic.
 
@@ -392,14 +391,14 @@ def repair(
     repair_topic(invocation_of(ctx), name, numbers, accept_data_loss=accept_data_loss)
 
 
-COMPACT_HELP = """Compact a topic now, whatever share of it is new.
+COMPACT_HELP = """Compact a topic now, even if little of it has changed.
 
-A queue loses the finished jobs that have passed its retention limits.
+In a queue, this removes the finished jobs that have passed its retention limits.
 
-Other topics need compact in their cleanup.policy. Every node that has a replica is asked for
-its own, and without --now does it when its turn comes; `logd topic describe NAME --cleanup` tells
-how each stands. With --now the segments that are written to are closed first, and it waits for the
-end. Records younger than min.compaction.lag.ms stay in any case.
+Other topics need compact in their cleanup.policy. Without --now, each replica is compacted in the
+background; `logd topic describe NAME --cleanup` shows the progress. With --now, the active segments
+are closed first, and the command waits until compaction finishes. Records younger than
+min.compaction.lag.ms are always kept.
 
 \b
 Examples:
@@ -414,7 +413,7 @@ def compact(
     ctx: typer.Context,
     name: Name,
     now: Annotated[
-        bool, typer.Option("--now", help="With the newest records, and wait for the end.")
+        bool, typer.Option("--now", help="Include the newest records; wait until done.")
     ] = False,
     partitions: Annotated[
         str | None,
@@ -449,7 +448,7 @@ def offsets(
     name: Name,
     at: Annotated[
         str | None,
-        typer.Option("--at", metavar="@TIME", help="With the first offset at or after it."),
+        typer.Option("--at", metavar="@TIME", help="Add the first offset since this time."),
     ] = None,
 ) -> None:
     from logd.cli.actions.topic_trim import offsets_at, parse_at

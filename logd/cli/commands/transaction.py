@@ -75,9 +75,9 @@ def describe(ctx: typer.Context, name: TransactionalId, as_json: AsJson = False)
 
 ABORT_HELP = """Abort the ongoing transaction of an id, as its timeout would.
 
-None of its records and offsets counts, and consumers go on. Its producer gets an error, and may
-begin another. An id without an ongoing transaction is no error; a commit is never taken back.
-It asks first when it runs at a terminal; elsewhere, and with -y, it does not.
+Its records and offsets are discarded, and waiting consumers continue. Its producer gets an error,
+and may begin a new transaction. The command succeeds if no transaction is open, and never undoes a
+commit. It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:

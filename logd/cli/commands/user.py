@@ -72,7 +72,7 @@ def existing_user(admin: Admin, name: str) -> UserInfo:
         return admin.describe_user(name)
 
 
-ADD_HELP = """Add a user. It may do nothing until `logd acl allow` says so.
+ADD_HELP = """Add a user. It has no rights until you grant them with `logd acl allow`.
 
 Without --password-file or --certificate, a random password is printed once, on stdout.
 
@@ -89,10 +89,10 @@ Examples:
 def add(
     ctx: typer.Context,
     name: Name,
-    super_user: Annotated[bool, typer.Option("--super", help="It may do everything.")] = False,
+    super_user: Annotated[bool, typer.Option("--super", help="Grant all rights.")] = False,
     password_file: PasswordFile = None,
     certificate: Annotated[
-        bool, typer.Option("--certificate", help="A client certificate of this name logs in as it.")
+        bool, typer.Option("--certificate", help="Log in with a client certificate of this name.")
     ] = False,
     local: Local = None,
 ) -> None:
@@ -166,7 +166,9 @@ def passwd(
     keep_old: Annotated[
         str | None,
         typer.Option(
-            "--keep-old", metavar="TIME", help="Accept the old one for so long, except in SCRAM."
+            "--keep-old",
+            metavar="TIME",
+            help="Accept the old password for this time, except in SCRAM.",
         ),
     ] = None,
     local: Local = None,
@@ -183,7 +185,7 @@ def passwd(
     _tell(invocation, name, f"password of {name} changed", generated)
 
 
-TAG_HELP = """Replace the RabbitMQ tags of a user. Without TAG, it has none afterwards.
+TAG_HELP = """Replace the RabbitMQ tags of a user. Without TAG, remove all tags.
 
 impersonator may publish with another user's user_id. In the management API, management and
 policymaker see the virtual hosts in which they have permissions, monitoring and administrator all.
@@ -216,7 +218,7 @@ def tag(
         invocation.say(f"the tag {other} has no effect; these have: {', '.join(sorted(known))}")
 
 
-REMOVE_HELP = """Remove a user and the rules that allow it anything. Its open streams end.
+REMOVE_HELP = """Remove a user and its ALLOW rules, and close its open streams.
 
 \b
 Examples:
@@ -228,7 +230,9 @@ Examples:
 def remove(
     ctx: typer.Context,
     name: Name,
-    force: Annotated[bool, typer.Option("--force", help="Even the last super user.")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Allow removing the last super user.")
+    ] = False,
     local: Local = None,
 ) -> None:
 

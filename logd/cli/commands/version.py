@@ -9,7 +9,7 @@ from logd.cli.options import command, invocation_of
 from logd.cli.process.platform_info import versions
 from logd.cli.terminal.output import emit
 
-HELP = """Print the version of logd, and with -v those of what it stands on.
+HELP = """Print the version of logd. With -v, also list its dependencies.
 
 \b
 Examples:

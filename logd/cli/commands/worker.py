@@ -17,19 +17,20 @@ if TYPE_CHECKING:
 
 app = group("Run the tasks of a Python application.", name="worker")
 
-RUN_HELP = """Work off the queues of an App.
+RUN_HELP = """Start a worker that runs the jobs of an App.
 
 MODULE is imported from the current directory or from the installed packages. Coroutines run on one
 event loop, functions in threads, and tasks with process=True in child processes.
 
-A child is replaced after --max-jobs, or when a job leaves it above --max-memory. A run that alone
-exceeds --max-memory is killed, and uses an attempt.
+A child process is replaced after --max-jobs, or when a job leaves it above --max-memory. A run that
+alone exceeds --max-memory is killed, and uses an attempt.
 
 --reload restarts the worker when a Python file changes in the current directory or in the package
 of MODULE. Running jobs finish first.
 
 Ctrl-C or SIGTERM returns the jobs that have not started, and lets the others finish. A second
-signal, or the end of --stop-timeout, gives those up: they run again, and the exit code is 1.
+signal, or the end of --stop-timeout, abandons the running jobs: they run again, and the exit code
+is 1.
 
 -b, --profile and -X take precedence over the arguments of App(). The environment and the current
 profile apply to an App() without an address.
@@ -46,7 +47,7 @@ Examples:
 @app.command("run", cls=Command, help=RUN_HELP)
 def run(
     ctx: typer.Context,
-    target: Annotated[str, typer.Argument(metavar="MODULE:APP", help="Where the App is.")],
+    target: Annotated[str, typer.Argument(metavar="MODULE:APP", help="Import path of the App.")],
     concurrency: Annotated[
         int | None,
         typer.Option(
@@ -72,10 +73,11 @@ def run(
         ),
     ] = None,
     max_jobs: Annotated[
-        int | None, typer.Option(min=1, metavar="N", help="Replace a child after so many jobs.")
+        int | None, typer.Option(min=1, metavar="N", help="Replace a child process after N jobs.")
     ] = None,
     max_memory: Annotated[
-        str | None, typer.Option(metavar="SIZE", help="Resident memory of a child, such as 500MB.")
+        str | None,
+        typer.Option(metavar="SIZE", help="Resident memory limit per child, such as 500MB."),
     ] = None,
     reload: Annotated[
         bool, typer.Option("--reload", help="Restart when the code changes; for development.")

@@ -242,8 +242,8 @@ def start_time_limit(invocation: Invocation) -> None:
         if cause := LAST_RETRY.cause:
             return TimeLimitPassed(f"not done within --timeout {seconds:g} s; {cause}")
         return TimeLimitPassed(
-            f"not done within --timeout {seconds:g} s (give it more time, or see whether the node "
-            "answers: logd cluster info)"
+            f"not done within --timeout {seconds:g} s (raise --timeout, or check that the node "
+            "responds: logd cluster info)"
         )
 
     def passed(_number: int, _frame: object) -> None:

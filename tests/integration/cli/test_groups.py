@@ -115,9 +115,10 @@ def test_a_group_that_lives_is_neither_moved_nor_deleted(node: Shell, orders: st
 def test_a_group_that_is_nowhere_is_no_success(node: Shell, orders: str) -> None:
     refused = node.run("group", "seek", "nobody", "--to", "start", "-y")
     assert refused.returncode == 4
-    assert b"group 'nobody' has committed nothing (name the topics" in refused.stderr
+    assert b"group 'nobody' has no committed offsets (choose the topics" in refused.stderr
     refused = node.run("group", "seek", "mailers", "--to-group", "nobody", "-y")
-    assert refused.returncode == 2 and b"--to-group: nobody has committed nothing" in refused.stderr
+    assert refused.returncode == 2
+    assert b"--to-group: nobody has no committed offsets" in refused.stderr
     refused = node.run("group", "describe", "nobody")
     assert refused.returncode == 4 and b"(see `logd group list`)" in refused.stderr
     refused = node.run("group", "seek", "mailers", "--to-file", "missing.txt")

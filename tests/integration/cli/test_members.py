@@ -69,7 +69,7 @@ def test_members_share_and_who_is_stopped_hands_over(
     [
         (["-o", "-5"], b"logd group seek"),
         (["-o", "@-1h"], b"logd group seek"),
-        (["-p", "0"], b"the group says which partitions"),
+        (["-p", "0"], b"the group assigns the partitions"),
     ],
 )
 def test_places_are_not_for_groups(node: Shell, arguments: list[str], text: bytes) -> None:

@@ -139,7 +139,7 @@ def _cpu_seconds(run: Callable[[], subprocess.CompletedProcess[Any]]) -> float:
         ("help topic lst", "No such command 'lst'. Did you mean 'list'"),
         ("help produce orders", "logd produce has no command 'orders'"),
         ("consume", "Missing argument"),
-        ("consume t -g workers -o 5", "-o 5 with -g: a group goes on where it has committed"),
+        ("consume t -g workers -o 5", "-o 5 with -g: a group resumes at its committed offsets"),
         ("consume t -o nowhere", "-o: 'nowhere' is not a place in a log: give start, end"),
         ("consume t -p 0,x", "-p: '0,x' is not a list of partition numbers"),
         ("consume t -f %q", "-f: %q in '%q' is not known here"),

@@ -96,7 +96,7 @@ def test_values_of_a_consumer_are_checked(options: dict[str, Any], text: str) ->
         ({"group_id": "g", "enable_auto_commit": "false"}, "enable_auto_commit is 'false'"),
         ({"group_id": "g" * 4_097}, "group_id is"),
         ({"group_id": "g\udcff"}, "group_id is"),
-        ({"group_instance_id": "one"}, "only with a group_id"),
+        ({"group_instance_id": "one"}, "needs a group_id"),
         ({"group_id": "g", "group_instance_id": ""}, "group_instance_id is ''"),
         ({"group_id": "g", "session_timeout_ms": 0}, "session_timeout_ms is 0"),
         ({"group_id": "g", "partition_assignment_strategy": "sticky"}, "'uniform', 'range'"),
@@ -111,7 +111,7 @@ def test_values_of_a_member_are_checked(options: dict[str, Any], text: str) -> N
 
 
 def test_topics_must_be_names() -> None:
-    with pytest.raises(ConfigError, match=r"named by a str, not by \['a', 'b'\]"):
+    with pytest.raises(ConfigError, match=r"must be a str, not \['a', 'b'\]"):
         Consumer(["a", "b"])  # type: ignore[call-overload]
 
 
@@ -161,7 +161,7 @@ def test_a_dotted_configuration_works_unchanged() -> None:
         ("Consumer", "auto.offset.rest", "did you mean 'auto.offset.reset'"),
         ("Consumer", "qwertz", "there are auto.commit.interval.ms, .*"),
         ("Admin", "acks", "not an option of Admin"),
-        ("Consumer", "heartbeat.interval.ms", "session.timeout.ms is the time that counts"),
+        ("Consumer", "heartbeat.interval.ms", "use session.timeout.ms instead"),
         ("Producer", "transaction.id", "did you mean 'transactional.id'"),
         ("Producer", "sasl.jaas.config", "a login takes sasl_plain_username"),
     ],

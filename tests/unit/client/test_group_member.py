@@ -170,7 +170,7 @@ def test_what_was_given_up_counts_when_the_coordinator_has_answered_that() -> No
     assert member.tick(1_029) == []
     (change,) = member.tick(1_030)
     assert isinstance(change, Lost) and change.partitions == (P1,)
-    assert "did not hear that the application is done" in change.why
+    assert "did not confirm the release" in change.why
 
 
 def test_what_comes_back_is_owed_no_more() -> None:

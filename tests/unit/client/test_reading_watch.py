@@ -88,7 +88,7 @@ def test_a_partition_is_served_from_the_first_answer_on() -> None:
     [
         ("silent", "n2:7171 has sent nothing since it was asked"),
         ("refused", "it moved"),
-        ("led by nobody", "it has no leader that is known"),
+        ("led by nobody", "its leader is not known"),
     ],
 )
 def test_the_cause_is_said(trouble: str, cause: str, caplog: pytest.LogCaptureFixture) -> None:

@@ -199,8 +199,8 @@ def test_serializers_and_what_cannot_be_sent(logd: Facades) -> None:
 @pytest.mark.parametrize(
     ("topic", "options", "message"),
     [
-        (None, {}, "named by a str, not by None"),
-        (b"t", {}, "named by a str, not by b't'"),
+        (None, {}, "must be a str, not None"),
+        (b"t", {}, "must be a str, not b't'"),
         ("t", {"partition": "0"}, "partition '0' is not a whole number"),
         ("t", {"timestamp": "now"}, "'now' is not a time .pass a datetime, or whole milli"),
         ("t", {"timestamp": 1.5}, "1.5 is not a time"),

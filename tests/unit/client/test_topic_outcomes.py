@@ -241,7 +241,9 @@ def test_a_refusal_says_nothing_of_what_was_sent_before_and_may_come_late(fate: 
         admin = world_with(topics).admin()
         await create(admin)
         topics.fates = [fate]
-        with pytest.raises(OutcomeUnknownError, match=r"refused \(topic t exists\).*may still be"):
+        with pytest.raises(
+            OutcomeUnknownError, match=r"refused \(topic t exists\).*may still take"
+        ):
             await create(admin)
         topics.fates = [fate]
         with pytest.raises(OutcomeUnknownError, match=r"refused \(no topic u\)"):

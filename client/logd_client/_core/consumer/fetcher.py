@@ -104,7 +104,7 @@ class Fetcher:
         if found is None and self.state.lease is not None:
             raise RebalanceError(
                 f"{tp[0]}[{tp[1]}] is not assigned to this member of the group now",
-                hint="what is assigned changes with the members; act in on_assign",
+                hint="each rebalance can change the assignment; make this call in on_assign",
                 code=ErrorCode.STALE_MEMBER_EPOCH,
             )
         if found is None:

@@ -212,9 +212,9 @@ class GroupMember:
         why = f"the coordinator was not heard for {self.session_ms / 1000:g} s (session_timeout_ms)"
         if now_ms < self._heard_until_ms:
             what = (
-                "the application was not done with what goes"
+                "the application did not release its revoked partitions"
                 if self._giving_up
-                else "the coordinator did not hear that the application is done with what goes"
+                else "the coordinator did not confirm the release of the revoked partitions"
             )
             why = f"{what} within {self._rebalance_ms / 1000:g} s (rebalance_timeout_ms)"
         return self._rejoin(now_ms, now_ms, why)
@@ -278,7 +278,9 @@ class GroupMember:
             return self._on_left(beat, now_ms)
         deadline_ms = beat.sent_ms + answer.session_ms
         if now_ms >= deadline_ms:
-            return self._rejoin(now_ms, now_ms, "the coordinator's answer came a session late")
+            return self._rejoin(
+                now_ms, now_ms, "the coordinator's response came after the session timeout"
+            )
         if self.phase is MemberPhase.JOINING:
             self.phase = MemberPhase.STABLE
             self._target = frozenset()

@@ -299,8 +299,8 @@ class GroupReading:
         because = "" if why is None else f"; it was lost: {why}"
         return RebalanceError(
             f"{tp.topic}[{tp.partition}]{where} is not this member's, or not any more{because}",
-            hint="whoever has the partition now begins at the committed offset; handle again what "
-            "comes again, and read no more of what was returned before",
+            hint="the partition's new owner starts at the committed offset; stop processing the "
+            "records already fetched from it, and expect redelivery",
             code=ErrorCode.STALE_MEMBER_EPOCH,
         )
 

@@ -137,5 +137,5 @@ def why_unserved(reader: PartitionReader) -> str:
     if reader.subscription_id:
         return f"{reader.address} has sent nothing since it was asked"
     if reader.position is None:
-        return "nobody has said yet where to begin"
-    return "it has no leader that is known"
+        return "its start offset is not known yet"
+    return "its leader is not known"

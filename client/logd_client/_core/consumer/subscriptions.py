@@ -151,7 +151,7 @@ class Subscriptions:
             topic=reader.tp.topic,
             partition=reader.tp.partition,
             offset=reader.fetch_offset,
-            hint="seek(...) says where to begin in the new one",
+            hint="call seek(...) to choose a position in the new topic",
         )
         if reader.assigned_id:
             # The group takes it away, and assigns the new one.
@@ -233,7 +233,7 @@ class Subscriptions:
             reader.breaks += 1
             self._state.notify()
         if self._state.config.reset is Reset.ERROR:
-            hint = "seek(...) somewhere, or choose auto_offset_reset='earliest' or 'latest'"
+            hint = "seek(...) to a valid offset, or choose auto_offset_reset='earliest' or 'latest'"
             if error.next_offset >= 0:
                 above = reader.fetch_offset > error.next_offset
                 place = "the log ends at" if above else "the first offset there is"

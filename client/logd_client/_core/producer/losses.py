@@ -23,11 +23,11 @@ def expired(batch: ProducerBatch, timeout_ms: float) -> LogdError:
     if batch in batch.queue.in_flight or batch.maybe_appended:
         return OutcomeUnknownError(
             f"{_records_of(batch)}: sent but not acknowledged within {seconds:g} s{cause}",
-            hint="what was sent may be in the log; raise delivery_timeout_ms to wait longer",
+            hint="the records may be in the log; raise delivery_timeout_ms to wait longer",
         )
     return TimeoutError(
         f"{_records_of(batch)} could not be sent within {seconds:g} s{cause}",
-        hint="nothing of it is in the log; see delivery_timeout_ms",
+        hint="none of these records was stored; see delivery_timeout_ms",
     )
 
 

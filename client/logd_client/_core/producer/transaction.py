@@ -173,7 +173,7 @@ class Transactions:
         if refusal.code not in _OVER:
             return refusal
         error = self._aborted(" by its coordinator")
-        error.hint = "do it again; if it took too long, see transaction_timeout_ms"
+        error.hint = "retry the transaction; if it took too long, see transaction_timeout_ms"
         error.broker, error.__cause__ = refusal.broker, refusal
         return error
 

@@ -182,8 +182,8 @@ class GroupAdmin:
         before = await self.committed(group_id, () if isinstance(to, Mapping) else names)
         if not before and not names and not isinstance(to, Mapping):
             raise GroupNotFoundError(
-                f"group {group_id!r} has committed nothing",
-                hint="name the topics in which it shall begin: topics=[...], --topic",
+                f"group {group_id!r} has no committed offsets",
+                hint="choose the topics to reset: topics=[...], --topic",
             )
         after = await self._places(to, shift, before, await self._chosen(before, to, names))
         if not dry_run:
@@ -198,7 +198,7 @@ class GroupAdmin:
         if members:
             raise GroupNotEmptyError(
                 f"group {group_id!r} has {counted(len(members), 'member')}",
-                hint="stop them first: while they live only they say where the group is; "
+                hint="stop them first: offsets cannot be reset while consumers are running; "
                 "`logd group describe GROUP -m` names them",
             )
 
@@ -237,7 +237,8 @@ class GroupAdmin:
                     raise OffsetOutOfRangeError(
                         f"{tp.topic}[{tp.partition}] has offsets {starts[tp]} to {ends[tp]}, not "
                         f"{offset}",
-                        hint="choose one of them; the end is where new records come",
+                        hint="choose an offset in that range; the end offset skips all existing "
+                        "records",
                     )
             return wanted
         if shift is not None:
@@ -294,7 +295,7 @@ class GroupAdmin:
 def _check_move(to: object, shift: object, topics: object) -> None:
     """Raises ConfigError: what is not understood moves no group anywhere."""
     if (to is None) == (shift is None):
-        raise ConfigError("say where to go: `to` a place, or by how much: `shift`")
+        raise ConfigError("pass exactly one of `to` (a position) and `shift` (a number of records)")
     if shift is not None and type(shift) is not int:
         raise ConfigError(f"shift is {shift!r}", hint="a whole number of records")
     if isinstance(topics, str):
@@ -303,11 +304,12 @@ def _check_move(to: object, shift: object, topics: object) -> None:
         for tp, offset in to.items():
             if not isinstance(tp, TopicPartition) or type(offset) is not int:
                 raise ConfigError(
-                    f"{tp!r}: {offset!r} is no place", hint='{TopicPartition("topic", 0): 42}'
+                    f"{tp!r}: {offset!r} is not a valid offset",
+                    hint='{TopicPartition("topic", 0): 42}',
                 )
     elif not isinstance(to, Offset | datetime | None):
         raise ConfigError(
-            f"{to!r} is no place for a group",
+            f"{to!r} is not a valid position for a group",
             hint="Offset.BEGINNING, Offset.END, a datetime, or offsets by partition",
         )
 

@@ -192,7 +192,10 @@ class GroupSession:
             async with asyncio.timeout(LEAVE_TIMEOUT_MS / 1000):
                 await self._left.wait()
         except builtins.TimeoutError:
-            logger.info("group %s: the coordinator did not hear us leave", self.config.group_id)
+            logger.info(
+                "group %s: the coordinator did not confirm that this member left",
+                self.config.group_id,
+            )
         await self._end_tasks()
         self.subscribed = False
         self._memberships += 1

@@ -81,8 +81,9 @@ class GroupLog:
         stalled_ms = self._stalls.look(now_ms, at_hand)
         if stalled_ms is not None:
             logger.warning(
-                "group %s: the application has not come back for %.0f s; it is at %s. Should one "
-                "of its partitions have to go, it loses all after %g s (rebalance_timeout_ms)",
+                "group %s: the application has not come back for %.0f s; it is at %s. If a "
+                "rebalance revokes a partition, the consumer loses all its partitions after %g s "
+                "(rebalance_timeout_ms)",
                 self._config.group_id,
                 stalled_ms / 1000,
                 " ".join(f"{tp.topic}[{tp.partition}]@{position}" for tp, position, _ in at_hand),

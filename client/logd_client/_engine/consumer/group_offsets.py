@@ -283,6 +283,6 @@ class GroupOffsets:
             raise UnknownTopicError(
                 f"topic {tp.topic!r} was deleted, and made again: offsets in the earlier one are "
                 "not kept",
-                hint="seek(...) says where to begin in the new one",
+                hint="call seek(...) to choose a position in the new topic",
             )
         return state.topic_id

@@ -149,7 +149,7 @@ class EventReading:
         if not fits or tag_of(self._calls.topic_id()) not in (self._tag, ""):
             raise OffsetOutOfRangeError(
                 f"the cursor is not one of queue {self._calls.name}",
-                hint="it is that of another queue, or this one was deleted and created again",
+                hint="it belongs to another queue, or this queue was deleted and created again",
             )
 
     async def step(self) -> None:

@@ -336,7 +336,7 @@ class ProducerEngine:
         """
         self._check_open()
         if not isinstance(name, str):
-            raise ConfigError(f"a topic is named by a str, not by {name!r}")
+            raise ConfigError(f"a topic name must be a str, not {name!r}")
         known = self.accumulator.topics.get(name)
         if known is not None:
             return known

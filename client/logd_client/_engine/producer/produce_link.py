@@ -302,7 +302,7 @@ class ProduceLink:
             return as_unknown(error)
         return OutcomeUnknownError(
             f"the produce stream broke while the batch was written: {error.message}",
-            hint="acks=0 promises nothing; use acks=1 or acks=all",
+            hint="acks=0 does not guarantee delivery; use acks=1 or acks=all",
             broker=error.broker,
             retriable=False,
         )

@@ -27,7 +27,7 @@ class Command(BaseCommand):  # type: ignore[misc]
 
     help = (
         "Run the project's tasks. Ctrl-C or SIGTERM lets running tasks finish. A second signal, or "
-        "the end of --stop-timeout, gives them up: they run again, and the exit code is 1."
+        "the end of --stop-timeout, abandons them: they run again, and the exit code is 1."
     )
     # The supervisor of --reload has to outlive a failed check.
     requires_system_checks = ()
@@ -56,8 +56,8 @@ class Command(BaseCommand):  # type: ignore[misc]
             metavar="TIME",
             help="How long a stop waits for tasks; by default for ever.",
         )
-        add("--processes", type=int, metavar="N", help="Children for tasks with `process`.")
-        add("--max-jobs", type=int, metavar="N", help="Replace a child after so many tasks.")
+        add("--processes", type=int, metavar="N", help="Child processes for tasks with `process`.")
+        add("--max-jobs", type=int, metavar="N", help="Replace a child process after N tasks.")
         add("--max-memory", metavar="SIZE", help="Replace a child above this size, such as 500MB.")
         add("--reload", action="store_true", help="Start again when a Python file changes.")
         add("--skip-checks", action="store_true", help="Skip system checks.")
