@@ -1,0 +1,102 @@
+"""The examples in the guides to backups, policies, sizing and the console run as written."""
+
+import json
+import re
+
+import httpx
+import pytest
+
+from logd.testing import serve
+from tests.integration.cli.conftest import Shell, clean_environ
+from tests.support import s3
+from tests.support.console import text_of
+from tests.support.nodes import ROOT, free_ports
+from tests.support.reader import Reader
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+
+
+def guide(name, until=""):
+    """The page up to the heading `until`, or up to its first section."""
+    page = (ROOT / f"docs/operating/{name}.md").read_text()
+    return page[: page.index(f"\n## {until}")]
+
+
+def output(reader, command):
+    return Shell(reader.environ).out(*command.split()).decode()
+
+
+def reader_of(address, folder, **variables):
+    unused = ("ADMIN", "KAFKA", "AMQP", "SCHEMA_REGISTRY")
+    variables |= {f"LOGD__LISTENERS__{name}": "" for name in unused}
+    return Reader(folder, clean_environ(folder) | variables | {"LOGD_BOOTSTRAP": address})
+
+
+@pytest.fixture
+def reader(tmp_path):
+    with serve() as node, reader_of(node.grpc, tmp_path) as reader:
+        yield reader
+
+
+def test_a_backup_restores_into_a_new_node(reader):
+    page = guide("backups").replace("localhost", "127.0.0.1")
+    reader.follow(page.replace("7271", str(free_ports(1))))
+    assert reader.printed.split()[-2:] == ["sencha", "assam"]
+
+
+def test_the_newest_backups_are_kept(reader):
+    reader.follow(guide("backup-retention"))
+    assert re.findall(r"(?m)^ *(\d) ", reader.printed)[-2:] == ["2", "3"]
+    assert len(list(reader.folder.glob("backups/backups/*.json"))) == 2
+
+
+def test_a_backup_goes_to_a_bucket(tmp_path):
+    page = re.sub(r"export AWS.*\n", "", guide("buckets")).replace("shop-backups", s3.BUCKET)
+    with s3.minio(tmp_path / "minio") as server, serve() as node:
+        reader_of(node.grpc, tmp_path, **server.env).follow(page)
+        assert server.store("logd").get("backups/000001.json")
+
+
+def test_a_deleted_topic_comes_back(reader):
+    reader.follow(guide("restoring-a-topic", until="Restore from an earlier backup"))
+    assert output(reader, "consume orders-before -e").split() == ["sencha", "assam"]
+
+
+def test_a_protected_topic_stays(reader):
+    reader.follow(guide("mistakes", until="Get a topic back"))
+    assert "payments" in output(reader, "topic list")
+
+
+def test_policies_are_set_and_deleted(reader):
+    reader.follow(guide("policies", until="Changing one queue"))
+    assert output(reader, "policy list -F name").split() == ["orders"]
+
+
+def test_definitions_are_imported_and_exported(reader):
+    reader.follow((ROOT / "docs/operating/definitions.md").read_text())
+    exported = json.loads((reader.folder / "logd.json").read_text())
+    assert [queue["name"] for queue in exported["queues"]] == ["orders"]
+
+
+def test_a_node_is_measured(reader):
+    address = reader.environ["LOGD_BOOTSTRAP"]
+    reader.follow(guide("sizing").replace("localhost:7171", f"{address} --records 1000"))
+    assert re.search(
+        r"(?s)produce.*records_per_second.*consume.*records_per_second", reader.printed
+    )
+
+
+def test_the_console_shows_a_record_and_a_job(tmp_path):
+    port = free_ports(2)
+
+    def visit(name):
+        page = guide(name).replace("--dev\n", f"--dev --port {port} --console-port {port + 1}\n")
+        reader.follow(page)
+        url = re.search(r"Open `(.*?)`", page)[1].replace("7188", str(port + 1))
+        return text_of(httpx.get(url, trust_env=False, timeout=60))
+
+    with reader_of(f"127.0.0.1:{port}", tmp_path) as reader:
+        assert "Overview" in visit("console")
+        found = visit("console-streams")
+        assert "assam" in found and "sencha" not in found
+        assert "ann@example.com" in visit("console-jobs")
