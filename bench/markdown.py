@@ -51,15 +51,11 @@ def _titles(documents: Sequence[Document], *, paced: bool) -> dict[str, str]:
     }
 
 
-def _is_for_users(group: str) -> bool:
-    return group.startswith("everyday") and group != "everyday-long"
-
-
-def _rates(documents: Sequence[Document], phase: str, *, for_users: bool) -> str:
+def _rates(documents: Sequence[Document], phase: str) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         lanes = figures_of(documents, group, phase)
-        if set(lanes) in map(set, _PAIRS) or _is_for_users(group) != for_users:
+        if set(lanes) in map(set, _PAIRS):
             continue
         rounds = min(len(each.rounds) for each in lanes.values())
         rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
@@ -137,25 +133,16 @@ def _framed(documents: Sequence[Document], tables: Sequence[str]) -> str:
     return "\n\n".join(filter(None, parts))
 
 
-def for_users(documents: Sequence[Document]) -> str:
-    """The rates of the everyday workload."""
-    return _framed(documents, [_rates(documents, phase, for_users=True) for phase in _COLUMNS])
-
-
-def details(documents: Sequence[Document]) -> str:
-    """Every other rate, the latencies and the memory."""
+def results(documents: Sequence[Document]) -> str:
+    """The rates, the latencies and the memory."""
     tables = [
-        *(_rates(documents, phase, for_users=False) for phase in _COLUMNS),
+        *(_rates(documents, phase) for phase in _COLUMNS),
         *(_pair(documents, pair) for pair in _PAIRS),
         _other_peers(documents),
         *_latencies(documents),
         _memory(documents),
     ]
     return _framed(documents, tables)
-
-
-def results(documents: Sequence[Document]) -> str:
-    return f"{for_users(documents)}\n\n{details(documents)}"
 
 
 def goals(documents: Sequence[Document]) -> str:

@@ -13,7 +13,7 @@ import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from bench import markdown
+from bench import highlights, markdown
 from bench.amqp import tables as amqp_tables
 from bench.bullmq import tables as bullmq_tables
 from bench.console.figure import Report
@@ -49,16 +49,16 @@ _SIZING = "docs/operating/sizing.md"
 #: The first cell of a benchmark's rows under "Where a peer is faster", in the order of that table.
 #: It links to the section that names the machine.
 _SECTIONS = {
-    "results": "[rates](../../bench/README.md#rates)",
-    "steady": "[steady load](../../bench/README.md#a-steady-load-on-many-partitions)",
+    "results": "[rates](#rates)",
+    "steady": "[steady load](#a-steady-load-on-many-partitions)",
     "single": "[one at a time](#one-message-at-a-time)",
-    "crowd": "[many clients](../../bench/README.md#many-clients)",
+    "crowd": "[many clients](#many-clients)",
     "jobs": "[jobs](#background-jobs)",
-    "flows": "[flows](../../bench/README.md#schedules-and-flows)",
+    "flows": "[flows](#schedules-and-flows)",
     "bullmq": "[BullMQ](#bullmq)",
-    "amqp": "[AMQP](../../bench/README.md#rabbitmqs-clients)",
-    "transactions": "[transactions](../../bench/README.md#transactions-and-the-outbox)",
-    "links": "[links](../../bench/README.md#slow-and-distant-links)",
+    "amqp": "[AMQP](#rabbitmqs-clients)",
+    "transactions": "[transactions](#transactions-and-the-outbox)",
+    "links": "[links](#slow-and-distant-links)",
 }
 
 
@@ -90,15 +90,20 @@ def _with_faster_peers(page: str, name: str, comparisons: Iterable[Comparison]) 
     return filled(page, "faster peers", table(["Benchmark", *markdown.PEER_HEADS], rows, labels=4))
 
 
-def _pages(
-    root: Path, name: str, for_users: str, details: str, comparisons: Iterable[Comparison]
-) -> dict[str, str]:
-    """The new text of both pages. An empty part has no place on its page."""
-    pages = {}
-    for path, text in ((_MANUAL, for_users), (_DETAILS, details)):
-        page = (root / path).read_text()
-        pages[path] = filled(page, name, text) if text else page
-    return pages | {_MANUAL: _with_faster_peers(pages[_MANUAL], name, comparisons)}
+def _pages(root: Path, name: str, tables: str, comparisons: Iterable[Comparison]) -> dict[str, str]:
+    """The new text of the page of tables, and of the page that quotes it."""
+    details = (root / _DETAILS).read_text()
+    if tables:
+        details = filled(details, name, tables)
+    return {
+        _DETAILS: _with_faster_peers(details, name, comparisons),
+        _MANUAL: with_highlights((root / _MANUAL).read_text(), details),
+    }
+
+
+def with_highlights(manual: str, details: str) -> str:
+    """The performance page, with its five results taken from the page of tables."""
+    return filled(manual, "highlights", highlights.render(lambda name: _split(details, name)[1]))
 
 
 def _is_baseline(run: str) -> bool:
@@ -112,8 +117,7 @@ def publish(documents: Sequence[Document], root: Path) -> None:
     except KeyError as lane:
         raise ValueError(f"no results of {lane}: run python -m bench --only everyday") from None
     current = [each for each in documents if each["lane"]["system"] != "baseline"]
-    texts = markdown.for_users(current), markdown.details(current)
-    pages = _pages(root, "results", *texts, markdown.comparisons(current))
+    pages = _pages(root, "results", markdown.results(current), markdown.comparisons(current))
     pages["README.md"] = filled((root / "README.md").read_text(), "headline", headline)
     pages["docs/operating/performance.svg"] = markdown.chart(current)
     for path, text in pages.items():
@@ -131,8 +135,8 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
         for part in ("runs", "skipped")
     }
     sheet = tables.results(document | current)
-    for_users, details = (sheet.framed(it) if it else "" for it in (sheet.for_users, sheet.details))
-    pages = _pages(root, name, for_users, details, sheet.comparisons)
+    details = sheet.framed(sheet.details) if sheet.details else ""
+    pages = _pages(root, name, details, sheet.comparisons)
     for place, part in sheet.sizing.items():
         page = pages.get(_SIZING) or (root / _SIZING).read_text()
         pages[_SIZING] = filled(page, place, sheet.framed(part))

@@ -120,8 +120,6 @@ class Sheet:
 
     document: Document
     about: str = ""
-    #: For docs/operating/performance.md.
-    for_users: Sequence[str] = ()
     #: For bench/README.md.
     details: Sequence[str] = ()
     #: Workloads that another benchmark publishes. They serve goals and ratios within this one.
@@ -150,5 +148,5 @@ class Sheet:
         return "\n\n".join(filter(None, parts))
 
     def __str__(self) -> str:
-        parts = (self.for_users, self.details, self.unpublished, *self.sizing.values())
+        parts = (self.details, self.unpublished, *self.sizing.values())
         return self.framed([each for part in parts for each in part])

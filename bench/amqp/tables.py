@@ -55,8 +55,10 @@ def results(document: Document) -> Sheet:
     waits = ["One confirmed publish: p50; p99, ms", "logd", "RabbitMQ", "steal time, %"]
     return Sheet(
         document,
-        for_users=[table(["Messages a second", *heads], rates)],
-        details=[table(waits, [row for row in latencies if row[0] not in _IN_SINGLE])],
+        details=[
+            table(["Messages a second", *heads], rates),
+            table(waits, [row for row in latencies if row[0] not in _IN_SINGLE]),
+        ],
         unpublished=[table(waits, [row for row in latencies if row[0] in _IN_SINGLE])],
         comparisons=comparisons,
     )

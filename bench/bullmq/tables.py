@@ -47,8 +47,10 @@ def results(document: Document) -> Sheet:
     return Sheet(
         document,
         f"Each phase has {spaced(document['jobs'])} jobs.",
-        for_users=[table(["Jobs a second", *LANES.values(), *ratios], rates)],
-        details=[table(["CPU time of both at once, µs per job", *roles], costs)],
+        details=[
+            table(["Jobs a second", *LANES.values(), *ratios], rates),
+            table(["CPU time of both at once, µs per job", *roles], costs),
+        ],
         comparisons=[
             Comparison(title, "a second", runs["logd"][phase], LANES[peer], runs[peer][phase])
             for phase, title in _PHASES.items()

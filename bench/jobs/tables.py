@@ -87,8 +87,7 @@ def results(document: Document) -> Sheet:
     delayed = _delayed(runs["delayed"]) if "delayed" in runs else ""
     return Sheet(
         document,
-        for_users=[_rates(runs)],
-        details=[delayed],
+        details=[_rates(runs), delayed],
         unpublished=[_latencies(runs)],
         comparisons=list(_comparisons(runs)),
     )

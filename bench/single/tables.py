@@ -72,7 +72,7 @@ def results(document: Document) -> Sheet:
         and (theirs := runs.get(Run(nodes, lane.peer).name))
     ]
     waits = [_waits(runs, nodes) for nodes in _NODES]
-    return Sheet(document, about, waits, [_commands(runs)], comparisons=comparisons)
+    return Sheet(document, about, [*waits, _commands(runs)], comparisons=comparisons)
 
 
 def beside_baseline(document: Document) -> str:

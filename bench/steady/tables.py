@@ -165,4 +165,4 @@ def results(document: Document) -> Sheet:
         about += f"\nThe median record or job is sent {min(late):.2f} to {max(late):.2f} ms late."
     others = {name: each for name, each in document["runs"].items() if name not in restarts}
     document = {**document, "runs": others or restarts}
-    return Sheet(document, about, tables[:1], tables[1:], comparisons=list(_comparisons(runs)))
+    return Sheet(document, about, tables, comparisons=list(_comparisons(runs)))

@@ -3,7 +3,7 @@
 import json
 
 from bench.publish import publish_part
-from tests.unit.bench.pages import MANUAL, copy_pages
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 
 def one_round(rate_in, rate_out, p99):
@@ -25,8 +25,8 @@ def test_goals_compare_the_medians_of_lanes_that_both_servers_ran(tmp_path):
     goals = publish_part("amqp", tmp_path, tmp_path)
     assert [row.split()[-2] for row in goals.splitlines()[2:]] == ["met", "MISSED", "MISSED"]
     row = "| pika, one node | **200** (1 + 2) | **100** (1 + 2) | 2.00 | **50** (1 + 2) |"
-    assert row in (tmp_path / MANUAL).read_text()
+    assert row in (tmp_path / DETAILS).read_text()
     assert (
         "| pika, one node: out | RabbitMQ | a second | 100 | 50 |"
-        in (tmp_path / MANUAL).read_text()
+        in (tmp_path / DETAILS).read_text()
     )

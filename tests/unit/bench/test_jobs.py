@@ -6,7 +6,7 @@ import pytest
 
 from bench.jobs import tables
 from bench.publish import publish_part
-from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 
 def rounds(*rates):
@@ -16,8 +16,8 @@ def rounds(*rates):
 
 def test_medians_are_compared_with_the_fastest_peer_and_replace_only_their_section(tmp_path):
     copy_pages(tmp_path)
-    manual = tmp_path / MANUAL
-    before = manual.read_text()
+    page = tmp_path / DETAILS
+    before = page.read_text()
     document = {
         "machine": {"cores": 2, "processor": "x", "load_1m": 0},
         "versions": {},
@@ -32,12 +32,12 @@ def test_medians_are_compared_with_the_fastest_peer_and_replace_only_their_secti
     (tmp_path / "jobs.json").write_text(json.dumps(document))
     goals = publish_part("jobs", tmp_path, tmp_path)
     assert [row.split()[-2] for row in goals.splitlines()[2:]] == ["met", "MISSED", "met", "MISSED"]
-    streams, _, jobs = manual.read_text().partition("<!-- bench: jobs -->")
+    streams, _, jobs = page.read_text().partition("<!-- bench: jobs -->")
     assert before.startswith(streams)
     assert "coroutine | 90 000 |  | 40 000 | 4.00 | 1 + 2 + 3 |" in jobs
     latency = "| one node | 4.0 | 21.0 | 7.0 |"
     assert latency in str(tables.results(document))
-    assert latency not in jobs + (tmp_path / DETAILS).read_text(), "bench.single publishes it"
+    assert latency not in streams + jobs, "bench.single publishes it"
     assert "Failed or not installed: celery-redis." in jobs
 
 

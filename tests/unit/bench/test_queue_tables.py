@@ -4,17 +4,17 @@ import json
 
 from bench.jobs.tables import beside_baseline
 from bench.publish import publish_part
-from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
+from tests.unit.bench.pages import DETAILS, copy_pages
 
 
-def published(name, runs, folder, page=DETAILS):
+def published(name, runs, folder):
     """The verdicts and the page."""
     copy_pages(folder)
     machine = {"cores": 2, "processor": "x", "load_1m": 0}
     document = {"machine": machine, "versions": {}, "skipped": {}, "runs": runs, "jobs": 1}
     (folder / f"{name}.json").write_text(json.dumps(document))
     verdicts = [row.split()[-2] for row in publish_part(name, folder, folder).splitlines()[2:]]
-    return verdicts, (folder / page).read_text()
+    return verdicts, (folder / DETAILS).read_text()
 
 
 def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):
@@ -26,7 +26,7 @@ def test_bullmq_is_compared_round_by_round_with_the_peers_that_ran(tmp_path):
         "logd": [one_round(bulk, 9) for bulk in (10, 200, 900)],
         "redis-sync": [one_round(bulk, 10) for bulk in (20, 50, 300)],
     }
-    verdicts, page = published("bullmq", runs, tmp_path, MANUAL)
+    verdicts, page = published("bullmq", runs, tmp_path)
     assert verdicts == ["met", "MISSED", "met", "met"]
     assert "| `addBulk` | 200 | 50 |  | 3.00 | 0.50 | 4.00 |  |" in page
 
@@ -58,8 +58,8 @@ def test_a_benchmark_replaces_only_its_own_rows_of_the_faster_peers(tmp_path):
         "1mbit confluent-kafka": [{"produce": 10, "consume": 10, "commit": 1}],
     }
     copy_pages(tmp_path)
-    others = [row for row in rows((tmp_path / MANUAL).read_text()) if "[links]" not in row]
-    *kept, last = rows(published("links", runs, tmp_path, MANUAL)[1])
+    others = [row for row in rows((tmp_path / DETAILS).read_text()) if "[links]" not in row]
+    *kept, last = rows(published("links", runs, tmp_path)[1])
     assert kept == others
     assert last.endswith("40 ms, 6 partitions: produce | confluent-kafka | MB/s | 10 | 9.1 |")
 

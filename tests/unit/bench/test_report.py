@@ -150,9 +150,9 @@ def test_a_cold_jvm_is_flagged() -> None:
 
 def test_the_latency_of_a_cold_jvm_is_flagged() -> None:
     kafka = result("end-to-end", "confluent", 1_000, latency_ns=10**6)
-    assert "‡" not in markdown.details([kafka])
+    assert "‡" not in markdown.results([kafka])
     kafka["send"]["compiler_cpu_seconds"] = 0.22
-    assert "| Kafka, confluent-kafka ‡ |" in markdown.details([kafka])
+    assert "| Kafka, confluent-kafka ‡ |" in markdown.results([kafka])
 
 
 def everyday() -> list[dict[str, Any]]:
@@ -189,14 +189,14 @@ def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
     readme, manual = (
         (tmp_path / n).read_text() for n in ("README.md", "docs/operating/performance.md")
     )
-    assert "reaches 250 000 and 600 000" in readme
-    assert readme.count("**Speed:**") == manual.count("| Writing |") == 1
-    assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in manual
-    assert "## Method" in manual
     details = (tmp_path / DETAILS).read_text()
+    assert "reaches 250 000 and 600 000" in readme
+    assert readme.count("**Speed:**") == details.count("| Writing |") == 1
+    assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in details
+    assert "## Method" in manual
     assert "**777**" in details
     assert "**777**" not in manual
-    assert "| Everyday, one node | 1 |" not in details
+    assert "writes 500 000 JSON records a second" in manual
     assert (tmp_path / "docs/operating/performance.svg").read_text().count("<rect") == 7
 
 

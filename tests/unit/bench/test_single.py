@@ -13,7 +13,7 @@ from bench.single.__main__ import arguments_of, document_of, plan_of
 from bench.single.lanes import Run
 from bench.task import Task
 from tests.support.needs import need_linux
-from tests.unit.bench.pages import DETAILS, MANUAL, copy_pages
+from tests.unit.bench.pages import DETAILS, copy_pages
 from tests.unit.bench.test_steady import Unattended
 
 
@@ -111,12 +111,12 @@ def test_goals_compare_medians_on_the_same_count_of_nodes(tmp_path):
         ["3", "≤ 1.5", "1.00 ‡", "met"],
         ["3", "≤ 6", "5.00", "met"],
     ]
-    page, printed = (tmp_path / MANUAL).read_text(), str(tables.results(document))
+    page, printed = (tmp_path / DETAILS).read_text(), str(tables.results(document))
     assert "| `send_and_wait`, baseline | **2.00** | 9.00 | 1 200 | 80 | 0.0 |" in printed
     assert "| `send_and_wait` | **0.75** |" in page
-    assert "baseline" not in page
+    assert "baseline |" not in page.partition("## Goals")[2]
     assert "one node | confluent-kafka on Kafka, synced | ms | 0.5 | 0.75 |" in page
-    assert "| `logd topic list` | 80 |" in (tmp_path / DETAILS).read_text()
+    assert "| `logd topic list` | 80 |" in page
 
 
 def test_wait_and_cpu_are_compared_with_the_baseline():

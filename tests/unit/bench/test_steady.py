@@ -126,7 +126,7 @@ def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
         ["≤ 2", "2.50", "MISSED"],
         ["≤ 2", "2.50", "MISSED"],
     ]
-    page = (tmp_path / "docs/operating/performance.md").read_text()
+    page = (tmp_path / DETAILS).read_text()
     assert (
         "| 1 node, 1 000 partitions | **8.0**; 40.0 | **5.0**; 10.0 ‡ | **20.0**; 50.0 § |" in page
     )
@@ -134,7 +134,7 @@ def test_goals_compare_the_medians_of_runs_that_were_both_made(tmp_path):
     assert "A restart follows 20 MiB of values, in 1 round." in page
     assert "1 000 partitions, own client | Kafka | ms | 5 | 8 |" in page
     assert "own client | Kafka, synced | ms |" not in page
-    assert "baseline |" not in (tmp_path / DETAILS).read_text().partition("## Goals")[2]
+    assert "baseline |" not in page.partition("## Goals")[2]
 
 
 def test_a_saturated_peer_is_marked_and_gets_a_lower_rate():
@@ -148,7 +148,7 @@ def test_a_saturated_peer_is_marked_and_gets_a_lower_rate():
     cells = [Cell("ack", 3, 100, rate) for rate in (0, 1_000, 62)]
     assert [lighter(each, ["logd", "kafka"], document) for each in cells] == [cells[1], None, None]
     sheet = results(document)
-    assert "| 3 nodes, 100 partitions |  | **900**; 999 ¶ |" in sheet.for_users[0]
+    assert "| 3 nodes, 100 partitions |  | **900**; 999 ¶ |" in sheet.details[0]
     (lost,) = sheet.comparisons
     assert lost.peer_is_faster and "100 partitions, 1 000 a second" in lost.workload
 

@@ -1,0 +1,144 @@
+"""The five results that open the performance page.
+
+They quote the tables of bench/README.md, so they agree with those tables whichever benchmark was
+published last, and each result keeps the commit of its own table.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from bench.sheet import Comparison, spaced
+
+
+class Highlight(NamedTuple):
+    """One result in words, and where its figures are."""
+
+    title: str
+    benchmark: str
+    anchor: str
+    unit: str
+    peer: str
+    #: Has a `{}` for each cell.
+    text: str
+    #: The start of a table's head, the start of a row, and a column. The first cell is logd's
+    #: and the second the peer's; these two decide who leads.
+    cells: tuple[tuple[str, str, str], ...]
+    scale: int = 1
+
+
+HIGHLIGHTS: Final = (
+    Highlight(
+        "Writing a stream from Python",
+        "results",
+        "rates",
+        "a second",
+        "Kafka",
+        "logd's client writes {} JSON records a second, and a tuned confluent-kafka writes {} to "
+        "Kafka. A consumer group reads {} a second from logd, and {} from Kafka.",
+        (
+            ("Writing", "Everyday, one node", "`send`"),
+            ("Writing", "Everyday, one node", "Kafka `produce`"),
+            ("Reading", "Everyday, one node", "iteration"),
+            ("Reading", "Everyday, one node", "Kafka `poll`"),
+        ),
+        scale=1_000,
+    ),
+    Highlight(
+        "Jobs sent in batches",
+        "jobs",
+        "background-jobs",
+        "a second",
+        "dramatiq",
+        "With `send_many`, logd sends and runs {} jobs a second. dramatiq on Redis reaches {}, and "
+        "Celery on RabbitMQ {}. With one blocking `send` for each job, logd reaches only {}.",
+        (
+            ("Jobs a second", "logd, `send_many`, function", "both at once"),
+            ("Jobs a second", "dramatiq on Redis", "both at once"),
+            ("Jobs a second", "Celery on RabbitMQ", "both at once"),
+            ("Jobs a second", "logd, blocking `send` in a loop, function", "both at once"),
+        ),
+    ),
+    Highlight(
+        "Publishing with pika",
+        "amqp",
+        "rabbitmqs-clients",
+        "a second",
+        "RabbitMQ",
+        "A quorum queue takes {} messages a second on logd, and {} on RabbitMQ.",
+        (
+            ("Messages a second", "pika, one node", "in: logd"),
+            ("Messages a second", "pika, one node", "RabbitMQ"),
+        ),
+    ),
+    Highlight(
+        "Latency of a single message",
+        "single",
+        "one-message-at-a-time",
+        "ms",
+        "Kafka",
+        "`send_and_wait` takes {} ms, and a write to a Kafka that also syncs takes {} ms. "
+        "pika waits {} ms for logd's confirm, and {} ms for RabbitMQ's.",
+        (
+            ("One node", "`send_and_wait`", "median, ms"),
+            ("One node", "confluent-kafka on Kafka, synced", "median, ms"),
+            ("One node", "pika on logd", "median, ms"),
+            ("One node", "pika on a RabbitMQ quorum queue", "median, ms"),
+        ),
+    ),
+    Highlight(
+        "Hundreds of connections",
+        "crowd",
+        "many-clients",
+        "a second",
+        "Kafka",
+        "With one record in each request, logd serves {} requests a second, and Kafka {}.",
+        (
+            ("Lone requests", "Kafka's port | logd", "a second"),
+            ("Lone requests", "Kafka's port | Kafka", "a second"),
+        ),
+    ),
+)
+#: Two figures within this ratio are called about equal.
+_EQUAL: Final = 1.1
+
+
+def _row(block: str, head: str, row: str) -> list[tuple[str, str]]:
+    """The column names and cells of a row; empty if the block has no such row."""
+    pattern = rf"^\| ({re.escape(head)}.*) \|\n(?:\|.*\n)*?\| ({re.escape(row)} \|.*) \|$"
+    found = re.search(pattern, block, re.MULTILINE)
+    return list(zip(found[1].split(" | "), found[2].split(" | "), strict=True)) if found else []
+
+
+def _sentences(highlight: Highlight, block: str) -> str:
+    figures, is_marked = [], False
+    for head, row, column in highlight.cells:
+        cells = _row(block, head, row)
+        cell = next((text for name, text in cells if name == column), "")
+        if not (number := re.search(r"\d[\d .]*", cell)):
+            return f"**{highlight.title}.** The last run did not measure all of this comparison."
+        figures.append(float(number[0].replace(" ", "")) * highlight.scale)
+        # A mark in another bold cell belongs to that figure.
+        remarks = cell + "".join(text for _, text in cells if "**" not in text)
+        is_marked |= any(sign in remarks for sign in "†‡§¶")
+    ours, theirs = figures[:2]
+    lost = Comparison(highlight.title, highlight.unit, ours, highlight.peer, theirs).peer_is_faster
+    verdict = f"{highlight.peer if lost else 'logd'} leads"
+    if max(ours, theirs) <= _EQUAL * min(ours, theirs):
+        verdict = "about equal"
+    shown = (f"{each:.2f}" if highlight.unit == "ms" else spaced(each) for each in figures)
+    caveat = " The table has a caveat on this run." * is_marked
+    return f"**{highlight.title}: {verdict}.** {highlight.text.format(*shown)}{caveat}"
+
+
+def render(block_of: Callable[[str], str]) -> str:
+    """A numbered list. `block_of` returns the published tables of a benchmark."""
+    items = []
+    for number, highlight in enumerate(HIGHLIGHTS, 1):
+        block = block_of(highlight.benchmark)
+        commits = " and ".join(re.findall(r"commit `.+?`", block))
+        source = f"[Table](../../bench/README.md#{highlight.anchor}), {commits}"
+        items.append(f"{number}. {_sentences(highlight, block)}\n   ({source})")
+    return "\n".join(items)
