@@ -45,7 +45,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-slow tiers proof release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -72,7 +72,10 @@ tiers: $(DEV) ## sort the tests into those two, by what they cost in their last 
 proof: $(DEV) $(NODE_MODULES) ## everything at full size, for hours; writes docs/proof.md
 	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing) $(if $(STALE),--stale)
 
-release-check: $(RUNTIME) ## which proofs and published figures predate a change to the product
+proof-release: $(DEV) $(NODE_MODULES) ## the proofs that a release needs, in under two hours
+	$(BIN)/python -m tools.proof --release
+
+release-check: $(RUNTIME) ## which proofs and published figures a release still needs
 	@$(BIN)/python -m tools.release_check
 
 lint: $(DEV) ## ruff, and the formatting

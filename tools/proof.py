@@ -25,7 +25,7 @@ from xml.etree import ElementTree
 from tools.commits import ROOT, current_commit, why_stale
 from tools.proof_page import render
 from tools.proof_rows import LACKING, PASSED, Proof, Result, by_row
-from tools.proof_table import PROOFS
+from tools.proof_table import PROOFS, RELEASE
 
 RESULTS = "docs/proof.json"
 PAGE = "docs/proof.md"
@@ -60,6 +60,16 @@ def why_due(result: Result | None, root: Path = ROOT) -> str:
     if result is None:
         return "not run yet"
     return why_stale(result["commit"], root) if result["outcome"] == PASSED else result["outcome"]
+
+
+def why_blocking(
+    proof: Proof, results: Mapping[str, Result], root: Path = ROOT, release: Sequence[str] = RELEASE
+) -> str:
+    """Say why a proof blocks a release. Outside the release set, only a failure does."""
+    if proof.name in release:
+        return why_due(results.get(proof.name), root)
+    outcome: str = results.get(proof.name, {}).get("outcome", PASSED)
+    return "" if outcome.startswith((PASSED, LACKING)) else outcome
 
 
 def next_seeds(
@@ -153,10 +163,13 @@ def _machine() -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    names = {name for proof in PROOFS for name in (proof.name, proof.whole) if name}
+    names = {name for proof in PROOFS for name in (proof.name, proof.whole, proof.group) if name}
     parser.add_argument("--only", nargs="+", choices=sorted(names), metavar="NAME")
     parser.add_argument("--missing", action="store_true", help="only what has not passed yet")
-    parser.add_argument("--stale", action="store_true", help="only what `release-check` lists")
+    parser.add_argument(
+        "--stale", action="store_true", help="only what has not passed on this code"
+    )
+    parser.add_argument("--release", action="store_true", help="only what a release still needs")
     parser.add_argument("--list", action="store_true", help="show the proofs and stop")
     options = parser.parse_args()
     if options.list:
@@ -167,9 +180,10 @@ def main() -> None:
     chosen = [
         proof
         for proof in PROOFS
-        if not options.only or {proof.name, proof.whole} & set(options.only)
+        if not options.only or {proof.name, proof.whole, proof.group} & set(options.only)
         if not options.missing or results.get(proof.name, {}).get("outcome") != PASSED
         if not options.stale or why_due(results.get(proof.name))
+        if not options.release or why_blocking(proof, results)
     ]
     failed = []
     for proof in chosen:

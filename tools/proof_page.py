@@ -14,7 +14,7 @@ _NOT_RUN = "not run yet"
 
 
 def render(results: Mapping[str, Result], proofs: Sequence[Proof]) -> str:
-    """One row for each proof, then the figures of each."""
+    """One row for each proof. The measured figures stay in docs/proof.json."""
     rows, states = [], Counter[str]()
     for name, parts in by_row(proofs).items():
         found = [results[part.name] for part in parts if part.name in results]
@@ -30,17 +30,18 @@ def render(results: Mapping[str, Result], proofs: Sequence[Proof]) -> str:
         "| --- | ---: |",
         *(f"| {state} | {states[state]} |" for state in (_IN_FULL, _IN_PART, _FAILED, _NOT_RUN)),
         "",
-        "A result says nothing about later commits. `make release-check` lists the rows that",
-        "predate a change to the product; [Proofs](internals/contributing.md#proofs) says how to",
-        "run them. [proof.json](proof.json) has the date, the load and the seeds of each run.",
+        "A result says nothing about later commits. `make proof-release` runs the rows that a",
+        "release needs; [Proofs](internals/contributing.md#proofs) has the other commands.",
+        "[proof.json](proof.json) has the figures, machine, date, load and seeds of each run.",
         "A simulation's minutes are processor time.",
         "",
         "| Proof | What it checks | Result | Commit | Took |",
         "| --- | --- | --- | --- | --- |",
         *rows,
     ]
-    for proof in proofs:
-        lines += _figure_section(proof, results.get(proof.name))
+    for legend in dict.fromkeys(proof.legend for proof in proofs if proof.legend):
+        names = ", ".join(proof.name for proof in proofs if proof.legend == legend)
+        lines += ["", f"To read the figures of {names} in proof.json:", legend]
     return "\n".join(lines) + "\n"
 
 
@@ -75,21 +76,3 @@ def _of_seeds(found: Sequence[Result], parts: int) -> str:
     seeds = {seed for result in found for seed in range(*result["seeds"])}
     minutes = f"{len(found) * PART_S // 60} of " * (len(found) < parts) + f"{parts * PART_S // 60}"
     return f"{len(seeds):_} new seeds passed in {minutes} minutes".replace("_", " ")
-
-
-def _figure_section(proof: Proof, result: Result | None) -> list[str]:
-    if result is None or not result["figures"]:
-        return []
-    rows = [
-        f"| {figure['name']} | {_shown(figure['value'])} | `{figure['test'].rpartition('/')[2]}` |"
-        for figure in result["figures"]
-    ]
-    load = f"; load {result['load']} at the start" if "load" in result else ""
-    head = ["", f"## {proof.name}", "", f"On {result['machine']}{load}.", ""]
-    if proof.legend:
-        head += [proof.legend, ""]
-    return [*head, "| Figure | Value | Measured by |", "| --- | --- | --- |", *rows]
-
-
-def _shown(value: float | str) -> str:
-    return f"{value:.4g}" if isinstance(value, float) else str(value)

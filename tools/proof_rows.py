@@ -39,8 +39,10 @@ class Proof:
     in_a_row: bool = False
     #: Of a part of a simulation: the seed of its row's first run.
     first_seed: int | None = None
-    #: Explains its figures, above their table.
+    #: Explains its figures in docs/proof.json.
     legend: str = ""
+    #: A further name by which `--only` selects it, together with other rows.
+    group: str = ""
 
 
 def by_row(proofs: Sequence[Proof]) -> dict[str, list[Proof]]:
@@ -74,6 +76,12 @@ def of_runs(name: str, shows: str, command: tuple[str, ...], *, runs: int) -> tu
     return _parts(
         [Proof(name, shows, command if run % 5 else busy, in_a_row=True) for run in range(runs)]
     )
+
+
+def by_trial(proof: Proof, trials: int) -> tuple[Proof, ...]:
+    """Return a part for each trial number, which is the one digit that ends a test's id."""
+    numbers = range(1, trials + 1)
+    return _parts([replace(proof, command=(*proof.command, "-k", f"{n}]")) for n in numbers])
 
 
 def _parts(proofs: Sequence[Proof]) -> tuple[Proof, ...]:
@@ -114,14 +122,14 @@ def of_nodes(name: str, shows: str, file: str, *cases: str) -> Proof:
     some cases, such as `test_trials[kill]`."""
     path = f"tests/acceptance/{file}"
     selection = [f"{path}::{case}" for case in cases] or [path]
-    return Proof(name, shows, tests(*selection), limit_s=3 * HOUR_S, whole="acceptance")
+    return Proof(name, shows, tests(*selection), limit_s=3 * HOUR_S, group="acceptance")
 
 
 def of_trials(kind: str, shows: str, *faults: str) -> Proof:
     """Return twenty trials of each of these faults."""
     cases = [f"test_twenty_trials[{fault}]" for fault in faults]
     legend = (
-        "Each time is the longest that a write waited for its answer. *Led*: in partitions that "
+        "Each time is the longest that a write waited for its response. *Led*: in partitions that "
         "the faulty node led. *Followed*: in those of which it had another replica. *Elsewhere*: "
         "in the rest. *Once it was back*: in any partition, after the fault."
     )

@@ -19,6 +19,28 @@ from tools.proof_rows import (
 )
 from tools.proof_table_nodes import WITH_REAL_NODES
 
+#: The proofs that must pass on the code of a release. They take under two hours together.
+RELEASE: tuple[str, ...] = (
+    # Durability and repair
+    "replicas-short-1",
+    "one-node",
+    "chaos",
+    "backups",
+    # Failover
+    "trials-kill",
+    "cuts",
+    "sick-trials-1",
+    # Jobs, transactions, and the clients of Kafka and RabbitMQ
+    "queue-kills",
+    "transaction-failover",
+    "kafka-failover",
+    "celery",
+    # Deployment
+    "upgrade",
+    "securing",
+    "cluster",
+)
+
 PROOFS: tuple[Proof, ...] = (
     Proof(
         "codec",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.proof_rows import Proof, of_nodes, of_trials, tests
+from tools.proof_rows import Proof, by_trial, of_nodes, of_trials, tests
 
 WITH_REAL_NODES: tuple[Proof, ...] = (
     of_nodes(
@@ -56,13 +56,16 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
     ),
     of_trials("power", "as trials-kill, all three nodes without power at once", "power-all"),
     of_trials("restart", "every node stopped in good order and started: no send fails", "restart"),
-    of_nodes(
-        "sick-trials",
-        "one of three nodes has a slow, hung or full disk, a slow or lossy link, or almost no CPU, "
-        "five times each: no write waits over 8 s, after 15 s 99 % take under 100 ms, and nothing "
-        "is lost or doubled",
-        "test_sick_nodes.py",
-        "test_trial",
+    *by_trial(
+        of_nodes(
+            "sick-trials",
+            "one of three nodes has a slow, hung or full disk, a slow or lossy link, or almost no "
+            "CPU, five times each: no write waits over 8 s, after 15 s 99 % take under 100 ms, "
+            "and nothing is lost or doubled",
+            "test_sick_nodes.py",
+            "test_trial",
+        ),
+        trials=5,
     ),
     of_nodes(
         "sick-mixed",

@@ -12,7 +12,7 @@ from tests.support.needs import need_psutil
 from tools import proof
 from tools.proof_rows import Proof, of_folders, of_runs, of_seeds
 from tools.proof_rows import tests as selected
-from tools.proof_table import PROOFS
+from tools.proof_table import PROOFS, RELEASE
 
 
 def selections(row: Proof) -> list[str]:
@@ -95,7 +95,8 @@ def test_a_result_says_what_happened(script: str, limit_s: int, outcome: str) ->
     assert result["date"] and result["date"] not in page
     assert result["commit"] and f"| `{result['commit']}` |" in page
     assert "| other | not yet | not run yet |" in page
-    assert ("| speed_mb_s | 301.5 | `x.py::test` |" in page) == (outcome == "passed")
+    assert [each["value"] for each in result["figures"]] == [301.5] * (outcome == "passed")
+    assert "speed_mb_s" not in page
 
 
 def ran(first, end, outcome="passed"):
@@ -198,6 +199,15 @@ def test_the_command_keeps_no_run_from_before_a_failure(stored, monkeypatch) -> 
     with pytest.raises(SystemExit, match="1"):
         proof.main()
     assert stored == {parts[1]: {"outcome": "FAILED: exit 1"}, parts[2]: {"outcome": "passed"}}
+
+
+def test_a_release_runs_its_set_and_what_has_failed(stored, monkeypatch) -> None:
+    stored["zones"] = {"outcome": "FAILED: exit 1"}
+    monkeypatch.setattr(proof, "run", lambda *_: {"outcome": "passed"})
+    monkeypatch.setattr(sys, "argv", ["proof", "--release"])
+    with pytest.raises(SystemExit, match="0"):
+        proof.main()
+    assert stored == {name: {"outcome": "passed"} for name in (*RELEASE, "zones")}
 
 
 def test_a_skipped_test_is_no_pass(tmp_path: Path) -> None:
