@@ -1,4 +1,4 @@
-"""The README, the tutorial and two guides run as written, and print what they show."""
+"""The README, the tutorial and three guides run as written, and print what they show."""
 
 from __future__ import annotations
 
@@ -94,6 +94,22 @@ def test_the_guide_to_admin(tmp_path):
     page = (ROOT / "docs/streams/admin.md").read_text()
     with serve() as node, Reader(tmp_path, clean_environ(tmp_path)) as reader:
         reader.follow(page.replace("localhost:7171", node.grpc))
+
+
+def test_the_home_page_shows_the_readmes_tested_commands_and_program():
+    readme = re.sub(r" +# .*", "", (ROOT / "README.md").read_text())
+    install, program = re.findall(r"(?s)```\w+\n.*?```", (ROOT / "docs/index.md").read_text())
+    assert install in readme
+    assert program in readme
+
+
+@pytest.mark.timeout(300)
+def test_the_guide_to_benchmarks(tmp_path):
+    page = (ROOT / "docs/operating/performance.md").read_text()
+    with Reader(tmp_path, clean_environ(tmp_path)) as reader:
+        reader.follow(re.sub(r"(?m)^logd bench \w+", r"\g<0> --records 1000 --no-bare", page))
+    rates = "… produce … records_per_second … consume … records_per_second …"
+    assert shows(rates, reader.printed)
 
 
 def test_other_output_than_the_shown_is_seen():
