@@ -20,6 +20,9 @@ _OUTSIDE: Final = "repository/"
 #: Code, which is passed over, or the path of a relative link.
 _CODE_OR_LINK: Final = re.compile(r"(`+)(?s:.+?)\1|(?<=\]\()(?P<path>[\w.][\w./-]*)(?=[#) ])")
 _NOT_SEARCHED: Final = "---\nsearch: {exclude: true}\n---\n"
+#: Factors on the search score, by the start of a page's path. The guides keep a factor of 1.
+#: A word in a title counts 1 000 times, so internals need a factor below a thousandth.
+_BOOSTS: Final = {"reference/": 0.3, "internals/": 1e-4, "decisions/": 1e-4, "proof.md": 1e-4}
 
 
 def on_config(config: MkDocsConfig) -> None:
@@ -45,8 +48,11 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
-    """Point each link at the place that its file has in the site."""
+    """Point each link at the place that its file has in the site, and rank the page."""
     uri = page.file.src_uri
+    for start, boost in _BOOSTS.items():
+        if uri.startswith(start):
+            page.meta["search"] = {"boost": boost}
     source = uri.removeprefix(_OUTSIDE) if uri.startswith(_OUTSIDE) else f"docs/{uri}"
 
     def moved(match: re.Match[str]) -> str:

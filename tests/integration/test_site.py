@@ -1,14 +1,51 @@
 """The manual builds as a site, in which every link works and nothing comes from another host."""
 
+import json
 import re
 import shutil
 import subprocess
 import sys
-from posixpath import normpath
+from posixpath import basename, normpath
 
 import pytest
 
 from tests.architecture.sources import ROOT
+from tools.npm import NODE
+
+#: What a user searches for -> the guide, and the test in tests/integration of its first example.
+TASKS = {
+    "python client": ("streams/producing.md", "examples/test_stream_guides.py::test_producing"),
+    "docker compose": (
+        "operating/docker-compose.md",
+        "examples/test_cluster_guides.py::test_docker_compose",
+    ),
+    "replay": ("streams/replay.md", "examples/test_tutorial.py::test_the_guide_to_replay"),
+    "benchmark": (
+        "operating/performance.md",
+        "examples/test_tutorial.py::test_the_guide_to_benchmarks",
+    ),
+    "consumer group": ("streams/consuming.md", "examples/test_stream_guides.py::test_consuming"),
+    "background job": (
+        "jobs/queues.md",
+        "examples/test_jobs.py::test_every_example_runs_in_the_order_of_its_page",
+    ),
+    "cron": (
+        "jobs/schedules.md",
+        "examples/test_jobs.py::test_every_example_runs_in_the_order_of_its_page",
+    ),
+    "debounce": (
+        "jobs/deduplication.md",
+        "cli/test_queue_deduplication.py::test_the_examples_of_the_page_run",
+    ),
+    "backup": (
+        "operating/backups.md",
+        "examples/test_admin_guides.py::test_a_backup_restores_into_a_new_node",
+    ),
+    "tls": (
+        "operating/securing.md",
+        "examples/test_tutorial.py::test_the_first_example_of_securing",
+    ),
+}
 
 
 def build(project, site):
@@ -44,7 +81,22 @@ def test_the_site_fetches_nothing_from_another_host(site):
 
 
 def test_the_search_knows_the_pages(site):
-    assert '"streams/producing.html#' in (site / "search/search_index.json").read_text()
+    """The theme's own search code finds each task's guide, and lists no internals at the top."""
+    (worker,) = site.glob("assets/javascripts/workers/search.*.js")
+    script, index = ROOT / "tests/integration/site_search.cjs", site / "search/search_index.json"
+    found = json.loads(subprocess.check_output([NODE, script, worker, index, *TASKS]))
+    for query, (guide, _) in TASKS.items():
+        first = found[query][:3]
+        assert guide in first, query
+        assert not any(page.startswith(("decisions/", "internals/", "proof")) for page in first)
+
+
+@pytest.mark.parametrize(("guide", "test"), TASKS.values(), ids=list(TASKS))
+def test_the_guide_of_each_task_has_a_test(guide, test):
+    path, name = test.split("::")
+    source = (ROOT / "tests/integration" / path).read_text()
+    assert f"def {name}(" in source
+    assert re.search(rf'["/]{basename(guide).removesuffix(".md")}(\.md)?"', source)
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""The README, the tutorial and three guides run as written, and print what they show."""
+"""The README, the tutorial and some guides run as written, and print what they show."""
 
 from __future__ import annotations
 
@@ -110,6 +110,23 @@ def test_the_guide_to_benchmarks(tmp_path):
         reader.follow(re.sub(r"(?m)^logd bench \w+", r"\g<0> --records 1000 --no-bare", page))
     rates = "… produce … records_per_second … consume … records_per_second …"
     assert shows(rates, reader.printed)
+
+
+@pytest.mark.timeout(300)
+def test_the_first_example_of_securing(tmp_path):
+    page = (ROOT / "docs/operating/securing.md").read_text()
+    example = re.search(r"(?s)```.*?```", page)[0]
+    # The tests of the wheels cover the install.
+    example = re.sub(r"(?m)^(python3 -m venv|pip install) .*\n", "", example)
+    example = example.replace("dev up", f"dev up --base-port {free_ports(9)} --console-port 0")
+    environ = clean_environ(tmp_path) | {"XDG_STATE_HOME": str(tmp_path)}
+    with Reader(tmp_path, environ) as reader:
+        try:
+            reader.follow(example)
+            reader.follow("```sh\nlogd whoami\n```")
+        finally:
+            Shell(environ).process("dev", "down", "--delete", "-y")
+    assert "admin" in reader.printed
 
 
 def test_other_output_than_the_shown_is_seen():
