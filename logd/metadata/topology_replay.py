@@ -38,7 +38,7 @@ def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
         return queue
     own, kind = dict(queue.overrides), queue_type(queue)
     prevailing = policy_settings(policy, own, kind, durable=queue.durable) if policy else {}
-    settings = tuple(prevailing.items())
+    settings = tuple(sorted(prevailing.items()))
     config = config_of(queue.overrides + settings)
     return replace(queue, config=config, policy=policy, from_policy=settings)
 

@@ -928,8 +928,15 @@ class ReportVersionCommand(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class TopicReply(_message.Message):
-    __slots__ = ("topic_id", "name", "partitions", "config")
+    __slots__ = ("topic_id", "name", "partitions", "config", "from_policy")
     class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class FromPolicyEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -940,11 +947,13 @@ class TopicReply(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
+    FROM_POLICY_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     name: str
     partitions: _containers.RepeatedCompositeFieldContainer[_record_pb2.PartitionState]
     config: _containers.ScalarMap[str, str]
-    def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[_record_pb2.PartitionState, _Mapping]]] = ..., config: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    from_policy: _containers.ScalarMap[str, str]
+    def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[_record_pb2.PartitionState, _Mapping]]] = ..., config: _Optional[_Mapping[str, str]] = ..., from_policy: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ProducerIdsReply(_message.Message):
     __slots__ = ("first_id", "count")

@@ -105,7 +105,10 @@ _SCHEMA: Final = Schema(
         # The plan of a topic (`validate_only`) has no id.
         (TopicImage, "topic_id"): scalar("topic_id", or_empty(values.id_bytes)),
         (TopicImage, "overrides"): OVERRIDES,
-        (TopicImage, "from_policy"): Converter(lambda _message, _value: None, lambda _message: ()),
+        (TopicImage, "from_policy"): Converter(
+            lambda message, settings: message.from_policy.update(settings),
+            lambda message: tuple(sorted(message.from_policy.items())),
+        ),
         (PartitionImage, "last_known_leader"): last_known_leader(values.node_id),
         # Negative values are accepted.
         (PartitionImage, "loss_epoch"): scalar("loss_epoch"),
