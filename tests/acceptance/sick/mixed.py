@@ -16,7 +16,7 @@ from tests.acceptance.soak.messages import Messages, is_out_of_service
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
 from tests.support.load import read_all
-from tests.support.quorum import PATIENCE_S
+from tests.support.quorum import PATIENCE_S, wait_for
 
 
 class MessagesAtEachNode(Messages):
@@ -105,7 +105,14 @@ class MixedLoad:
         for name in ("__consumer_offsets", "__transaction_state", "reports", "parcels"):
             for each in self._admin.describe_topic(name).partitions:
                 if each.leader != node:
-                    self._admin.transfer_leader(name, each.partition, node)
+                    self._hand_over(name, each.partition, node)
+
+    def _hand_over(self, name, partition, node):
+        def is_in_sync():
+            return node in self._admin.describe_topic(name).partitions[partition].isr
+
+        wait_for(f"node {node} is in sync with {name}-{partition}", is_in_sync, PATIENCE_S)
+        self._admin.transfer_leader(name, partition, node)
 
     def check(self):
         """Stop sending, and check that nothing is lost or doubled."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from logd.cli.definitions.cluster import declare
+
 
 def _grpc(method, *arguments, **named):
     return lambda user, it: getattr(user.admin, method)(it.topic, *arguments, **named)
@@ -71,6 +73,7 @@ _END = [{"partition_index": 0, "offset": -1}]
 #: Whether they succeed or not, every message stays.
 KEEPING = {
     "grpc CreateTopic": _grpc("create_topic"),
+    "grpc Declare": lambda user, it: declare(user.admin, "/", {}, queue={"name": it.name}),
     "grpc AlterTopic grow": _grpc("alter_topic", partitions=2),
     "grpc AlterTopic reset": _grpc("alter_topic", delete_config=["queue", "queue.name"]),
     **{f"grpc AlterTopic {k}={v}": _grpc("alter_topic", set_config={k: v}) for k, v in _PAIRS},

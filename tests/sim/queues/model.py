@@ -118,7 +118,10 @@ class World:
         self.trace(f"plan {config} {self._faults}")
         self.verdict = Verdict(config, self.trace)
         self._log = log = ModelPartition(
-            self, SimpleNamespace(uses_append_time=False, queue=config, retention_ms=-1)
+            self,
+            SimpleNamespace(
+                is_restoring=False, uses_append_time=False, queue=config, retention_ms=-1
+            ),
         )
         context = LeaderContext("queue", lambda: True, log, self.clock, self.clock)
         is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
