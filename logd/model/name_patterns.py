@@ -71,6 +71,15 @@ def compile_name_pattern(text: str) -> NamePattern:
         ) from None
 
 
+def is_well_formed(pattern: str) -> bool:
+    """Whether it is a regular expression, though `compile_name_pattern` may not support it."""
+    try:
+        re.compile(pattern)
+    except (re.error, OverflowError, RecursionError):
+        return False
+    return True
+
+
 def _compiled(text: str) -> list[list[tuple[Any, bool]]]:
     options = re2.Options()
     options.log_errors = False

@@ -7,13 +7,13 @@ from itertools import islice
 from operator import itemgetter
 from typing import Final
 
+from logd.model.ids import ID_BYTES
 from logd.queues.offset_map import OffsetMap
 from logd.queues.offset_rows import Column
 from logd.queues.offset_texts import OffsetTexts
 
 #: Between a reason and the ids of the queues that have the letter. UTF-8 never has this byte.
 _REACHED: Final = b"\xff"
-_ID_BYTES: Final = 16
 
 
 class OffsetLine:
@@ -85,7 +85,7 @@ class PendingDeadLetters(OffsetLine, Mapping[int, bytes]):
     def reached(self, offset: int) -> set[bytes]:
         """The ids of the queues that earlier moves have brought the letter to."""
         ids = self[offset].partition(_REACHED)[2]
-        return {ids[at : at + _ID_BYTES] for at in range(0, len(ids), _ID_BYTES)}
+        return {ids[at : at + ID_BYTES] for at in range(0, len(ids), ID_BYTES)}
 
     def mark_reached(self, offset: int, queue_id: bytes) -> None:
         reason, _, ids = self[offset].partition(_REACHED)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from base64 import b64decode, b64encode
 from dataclasses import astuple
 from functools import partial
@@ -16,7 +15,7 @@ from logd.cli.definitions.document import Document, Entry
 from logd.cli.definitions.plan import Plan
 from logd.model import vhost_access as model
 from logd.model.access import ANY_USER, USER_PREFIX, USERS_MAX, check_user_name
-from logd.model.name_patterns import compile_name_pattern
+from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.password_hashes import ALGORITHMS, SALT_BYTES, algorithm_of, fits_hash, hash_of
 
 _HASHING: Final = "rabbit_password_hashing_"
@@ -192,7 +191,7 @@ def _permission(entry: Entry, exchange: str, plan: Plan) -> model.VhostPermissio
         try:
             compile_name_pattern(pattern)
         except InvalidRequestError as error:
-            if not _is_well_formed(pattern):
+            if not is_well_formed(pattern):
                 raise entry.error(f'"{kind}": {error.text}') from None
             plan.omit(entry, f"the user may {kind} nothing there, because {error.text}")
             permission = permission._replace(**{kind: _NO_KEY if exchange else ""})
@@ -201,14 +200,6 @@ def _permission(entry: Entry, exchange: str, plan: Plan) -> model.VhostPermissio
 
 def _permission_fields(exchange: str) -> tuple[str, ...]:
     return "vhost", "exchange" if exchange else "configure", "write", "read"
-
-
-def _is_well_formed(pattern: str) -> bool:
-    try:
-        re.compile(pattern)
-    except (re.error, OverflowError, RecursionError):
-        return False
-    return True
 
 
 def export(admin: Admin, notes: list[str]) -> dict[str, list[dict[str, Any]]]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from functools import partial
 from typing import Any, Final
 
@@ -11,7 +10,7 @@ from logd_wire.errors import InvalidRequestError
 
 from logd.cli.definitions.document import Document, Entry
 from logd.cli.definitions.plan import Plan, check_room
-from logd.model.name_patterns import compile_name_pattern
+from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.policies import (
     ALTERNATE,
     POLICIES_MAX,
@@ -94,12 +93,10 @@ def _policy(entry: Entry, plan: Plan, *, outranks_others: bool) -> Policy | None
 def _unsupported(pattern: str) -> str:
     """Why logd cannot match a well-formed pattern. A malformed one is a fault of the file."""
     try:
-        re.compile(pattern)
         compile_name_pattern(pattern)
     except InvalidRequestError as error:
-        return error.text
-    except (re.error, RecursionError, OverflowError):
-        pass
+        if is_well_formed(pattern):
+            return error.text
     return ""
 
 
