@@ -108,7 +108,8 @@ def _supported_keys(entry: Entry, plan: Plan) -> dict[str, Any]:
         elif key not in POLICY_KEYS:
             plan.omit(entry, f"the key {key[:64]!r} is not supported")
         elif (key, value) == ("overflow", "reject-publish-dlx"):
-            plan.omit(entry, f"{value} is not supported, so a full queue drops its oldest message")
+            definition[key] = "reject-publish"
+            plan.omit(entry, f"{value} becomes reject-publish: refusals are not dead-lettered")
         else:
             definition[key] = value
             if key in WITHOUT_EFFECT:

@@ -120,6 +120,18 @@ def test_an_application_finds_its_login_routes_policy_and_queue_type(served, she
     assert imported(shell, exported(shell, "--vhost", host))["changes"] == []
 
 
+def test_a_policy_with_reject_publish_dlx_drops_no_confirmed_message(served, shell, host):
+    full = policy(host, "full", {"max-length": 1, "overflow": "reject-publish-dlx"})
+    assert "not dead-lettered" in json.dumps(imported(shell, shop(host) | {"policies": [full]}))
+    with connected(served, host) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.basic_publish("", "bücher:neu", b"1")
+        with pytest.raises(pika.exceptions.NackError):
+            channel.basic_publish("", "bücher:neu", b"2")
+        assert channel.basic_get("bücher:neu")[2] == b"1"
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_export_is_what_was_imported_and_a_second_import_changes_nothing(shell, host, encoding):
     given = shop(host)
