@@ -337,7 +337,7 @@ PROOFS: tuple[Proof, ...] = (
     ),
     Proof(
         "proxies",
-        "clients work through nginx and HAProxy with the settings of docs/operating/proxies.md",
+        "clients work through nginx, HAProxy and Traefik, set up as in docs/operating/proxies.md",
         tests("tests/integration/deploy/test_proxies.py"),
     ),
     Proof(
