@@ -54,6 +54,7 @@ _SETTLED_POLL_MS = 20
 _SETTLED_MS_MAX = 2_000
 #: Who waited and was told that it goes on asks again at once, unless it has left.
 _OUTCOME_MS = 30_000
+_PASS_DROPPED = "it was changed meanwhile, or a replica fell behind, or there is no room"
 
 
 class InlineCleaning:
@@ -88,6 +89,7 @@ class _Trouble:
     words: str
     attempts: int
     retry_at_ms: int
+    is_error: bool
 
 
 @dataclass(slots=True)
@@ -320,15 +322,15 @@ class Cleaner:
                 self._troubles.pop(partition.id, None)
                 self._note(partition, result)
             else:
-                trouble = "it was changed meanwhile, or a replica fell behind, or there is no room"
+                trouble = _PASS_DROPPED
         except (CleaningError, LogdError) as error:
             trouble = str(error)
         finally:
             self._running = None
+        is_trimmed = partition.view.start_offset > start_offset
         # On a short disk, retention often deletes the segments of a pass. That is no fault.
-        is_overtaken = partition.config.expires_early and partition.view.start_offset > start_offset
-        if trouble and not is_overtaken:
-            self._note_trouble(partition, trouble)
+        if trouble and not (is_trimmed and partition.config.expires_early):
+            self._note_trouble(partition, trouble, is_trimmed or trouble == _PASS_DROPPED)
 
     def _plan(self, partition: Partition, log: PartitionLog) -> CleaningPlan | None:
         """On the writer, where any exception but a LogdError stops the node."""
@@ -378,15 +380,19 @@ class Cleaner:
             result.keys,
         )
 
-    def _note_trouble(self, partition: Partition, words: str) -> None:
+    def _note_trouble(self, partition: Partition, words: str, is_interrupted: bool) -> None:
+        """Retention or a failover may interrupt any pass, so only a repeat of that is an error."""
         if self._partitions.get(partition.id) is not partition:
             return
         before = self._troubles.get(partition.id)
         attempts = 1 if before is None else before.attempts + 1
         wait_ms = min(RETRY_MS << min(attempts - 1, 10), RETRY_MS_MAX)
         retry_at_ms = self._clock.monotonic_ms() + wait_ms
-        self._troubles[partition.id] = _Trouble(words, attempts, retry_at_ms)
-        if before is None or before.words != words:
+        is_error = before is not None or not is_interrupted
+        self._troubles[partition.id] = _Trouble(words, attempts, retry_at_ms, is_error)
+        if not is_error:
+            _logger.info("%s: compaction is interrupted and will retry: %s", partition.name, words)
+        elif before is None or not before.is_error or before.words != words:
             _logger.error("%s cannot be compacted: %s", partition.name, words)
 
     def _answer(self, key: TopicPartitionId, words: str) -> None:
