@@ -15,6 +15,7 @@ import pytest
 from logd_client import Admin
 from pika.exceptions import ConsumerCancelled
 
+from tests.acceptance.soak import resources as sampling
 from tests.acceptance.soak import threads
 from tests.acceptance.soak.backups import Backups
 from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
@@ -96,10 +97,30 @@ def test_a_leak_is_told_from_a_warm_up_and_a_sawtooth():
     minutes = range(120)
     series = {
         ("leaks", "memory, MiB"): [100 + minute / 7 for minute in minutes],
+        ("leaks late", "memory, MiB"): [100 + 2 * max(minute - 108, 0) for minute in minutes],
         ("warms up", "memory, MiB"): [100 + min(minute, 60) for minute in minutes],
         ("rolls segments", "disk use, MiB"): [10 + minute % 10 for minute in minutes],
     }
-    assert list(growing(series)) == [("leaks", "memory, MiB")]
+    assert list(growing(series)) == [("leaks", "memory, MiB"), ("leaks late", "memory, MiB")]
+
+
+@pytest.mark.parametrize(
+    ("heap", "mapped", "grows"),
+    [
+        pytest.param([75, 75, 75, 75], [25, 25, 10, 25], False, id="files are read in again"),
+        pytest.param([75, 75, 75, 79], [25, 25, 25, 10], True, id="dropped files hide a leak"),
+        pytest.param([75, 75, 75, 75], [25, 25, 25, 29], True, id="mappings leak"),
+    ],
+)
+def test_memory_is_judged_whatever_the_kernel_drops(tmp_path, monkeypatch, heap, mapped, grows):
+    sizes = (SimpleNamespace(rss=a + b, shared=b) for a, b in zip(heap, mapped, strict=True))
+    process = SimpleNamespace(pid=1, memory_info=sizes.__next__, num_fds=int, num_threads=int)
+    monkeypatch.setattr(sampling, "PSUTIL_IS_HIDDEN", False)
+    monkeypatch.setattr(sampling, "need_psutil", lambda: SimpleNamespace(Process=lambda _: process))
+    resources = Resources(SimpleNamespace(nodes={}, folder=tmp_path), worker=process)
+    for _ in heap:
+        resources.sample()
+    assert bool(growing(resources.series)) is grows
 
 
 def test_a_steady_client_makes_up_for_slow_turns(monkeypatch):

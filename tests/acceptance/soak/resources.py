@@ -6,12 +6,12 @@ import time
 from collections import defaultdict
 from contextlib import closing, suppress
 from http.client import HTTPConnection
-from statistics import median
+from statistics import fmean
 
 from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
 from tests.support.quorum import LOOPBACK, PATIENCE_S
 
-#: The share by which the median of the run's last quarter may exceed that of the quarter before.
+#: The share by which the mean of the run's last quarter may exceed that of the quarter before.
 #: A steady leak from zero shows as 0.4. Memory has a large fixed part, and so the lowest bound.
 GROWTH_MAX = {
     "memory, MiB": 0.03,
@@ -30,12 +30,14 @@ class Resources:
         self.cluster, self.processes = cluster, processes
         #: (process, resource) -> values in the order of time.
         self.series = defaultdict(list)
+        #: process -> the most bytes of mapped files that were resident.
+        self._mapped_max = defaultdict(int)
 
     def sample(self):
-        found = {name: _of_process(each.pid) for name, each in self.processes.items()}
+        found = {name: self._of_process(name, each.pid) for name, each in self.processes.items()}
         for number, node in self.cluster.nodes.items():
             sizes = list(_sizes(node.data_dir))
-            found[f"node {number}"] = _of_process(node.pid) | {
+            found[f"node {number}"] = self._of_process(f"node {number}", node.pid) | {
                 "disk use, MiB": sum(sizes) / 2**20,
                 "files": len(sizes),
                 "lines of /metrics": _metrics(self.cluster.admin_ports[number]).count(b"\n"),
@@ -46,31 +48,35 @@ class Resources:
         with (self.cluster.folder / "resources.jsonl").open("a") as file:
             print(json.dumps({"time": round(time.time()), **found}), file=file)
 
+    def _of_process(self, name, pid):
+        if PSUTIL_IS_HIDDEN:
+            return {}
+        process = need_psutil().Process(pid)
+        memory = process.memory_info()
+        # Mapped files count at their peak, because the kernel may drop their pages at any time.
+        # Only Linux reports them.
+        mapped = getattr(memory, "shared", 0)
+        self._mapped_max[name] = max(self._mapped_max[name], mapped)
+        return {
+            "memory, MiB": (memory.rss - mapped + self._mapped_max[name]) / 2**20,
+            "descriptors": process.num_fds(),
+            "threads": process.num_threads(),
+        }
+
 
 def last_quarters(values):
-    """The medians of the third and the fourth quarter."""
+    """The means of the third and the fourth quarter."""
     quarter = len(values) // 4
-    return median(values[-2 * quarter : -quarter]), median(values[-quarter:])
+    return fmean(values[-2 * quarter : -quarter]), fmean(values[-quarter:])
 
 
 def growing(series):
     """The series that are not level, each with its last quarters."""
-    medians = {name: last_quarters(values) for name, values in series.items()}
+    means = {name: last_quarters(values) for name, values in series.items()}
     return {
         (process, resource): (third, fourth)
-        for (process, resource), (third, fourth) in medians.items()
+        for (process, resource), (third, fourth) in means.items()
         if fourth > third * (1 + GROWTH_MAX[resource])
-    }
-
-
-def _of_process(pid):
-    if PSUTIL_IS_HIDDEN:
-        return {}
-    process = need_psutil().Process(pid)
-    return {
-        "memory, MiB": process.memory_info().rss / 2**20,
-        "descriptors": process.num_fds(),
-        "threads": process.num_threads(),
     }
 
 
