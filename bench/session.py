@@ -17,6 +17,8 @@ from bench.runs import Document, RunError, Running, run_lanes
 from tools.processes import ServerError
 
 _RISE = 1.1
+#: The JVM compiles in bursts, so a single round without compiling does not show that it is warm.
+_QUIET_ROUNDS = 4
 
 
 def still_rising(rounds: Sequence[Sequence[float]]) -> bool:
@@ -97,6 +99,7 @@ class Session:
             return running.warm_ups[kind]
         rounds = running.warm_ups[kind] = []
         end = time.monotonic() + group.warm_up_limit
+        quiet = 0
         while time.monotonic() < end:
             # The JVM compiles what is called often, so the first rounds make many small requests.
             hurried = len(rounds) < 2 + group.nodes and len(running.warm_ups) == 1
@@ -106,7 +109,8 @@ class Session:
             per = "server_cpu_seconds" if group.rate else "seconds"
             rounds.append([round(phase["records"] / phase[per]) for phase in phases])
             self._say("  warming Kafka: " + "  ".join(map(_in_words, phases)))
-            if not (hurried or still_rising(rounds) or Figures("", phases[:1]).compiling):
+            quiet = 0 if Figures("", phases[:1]).compiling else quiet + 1
+            if quiet >= _QUIET_ROUNDS and not (hurried or still_rising(rounds)):
                 return rounds
         self._skip(f"  {group.name}: Kafka's warm-up reached its limit, {group.warm_up_limit:g} s")
         return rounds
