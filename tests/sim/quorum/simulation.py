@@ -285,6 +285,9 @@ class Simulation:
         leading = [each for each in machines if each.leads]
         if len(leading) != 1 or len(cores) != len(machines):
             return False
+        # An evicted node can win an election, and then has to hand the role over.
+        if len(machines) > 1 and leading[0].node_id in self.truth.image.evicted_nodes:
+            return False
         end = leading[0].core
         assert end is not None
         return all(
