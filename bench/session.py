@@ -31,6 +31,11 @@ def still_rising(rounds: Sequence[Sequence[float]]) -> bool:
     return any(max(each[-2:]) > _RISE * max(each[:-2]) for each in zip(*rounds, strict=True))
 
 
+def still_compiling(compiled: Sequence[bool]) -> bool:
+    """Whether the JVM may have more to compile, given in which rounds its compilers were busy."""
+    return len(compiled) < _QUIET_ROUNDS or any(compiled[-_QUIET_ROUNDS:])
+
+
 def turns_of(group: Group) -> list[list[Lane]]:
     """The group's lanes; those that differ only in how they read share a turn."""
     turns: dict[object, list[Lane]] = {}
@@ -99,7 +104,7 @@ class Session:
             return running.warm_ups[kind]
         rounds = running.warm_ups[kind] = []
         end = time.monotonic() + group.warm_up_limit
-        quiet = 0
+        compiled = []
         while time.monotonic() < end:
             # The JVM compiles what is called often, so the first rounds make many small requests.
             hurried = len(rounds) < 2 + group.nodes and len(running.warm_ups) == 1
@@ -109,8 +114,8 @@ class Session:
             per = "server_cpu_seconds" if group.rate else "seconds"
             rounds.append([round(phase["records"] / phase[per]) for phase in phases])
             self._say("  warming Kafka: " + "  ".join(map(_in_words, phases)))
-            quiet = 0 if Figures("", phases[:1]).compiling else quiet + 1
-            if quiet >= _QUIET_ROUNDS and not (hurried or still_rising(rounds)):
+            compiled.append(Figures("", phases[:1]).compiling)
+            if not (hurried or still_compiling(compiled) or still_rising(rounds)):
                 return rounds
         self._skip(f"  {group.name}: Kafka's warm-up reached its limit, {group.warm_up_limit:g} s")
         return rounds

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import json
-from types import SimpleNamespace
 
 import pytest
 
 from bench.drivers.worker import Laps, check_count
-from bench.grid import LANES, Group
-from bench.session import Session, still_rising
+from bench.session import still_compiling, still_rising
 from bench.task import Task
 from logd.cli.benchmark.events import KEY_BYTES, Deliveries, events
 
@@ -58,14 +56,6 @@ def test_the_warm_up_ends_after_two_rounds_without_gain(rates: list[int], rising
     assert still_rising([(7, rate) for rate in rates]) == rising
 
 
-def test_a_pause_of_the_compiler_does_not_end_the_warm_up(tmp_path, monkeypatch):
-    cores = iter([0.9, 0.9, 0.9, 0.1, 0.5, 0.1, 0.1, 0.1, 0.1, 0.1])
-
-    def run_lanes(*_):
-        phase = {"records": 100, "seconds": 1, "compiler_cpu_seconds": next(cores)}
-        return [{"send": phase, "read": phase}]
-
-    monkeypatch.setattr("bench.session.run_lanes", run_lanes)
-    monkeypatch.setattr("bench.session._in_words", str)
-    session, group = Session(tmp_path, None, {}, print), Group("g", "", "", ())
-    assert len(session._warm(group, LANES["confluent"], SimpleNamespace(warm_ups={}))) == 9
+def test_a_pause_of_the_compiler_does_not_end_the_warm_up():
+    compiled = [False, True, True, False, True, False, False, False, False]
+    assert [count for count in range(10) if not still_compiling(compiled[:count])] == [9]
