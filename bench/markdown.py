@@ -119,8 +119,6 @@ def _framed(documents: Sequence[Document], tables: Sequence[str]) -> str:
     """The tables between their machine and the notes on their marks."""
     machine, versions = documents[0]["machine"], documents[0]["versions"]
     clients = {name: version for d in documents for name, version in d["send"]["client"].items()}
-    # The commit names our code. An editable install reports the version at its installation.
-    clients.pop("logd", None)
     parts = [
         f"{machine['cores']} cores of {machine['processor']}, shared by clients and servers; "
         f"{machine['memory_bytes'] / 2**30:.0f} GiB; load {machine['load_1m']} at the start.\n"

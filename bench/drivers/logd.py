@@ -39,7 +39,8 @@ from bench.drivers.worker import (
 from bench.task import Task
 from logd.cli.benchmark.events import Deliveries
 
-PACKAGES = ("logd", "grpcio", "protobuf")
+#: logd itself is named by its commit: an editable install reports the version at its installation.
+PACKAGES = ("grpcio", "protobuf")
 
 
 def create_topic(task: Task) -> None:
