@@ -113,7 +113,7 @@ def _row(block: str, head: str, row: str) -> list[tuple[str, str]]:
 
 
 def _sentences(highlight: Highlight, block: str) -> str:
-    figures, is_marked = [], False
+    figures, marks = [], []
     for head, row, column in highlight.cells:
         cells = _row(block, head, row)
         cell = next((text for name, text in cells if name == column), "")
@@ -122,14 +122,17 @@ def _sentences(highlight: Highlight, block: str) -> str:
         figures.append(float(number[0].replace(" ", "")) * highlight.scale)
         # A mark in another bold cell belongs to that figure.
         remarks = cell + "".join(text for _, text in cells if "**" not in text)
-        is_marked |= any(sign in remarks for sign in "†‡§¶")
+        marks.append({sign for sign in "†‡§¶" if sign in remarks})
     ours, theirs = figures[:2]
     lost = Comparison(highlight.title, highlight.unit, ours, highlight.peer, theirs).peer_is_faster
     verdict = f"{highlight.peer if lost else 'logd'} leads"
     if max(ours, theirs) <= _EQUAL * min(ours, theirs):
         verdict = "about equal"
+    elif marks[1] and not lost:
+        # A marked figure understates the peer.
+        verdict = "undecided"
     shown = (f"{each:.2f}" if highlight.unit == "ms" else spaced(each) for each in figures)
-    caveat = " The table has a caveat on this run." * is_marked
+    caveat = " The table has a caveat on this run." * any(marks)
     return f"**{highlight.title}: {verdict}.** {highlight.text.format(*shown)}{caveat}"
 
 

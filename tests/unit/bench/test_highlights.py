@@ -30,3 +30,10 @@ def test_the_verdict_follows_the_figures(cell, words):
     text = highlights.render(lambda name: block if name == "amqp" else "")
     assert words in text
     assert "#rabbitmqs-clients), commit `abc`" in text
+
+
+@pytest.mark.parametrize(("ours", "verdict"), [(2000, "undecided"), (500, "RabbitMQ leads")])
+def test_a_marked_peer_shows_no_lead_of_logd(ours, verdict):
+    head = "| Messages a second | in: logd | RabbitMQ |\n"
+    block = f"{head}| pika, one node | **{ours}** | **1 000** ¶ |\n"
+    assert f"pika: {verdict}." in highlights.render(lambda name: block if name == "amqp" else "")
