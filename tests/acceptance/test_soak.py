@@ -62,9 +62,11 @@ def soak(folder, kills, every_s):
             receivers.start(*load.receivers)
         began = time.monotonic()
         for step in range(1, kills * SAMPLES_PER_KILL + 1):
-            watch(began + step * every_s / SAMPLES_PER_KILL)
+            # Samples at a fixed pace would hit every run of the backup for a while, and then none.
+            watch(began + (step - rng.random() / 2) * every_s / SAMPLES_PER_KILL)
             backup.check_alive()
             resources.sample()
+            watch(began + step * every_s / SAMPLES_PER_KILL)
             if step % SAMPLES_PER_KILL == SAMPLES_PER_KILL * 2 // 3:
                 cluster.kill_one(down_s=rng.uniform(0, every_s / 12))
                 orders.audit()
