@@ -22,6 +22,7 @@ from logd.cli.connection.connect import open_admin
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Invocation
 from logd.cli.process.signals import stop_requests
+from logd.platform.heap import release_free_memory, use_one_heap
 from logd.reports.times import parse_option_duration_ms
 
 #: After a signal, the run under way gets this long.
@@ -41,6 +42,7 @@ def serve(
         raise UsageProblem("--every runs until a signal stops it; leave out --timeout")
     if invocation.format is not None:
         invocation.warn_of_unused("--format", "with --every: see `logd backup list`")
+    use_one_heap()
     with (
         open_admin(invocation) as admin,
         stop_requests(10 * _STOP_SECONDS) as is_stopped,
@@ -49,7 +51,14 @@ def serve(
         logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")
         logger.setLevel(logging.WARNING if invocation.quiet else logging.INFO)
         progress = Progress(lambda _: None, logger.info)
-        backups = ContinuousBackup(folder, lambda: back_up(admin, progress), every_seconds)
+
+        def run_once() -> Created:
+            try:
+                return back_up(admin, progress)
+            finally:
+                release_free_memory()
+
+        backups = ContinuousBackup(folder, run_once, every_seconds)
         if address:
             bound = stack.enter_context(serving(BackupEndpoints(backups), address))
             logger.info("health and metrics at http://%s", bound)

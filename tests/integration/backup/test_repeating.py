@@ -7,6 +7,7 @@ import os
 import time
 
 import pytest
+from logd_client import Admin, Producer
 from logd_wire.errors import AuthError, DataLossError, NetworkError, TimeoutError
 
 from logd.cli.backups.bucket_errors import explain
@@ -17,7 +18,9 @@ from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.certificates import Authority
 from tests.support.continuous_backup import BackupProcess
+from tests.support.needs import need_linux, need_psutil
 from tests.support.nodes import RealNode
+from tests.support.quorum import wait_for
 from tests.support.secured_cluster import SecuredCluster
 
 
@@ -87,6 +90,32 @@ def test_wrong_flags_are_refused(tmp_path, flags, cause):
 def command_of(folder, address, every="1s"):
     environ = clean_environ(folder) | {"LOGD_BOOTSTRAP": address}
     return BackupProcess(folder / "backups", every, environ, folder / "backup.log")
+
+
+@pytest.mark.slow
+def test_the_buffers_of_a_run_return_to_the_system(tmp_path):
+    need_linux("glibc's heaps")
+    psutil = need_psutil()
+
+    def heap_mib():
+        memory = psutil.Process(command.process.pid).memory_info()
+        return (memory.rss - memory.shared) / 2**20
+
+    with (
+        RealNode(tmp_path / "data") as node,
+        Admin(node.address) as admin,
+        Producer(node.address) as producer,
+        command_of(tmp_path, node.address) as command,
+    ):
+        admin.create_topic("t", partitions=8)
+        command.wait_runs(more=2)
+        before = heap_mib()
+        for _ in range(4):
+            for number in range(400):
+                producer.send("t", os.urandom(30_000), partition=number % 8)
+            producer.flush()
+            command.wait_runs(more=2)
+            wait_for("the buffers are returned", lambda: heap_mib() < before + 3)
 
 
 @pytest.mark.slow
