@@ -1,11 +1,10 @@
-"""This process's limit of open files, and its C library's heaps."""
+"""This process's limit of open files."""
 
 from __future__ import annotations
 
-import ctypes
 import resource
 from contextlib import suppress
-from typing import Any, Final
+from typing import Final
 
 #: OPEN_MAX of macOS. Its hard limit reads "unlimited", but the kernel grants far fewer.
 _OPEN_FILES_GRANTED: Final = 10_240
@@ -24,10 +23,3 @@ def allow_open_files() -> None:
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             return
-
-
-def glibc() -> Any:
-    """Return the C library if it has `mallopt` and `malloc_trim`, else None."""
-    library = ctypes.CDLL(None)
-    known = all(hasattr(library, name) for name in ("mallopt", "malloc_trim"))
-    return library if known else None

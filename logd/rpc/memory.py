@@ -20,11 +20,8 @@ from typing import Final
 
 from logd_wire.limits import KIB, MIB
 
-from logd.platform.resources import glibc
+from logd.platform.heap import limit_heaps, map_large_buffers, trim_heaps
 
-#: From this size on a block is mapped by itself, and unmapped when it is freed. Batches and frames
-#: of the usual sizes stay below: mapping costs a page fault for every 4 KiB.
-MAPPED_BYTES_MIN: Final = 2 * MIB
 #: Free memory at the end of a heap beyond this goes back.
 KEPT_BYTES_MAX: Final = 8 * MIB
 #: A request of this size is unusual enough to be cleaned up after.
@@ -38,35 +35,26 @@ QUIET_S: Final = 0.5
 #: Heaps that threads share.
 HEAPS_MAX: Final = 2
 
-_M_TRIM_THRESHOLD: Final = -1
-_M_MMAP_THRESHOLD: Final = -3
-_M_ARENA_MAX: Final = -8
-
 
 def share_heaps() -> None:
     """Let all threads of this process share few heaps; before it starts any."""
-    library = glibc()
-    if library is not None:
-        library.mallopt(_M_ARENA_MAX, HEAPS_MAX)
+    limit_heaps(HEAPS_MAX)
 
 
 class Memory:
     """The C library's memory of this process; does nothing where that is not glibc."""
 
     def __init__(self) -> None:
-        self._library = glibc()
         self._trimming = False
         #: Notable requests so far, and how many there were when the timer was set that waits for
         #: them to cease; None: it is not set.
         self._notable = 0
         self._notable_before: int | None = None
-        if self._library is not None:
-            self._library.mallopt(_M_MMAP_THRESHOLD, MAPPED_BYTES_MIN)
-            self._library.mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES_MAX)
+        map_large_buffers(KEPT_BYTES_MAX)
 
     def requested(self, size: int) -> None:
         """A request of `size` bytes was received; called on the event loop."""
-        if size < NOTABLE_BYTES or self._library is None:
+        if size < NOTABLE_BYTES:
             return
         self._notable += 1
         if size >= LARGE_BYTES and not self._trimming:
@@ -89,4 +77,4 @@ class Memory:
     def _trim(self) -> None:
         self._trimming = False
         # Walks all heaps: a few milliseconds, in which the lock of the interpreter is not held.
-        asyncio.get_running_loop().run_in_executor(None, self._library.malloc_trim, 0)
+        asyncio.get_running_loop().run_in_executor(None, trim_heaps)

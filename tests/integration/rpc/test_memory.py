@@ -7,7 +7,6 @@ import os
 import signal
 from collections.abc import Callable
 from pathlib import Path
-from types import SimpleNamespace
 
 import grpc.aio
 import pytest
@@ -142,9 +141,9 @@ async def test_producers_that_come_all_at_once_stay_within_the_budget(
     assert grown <= BUDGET_BYTES + STALLED * (len(batch) + PER_CLIENT_BYTES)
 
 
-def test_memory_is_given_back_once_requests_have_ceased() -> None:
+def test_memory_is_given_back_once_requests_have_ceased(monkeypatch) -> None:
     memory, trims, loop = Memory(), [], VirtualLoop()
-    memory._library = SimpleNamespace(malloc_trim=trims.append)
+    monkeypatch.setattr("logd.rpc.memory.trim_heaps", lambda: trims.append(0))
     loop.run_in_executor = lambda _executor, work, *arguments: work(*arguments)
 
     async def scenario() -> None:
