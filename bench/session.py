@@ -14,26 +14,8 @@ from bench.fleet import Fleet, setup_of
 from bench.grid import LANES, Group, Lane
 from bench.runner import Say
 from bench.runs import Document, RunError, Running, run_lanes
+from bench.warm_up import WarmUp
 from tools.processes import ServerError
-
-_RISE = 1.1
-#: The JVM compiles in bursts, so a single round without compiling does not show that it is warm.
-_QUIET_ROUNDS = 4
-
-
-def still_rising(rounds: Sequence[Sequence[float]]) -> bool:
-    """Whether one of the last two rounds has a figure clearly above its best before them.
-
-    One slow round is no plateau: the compiler itself takes CPU time.
-    """
-    if len(rounds) < 3:
-        return True
-    return any(max(each[-2:]) > _RISE * max(each[:-2]) for each in zip(*rounds, strict=True))
-
-
-def still_compiling(compiled: Sequence[bool]) -> bool:
-    """Whether the JVM may have more to compile, given in which rounds its compilers were busy."""
-    return len(compiled) < _QUIET_ROUNDS or any(compiled[-_QUIET_ROUNDS:])
 
 
 def turns_of(group: Group) -> list[list[Lane]]:
@@ -102,9 +84,9 @@ class Session:
         kind = (group.compression, bool(group.rate))
         if kind in running.warm_ups:
             return running.warm_ups[kind]
-        rounds = running.warm_ups[kind] = []
+        warm_up = WarmUp()
+        rounds = running.warm_ups[kind] = warm_up.rounds
         end = time.monotonic() + group.warm_up_limit
-        compiled = []
         while time.monotonic() < end:
             # The JVM compiles what is called often, so the first rounds make many small requests.
             hurried = len(rounds) < 2 + group.nodes and len(running.warm_ups) == 1
@@ -112,10 +94,10 @@ class Session:
             (result,) = run_lanes(replace(group, linger_ms=linger_ms), [lane], running)
             phases = result["send"], result["read"]
             per = "server_cpu_seconds" if group.rate else "seconds"
-            rounds.append([round(phase["records"] / phase[per]) for phase in phases])
+            rates = [round(phase["records"] / phase[per]) for phase in phases]
+            warm_up.add(*rates, compiling=Figures("", phases[:1]).compiling)
             self._say("  warming Kafka: " + "  ".join(map(_in_words, phases)))
-            compiled.append(Figures("", phases[:1]).compiling)
-            if not (hurried or still_compiling(compiled) or still_rising(rounds)):
+            if warm_up.is_over and not hurried:
                 return rounds
         self._skip(f"  {group.name}: Kafka's warm-up reached its limit, {group.warm_up_limit:g} s")
         return rounds

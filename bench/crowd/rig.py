@@ -24,8 +24,8 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet, Setup
 from bench.runner import Figures, Say
 from bench.runs import RunError, Worker
-from bench.session import still_rising
 from bench.steady.rig import watch
+from bench.warm_up import WarmUp, still_rising
 
 _WARM_S = 0.3
 _QUIET_GAP_S = 0.02
@@ -120,7 +120,8 @@ class Rig:
     def _warm_up(self, run: Run, say: Say) -> None:
         """Lone requests as fast as a new JVM takes them, until it gets no faster."""
         topics, end = self._of(run), time.monotonic() + self._load.warm_up_limit
-        rates = topics.server.warm_ups["crowd"] = []
+        warm_up = WarmUp()
+        topics.server.warm_ups["crowd"] = warm_up.rounds
         places = topics.places("kafka", "warm", self._load.partitions)
         with closing(Crowd()) as crowd:
             for kind in ("kafka", "idempotent"):
@@ -129,10 +130,10 @@ class Rig:
             while time.monotonic() < end:
                 used, stop = watch(topics.server.processes), time.monotonic() + 3
                 acks = crowd.flood(lambda stop=stop: time.monotonic() > stop)  # type: ignore[misc]
-                rates.append([acks.per_second(3)])
-                compiling = used()["compiler"]
-                say(f"warming Kafka: {rates[-1][0]:.0f} a second, {compiling:.2f} cores compiling")
-                if compiling <= COMPILING_CORES and not still_rising(rates):
+                rate, busy = acks.per_second(3), used()["compiler"]
+                warm_up.add(rate, compiling=busy > COMPILING_CORES)
+                say(f"warming Kafka: {rate:.0f} a second, {busy:.2f} cores compiling")
+                if warm_up.is_over:
                     break
             else:
                 self._cold.add(run)

@@ -14,12 +14,12 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet
 from bench.runner import Figures
 from bench.runs import RunError, Worker
-from bench.session import still_rising
 from bench.single.lanes import LANES, Run
 from bench.steady import cells
 from bench.steady import rig as steady
 from bench.steady.rig import Load
 from bench.task import Outcome, Task
+from bench.warm_up import WarmUp
 
 _WARM_SECONDS = 0.2
 _JVM_ROUND_SECONDS = 2.0
@@ -67,14 +67,14 @@ class Rig:
     def _warm(self, run: Run, say: Callable[[str], None]) -> bool:
         """Uncounted rounds until the JVM has compiled this work. False if the time is up first."""
         task = replace(self._tasks[run], seconds=_JVM_ROUND_SECONDS, warm_seconds=0)
-        end, calls, rates = time.monotonic() + self._load.warm_up_limit, 0.0, []
+        end, calls, warm_up = time.monotonic() + self._load.warm_up_limit, 0.0, WarmUp()
         while time.monotonic() < end:
             found = self._calls(run, task)
             calls += found["calls"]
-            rates.append([1 / found["p50"]])
             busy = found["compiler"]
+            warm_up.add(1 / found["p50"], compiling=busy > COMPILING_CORES)
             say(f"warming Kafka: {found['p50']:.2f} ms, {calls:.0f} calls, {busy:.2f} compiling")
-            if calls >= _JVM_CALLS and busy <= COMPILING_CORES and not still_rising(rates):
+            if calls >= _JVM_CALLS and warm_up.is_over:
                 return True
         say(f"Kafka's warm-up reached its limit, {self._load.warm_up_limit:g} s")
         return False

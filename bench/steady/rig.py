@@ -19,10 +19,10 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet, Setup
 from bench.runner import Figures
 from bench.runs import RunError, Running, Worker
-from bench.session import still_rising
 from bench.steady.cells import Cell, Lane
 from bench.steal import Steal
 from bench.task import Outcome, Task
+from bench.warm_up import WarmUp
 from tools.processes import Processes, kill_group
 
 _KEY_BYTES = 16
@@ -134,15 +134,17 @@ class Rig:
             server.processes.settle()
         if lane.server != "kafka" or server.warm_ups:
             return
-        rounds = server.warm_ups["steady"] = []
+        warm_up = WarmUp()
+        server.warm_ups["steady"] = warm_up.rounds
         end = time.monotonic() + self._load.warm_up_limit
         while time.monotonic() < end:
             # The JVM compiles what is called often, so the first rounds make many small requests.
-            hurried = len(rounds) < 2 + cell.nodes
+            hurried = len(warm_up.rounds) < 2 + cell.nodes
             found = self._run(cell, lane, replace(task, tuned=hurried, linger_ms=0), read=True)
-            rounds.append([1 / max(found["server"], 0.01)])
-            say(f"warming Kafka: {found['server']:.2f} cores, {found['compiler']:.2f} compiling")
-            if not (hurried or still_rising(rounds) or found["compiler"] > COMPILING_CORES):
+            cores, busy = found["server"], found["compiler"]
+            warm_up.add(1 / max(cores, 0.01), compiling=busy > COMPILING_CORES)
+            say(f"warming Kafka: {cores:.2f} cores, {busy:.2f} compiling")
+            if warm_up.is_over and not hurried:
                 return
         say(f"Kafka's warm-up reached its limit, {self._load.warm_up_limit:g} s")
 

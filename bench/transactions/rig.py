@@ -15,12 +15,12 @@ from bench.figures import COMPILING_CORES
 from bench.fleet import Fleet
 from bench.runner import Figures
 from bench.runs import Worker
-from bench.session import still_rising
 from bench.steady import rig as steady
 from bench.task import Outcome, Task
 from bench.transactions.aborted import AbortedLog
 from bench.transactions.lanes import LANES, Run
 from bench.transactions.outbox import Relay
+from bench.warm_up import WarmUp
 from tools.processes import Processes
 
 RECORD_BYTES = 100
@@ -112,13 +112,13 @@ class Rig:
 
     def _warm(self, run: Run, say: Callable[[str], None]) -> bool:
         """Uncounted rounds until the JVM has compiled this work. False if the time is up first."""
-        end, rates = time.monotonic() + self._load.warm_up_limit, []
+        end, warm_up = time.monotonic() + self._load.warm_up_limit, WarmUp()
         while time.monotonic() < end:
             found = self._copy(run)
-            rates.append([found["rate"]])
             busy = found["compiler"]
+            warm_up.add(found["rate"], compiling=busy > COMPILING_CORES)
             say(f"warming Kafka: {found['rate']:.0f} records a second, {busy:.2f} compiling")
-            if busy <= COMPILING_CORES and not still_rising(rates):
+            if warm_up.is_over:
                 return True
         say(f"Kafka's warm-up reached its limit, {self._load.warm_up_limit:g} s")
         return False

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from bench.drivers.worker import Laps, check_count
-from bench.session import still_compiling, still_rising
 from bench.task import Task
+from bench.warm_up import WarmUp, still_rising
 from logd.cli.benchmark.events import KEY_BYTES, Deliveries, events
 
 TASK = Task(role="consume", address="", topic="t", api="poll", size=100, records=30_000)
@@ -58,4 +58,10 @@ def test_the_warm_up_ends_after_two_rounds_without_gain(rates: list[int], rising
 
 def test_a_pause_of_the_compiler_does_not_end_the_warm_up():
     compiled = [False, True, True, False, True, False, False, False, False]
-    assert [count for count in range(10) if not still_compiling(compiled[:count])] == [9]
+    warm_up = WarmUp()
+    for compiling in compiled:
+        assert not warm_up.is_over
+        warm_up.add(100, compiling=compiling)
+    assert warm_up.is_over
+    warm_up.add(120, compiling=False)
+    assert not warm_up.is_over
