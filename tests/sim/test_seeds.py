@@ -53,7 +53,7 @@ MORE = {
     # A handler reads the log of a node that stops after a failed sync.
     "flows": (FEW_FROM + 100_319,),
     # In the last one, an evicted node wins the last election after the faults.
-    "quorum": (*range(FEW_FROM, FEW_FROM + 20), 101_538),
+    "quorum": (*range(FEW_FROM, FEW_FROM + 20), 101_538, 1_101_846),
     # An answer lists a trimmed transaction, whose abort marker is not yet committed.
     "readers": (100_011, 100_048, 100_128),
     "replicas": (*range(12), *range(FEW_FROM + 62, FEW_FROM + 288)),
@@ -70,7 +70,7 @@ SAMPLE = {
     "queues": range(30),
     "queue nodes": (0, 6, 8, 20),
     "flows": (0, FEW_FROM + 100_319),
-    "quorum": (*range(10), FEW_FROM, FEW_FROM + 1, 101_538),
+    "quorum": (*range(10), FEW_FROM, FEW_FROM + 1, 101_538, 1_101_846),
     "raft": range(130),
     "readers": (*range(4), 100_011),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),

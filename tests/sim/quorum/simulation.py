@@ -285,8 +285,7 @@ class Simulation:
         leading = [each for each in machines if each.leads]
         if len(leading) != 1 or len(cores) != len(machines):
             return False
-        # An evicted node can win an election, and then has to hand the role over.
-        if len(machines) > 1 and leading[0].node_id in self.truth.image.evicted_nodes:
+        if len(machines) > 1 and self._has_to_hand_over(leading[0]):
             return False
         end = leading[0].core
         assert end is not None
@@ -294,6 +293,12 @@ class Simulation:
             core.applied_index == end.end_index and core.leader_id == leading[0].node_id
             for core in cores
         ) and all(each.process.node.broker.serving for each in machines)
+
+    def _has_to_hand_over(self, leader: Machine) -> bool:
+        """A node can win an election while it is evicted, or before a probe finds room again."""
+        vitals = leader.process.node._membership.probes.vitals()
+        is_full = vitals is not None and vitals.is_full
+        return is_full or leader.node_id in self.truth.image.evicted_nodes
 
     async def _progress(self) -> None:
         """A command and its trace at every node."""
