@@ -52,11 +52,11 @@ HIGHLIGHTS: Final = (
         "background-jobs",
         "a second",
         "dramatiq",
-        "With `send_many`, logd sends and runs {} jobs a second. dramatiq on Redis reaches {}, and "
-        "Celery on RabbitMQ {}. With one blocking `send` for each job, logd reaches only {}.",
+        "With `send_many`, logd sends and runs {} jobs a second. dramatiq on RabbitMQ reaches {}, "
+        "and Celery {}. With one blocking `send` for each job, logd reaches only {}.",
         (
             ("Jobs a second", "logd, `send_many`, function", "both at once"),
-            ("Jobs a second", "dramatiq on Redis", "both at once"),
+            ("Jobs a second", "dramatiq on RabbitMQ", "both at once"),
             ("Jobs a second", "Celery on RabbitMQ", "both at once"),
             ("Jobs a second", "logd, blocking `send` in a loop, function", "both at once"),
         ),
