@@ -52,7 +52,7 @@ MORE = {
     "groups": (*range(FEW_FROM, FEW_FROM + 5), FEW_FROM + 100_048),
     # A handler reads the log of a node that stops after a failed sync.
     "flows": (FEW_FROM + 100_319,),
-    # In the last one, an evicted node wins the last election after the faults.
+    # In the last two, the last election goes to an evicted node, and to one with a full disk.
     "quorum": (*range(FEW_FROM, FEW_FROM + 20), 101_538, 1_101_846),
     # An answer lists a trimmed transaction, whose abort marker is not yet committed.
     "readers": (100_011, 100_048, 100_128),
