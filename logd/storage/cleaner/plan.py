@@ -15,7 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any, NamedTuple
 
-from logd.storage.cleaner.state import NO_HORIZON, CleanState
+from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD, CleanState
 from logd.storage.config import LogConfig
 from logd.storage.log_context import LogContext, summarize
 from logd.storage.retention import Moment
@@ -127,6 +127,8 @@ class CleaningPlan:
     #: The aborted transactions that overlap the sources, by marker. Each is three numbers in a row:
     #: producer id, first offset, marker offset.
     aborted: list[int] | None = None
+    #: The last offset that every reader can see. A tombstone or marker there stays.
+    last_offset: int = -1
 
     def to_plain(self) -> dict[str, Any]:
         """What JSON can carry."""
@@ -163,11 +165,15 @@ def cleaning_status(
     )
     if not config.compacts:
         return status._replace(verdict=Verdict.NOT_COMPACTED)
+    state = shape.state
+    if state.horizon_ms == UNTIL_NEXT_RECORD:
+        is_followed = shape.limit_offset > first_dirty
+        state = state._replace(horizon_ms=state.cleaned_at_ms if is_followed else NO_HORIZON)
     if cleanable:
-        return _weighed(status, cleanable[0], shape.state, config, moment, asked=asked)
-    if clean_bytes and _horizon_passed(shape.state.horizon_ms, config, moment):
+        return _weighed(status, cleanable[0], state, config, moment, asked=asked)
+    if clean_bytes and _horizon_passed(state.horizon_ms, config, moment):
         return status._replace(verdict=Verdict.TOMBSTONES)
-    return _waiting(status, stopped, shape.state)
+    return _waiting(status, stopped, state)
 
 
 def _cleanable(
@@ -289,4 +295,5 @@ def plan_cleaning(
         segment_bytes=config.segment_bytes,
         index_interval=config.index_interval_bytes,
         map_bytes=request.map_bytes,
+        last_offset=shape.limit_offset - 1,
     )

@@ -24,6 +24,9 @@ go; the batches that stay lose their transactional bit. A marker then goes as a 
 never in a pass that has met a batch of its transaction: files are swapped one after the other, and
 a replica that copies meanwhile must not get the batch without the marker.
 
+A tombstone or marker that ends the log stays until a record follows it. Kafka's clients know that
+they have read a whole log by the record at its last offset.
+
 Whatever cannot be believed, or read, or made smaller ends the pass with CleaningError; nothing that
 is in use was touched. Other control batches are kept as they are.
 
@@ -46,7 +49,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 from logd.storage.cleaner.output import GroupWriter
 from logd.storage.cleaner.plan import CleaningPlan, Source
 from logd.storage.cleaner.result import CleanedFile, CleaningError, CleaningResult
-from logd.storage.cleaner.state import NO_HORIZON
+from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD
 from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs
 from logd.storage.files import Files, is_no_space, join
@@ -244,11 +247,14 @@ class _Cleaning:
         writer.put(batch, source.last_append_ms)
 
     def _rewrite_marker(self, writer: GroupWriter, found: Found, source: Source) -> None:
-        header, plan = found.header, self._plan
+        header = found.header
         is_needed = header.producer_id in self._unmarked
         self._unmarked.discard(header.producer_id)
-        is_replicated = header.base_offset < plan.tombstones_kept_from
-        if not is_needed and is_replicated and self._horizon_has_passed(found):
+        if (
+            not is_needed
+            and self._may_forget(header.base_offset)
+            and self._horizon_has_passed(found)
+        ):
             self._forgotten_end = header.next_offset
             return
         self._records[1] += 1
@@ -284,13 +290,26 @@ class _Cleaning:
             elif has_value:
                 keeps = True
             else:
-                keeps = not may_drop_tombstones or offset >= plan.tombstones_kept_from
+                keeps = not (may_drop_tombstones and self._may_forget(offset))
                 if not keeps:
                     self._forgotten_end = offset + 1
             if keeps and not has_value:
                 has_tombstone = True
             verdicts.append(keeps)
         return _Kept(verdicts, has_tombstone)
+
+    def _may_forget(self, offset: int) -> bool:
+        """Whether an expired tombstone or marker may go: all replicas have it, and more follows."""
+        return offset < self._plan.tombstones_kept_from and offset != self._plan.last_offset
+
+    def _waits_for_next_record(self, found: Found) -> bool:
+        """Whether the batch ends the log, and nothing else keeps its tombstones or its marker."""
+        plan, last_offset = self._plan, found.header.next_offset - 1
+        return (
+            last_offset == plan.last_offset
+            and last_offset < min(self._mapped_end, plan.tombstones_kept_from)
+            and self._horizon_has_passed(found)
+        )
 
     def _horizon_has_passed(self, found: Found) -> bool:
         header, plan = found.header, self._plan
@@ -320,7 +339,9 @@ class _Cleaning:
             if not found.header.has_delete_horizon:
                 return
             horizon_ms = found.header.base_timestamp
-        if horizon_ms <= self._plan.now_ms:
+        if self._waits_for_next_record(found):
+            horizon_ms = UNTIL_NEXT_RECORD
+        elif horizon_ms <= self._plan.now_ms:
             # It stays for another reason than its time: not to be looked at again at once.
             horizon_ms = self._horizon_after(max(self._plan.delete_retention_ms, 1000))
         if self._horizon_ms == NO_HORIZON or horizon_ms < self._horizon_ms:

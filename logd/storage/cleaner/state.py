@@ -22,6 +22,9 @@ from logd.storage.sidecar import decode_sidecar, encode_sidecar
 
 FILE_NAME = "cleaned"
 NO_HORIZON = -1
+#: The horizon of an expired tombstone or marker that ends the log: it goes once a record follows.
+#: This is later than any time, so the earliest horizon of a log is still their minimum.
+UNTIL_NEXT_RECORD = (1 << 63) - 1
 UNKNOWN_END = -1
 _MAGIC = b"logd-cl\0"
 _STATE = struct.Struct(">qqqq")

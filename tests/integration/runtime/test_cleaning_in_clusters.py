@@ -113,6 +113,7 @@ def test_a_delete_that_a_replica_may_have_missed_is_not_forgotten() -> None:
         async with cluster.producer() as producer:
             await producer.send_and_wait("t", b"there", key=b"k")
             await producer.send_and_wait("t", None, key=b"k")
+            await producer.send_and_wait("t", b"last", key=b"other")
         found = led(cluster, 1)
         state = found.state
         found.follow(replace(state, replicas=(NodeId(1), NodeId(2))), found._node_epochs)
@@ -120,10 +121,10 @@ def test_a_delete_that_a_replica_may_have_missed_is_not_forgotten() -> None:
         for _ in range(2):
             await admin.compact_topic("t", [], now=True, wait=True)
             await asyncio.sleep(5)
-        assert await offsets(cluster) == [1]
+        assert await offsets(cluster) == [1, 2]
         found.follow(state, found._node_epochs)
         await asyncio.sleep(5)
-        assert await offsets(cluster) == []
+        assert await offsets(cluster) == [2]
 
     run(scenario, config=SETTINGS)
 

@@ -147,19 +147,19 @@ def test_neither_the_brake_nor_a_clock_set_anew_lets_a_tombstone_go_early() -> N
 
 def test_a_tombstone_that_not_every_replica_has_stays() -> None:
     files = MemoryFiles()
-    log = filled_log([[(A, b"1")], [(A, None)], [(B, None)]], files)
+    log = filled_log([[(A, b"1")], [(A, None)], [(B, None), (C, b"1")]], files)
     clean_once(files, log)
     late = NOW_MS + HOUR_MS
     plan = plan_of(log, now_ms=late, replicated_end=2)
     assert plan is not None
     result = clean(files, plan)
     assert install(log, result)
-    assert rows(log.view) == [(2, B, None)]
+    assert rows(log.view) == [(2, B, None), (3, C, b"1")]
     assert log.cleaning.state.forgotten_end == result.forgotten_end == 2
     assert result.horizon_ms > late, "and is not looked at again at once"
     plan = plan_of(log, now_ms=result.horizon_ms, replicated_end=3)
     assert plan is not None and install(log, clean(files, plan))
-    assert rows(log.view) == []
+    assert rows(log.view) == [(3, C, b"1")]
 
 
 def test_tombstones_may_be_kept_for_ever() -> None:

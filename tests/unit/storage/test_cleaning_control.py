@@ -334,7 +334,7 @@ def test_what_is_forgotten_is_noted_before_it_is_so_and_survives() -> None:
 
 def test_without_room_to_note_it_nothing_is_forgotten() -> None:
     files = MemoryFiles()
-    log = filled_log([[(A, b"1")], [(A, None)]], files)
+    log = filled_log([[(A, b"1")], [(A, None), (B, b"1")]], files)
     clean_once(files, log)
     plan = plan_of(log, now_ms=NOW_MS + HOUR_MS)
     assert plan is not None
@@ -343,7 +343,7 @@ def test_without_room_to_note_it_nothing_is_forgotten() -> None:
     assert not log.cleaning.swap(result, 0)
     log.cleaning.discard(result)
     files.capacity = MemoryFiles().capacity
-    assert rows(log.view) == [(1, A, None)]
+    assert rows(log.view) == [(1, A, None), (2, B, b"1")]
     assert not log.failed
 
 

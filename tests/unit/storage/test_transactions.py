@@ -207,6 +207,7 @@ def test_a_marker_goes_as_a_tombstone_does_and_takes_its_entry_along():
     end(log, 1, commit=False)
     send(log, 1, (B, b"committed"), epoch=1)
     end(log, 1, commit=True, epoch=2)
+    put(log, (A, b"1"))
     roll(log)
     before = log.view
     clean_once(files, log)
@@ -232,6 +233,7 @@ def test_a_marker_outlasts_the_pass_that_meets_its_batches():
     clean_once(files, leader)
     for data in (batch, read_from(leader.view, 1)[0].data):
         follower.append_stored(data, read_header(data), append_ms=NOW_MS)
+    put(follower, (A, b"1"))
     roll(follower)
     clean_once(own_files, follower, now_ms=LATER_MS)
     assert transactional_offsets(follower) == [1]
@@ -242,12 +244,13 @@ def test_a_snapshot_does_not_reopen_a_transaction_whose_marker_is_gone():
     log = create(files, replace(COMPACT, segment_bytes=120))
     send(log, 1)
     end(log, 1, commit=True)
+    put(log, (A, b"1"))
     roll(log)
     clean_once(files, log)
     clean_once(files, log, now_ms=LATER_MS, tag="u")
     assert transactional_offsets(log) == [] and files.exists(path_of(1))
     files.kill()
-    assert reopen(files, durable_end=2).transactions.all() == []
+    assert reopen(files, durable_end=3).transactions.all() == []
 
 
 @pytest.mark.parametrize("is_clean", [False, True])
