@@ -24,6 +24,7 @@ from logd.storage.damage import Damage
 from logd.storage.log_context import LogContext, index_of, summarize
 from logd.storage.scrubbing import read_stored
 from logd.storage.segment import Segment
+from logd.storage.segment_list import SeenSegments
 from logd.storage.segment_reader import ReadResult, read_segment
 from logd.storage.tail_cache import read_recent
 from logd.storage.time_lookup import find_time, max_time
@@ -40,6 +41,7 @@ class LogView:
     """One partition's log as it was at one moment, for reading. Ends are exclusive."""
 
     __slots__ = (
+        "_bytes_before",
         "_context",
         "_segments",
         "_with_aborted",
@@ -52,7 +54,7 @@ class LogView:
     def __init__(
         self,
         context: LogContext,
-        segments: tuple[tuple[Segment, ...], tuple[Segment, ...]],
+        segments: SeenSegments,
         start_offset: int,
         durable_end_offset: int,
         written_end_offset: int,
@@ -60,7 +62,7 @@ class LogView:
         size_bytes: int,
     ) -> None:
         self._context = context
-        self._segments, self._with_aborted = segments
+        self._segments, self._with_aborted, self._bytes_before = segments
         self.start_offset = start_offset
         self.durable_end_offset = durable_end_offset
         self.written_end_offset = written_end_offset
@@ -110,18 +112,21 @@ class LogView:
     def size_from(self, offset: int, limit_offset: int | None = None) -> int:
         """Return about how many bytes lie at and above `offset`, and below the limit."""
         limit = self.written_end_offset if limit_offset is None else limit_offset
-        size, segments = 0, self._segments
-        if (
-            segments
-            and (base := segments[-1].base_offset) <= offset < limit <= self.written_end_offset
-        ):
+        segments = self._segments
+        if (base := segments[-1].base_offset) <= offset < limit <= self.written_end_offset:
             return segments[-1].size * (limit - offset) // (self.written_end_offset - base)
         first = max(bisect_right(segments, offset, key=_base_offset) - 1, 0)
-        for index in range(first, len(segments)):
-            base, end = segments[index].base_offset, self._segment_end(index)
-            if (count := min(end, limit) - max(base, offset)) > 0:
-                size += segments[index].size * count // (end - base)
+        last = bisect_right(segments, limit, key=_base_offset) - 1
+        size = self._size_within(first, offset, limit)
+        if last > first:
+            size += self._bytes_before[last] - self._bytes_before[first + 1]
+            size += self._size_within(last, offset, limit)
         return size
+
+    def _size_within(self, index: int, offset: int, limit: int) -> int:
+        segment, end = self._segments[index], self._segment_end(index)
+        count = min(end, limit) - max(segment.base_offset, offset)
+        return segment.size * count // (end - segment.base_offset) if count > 0 else 0
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """Return (largest known epoch <= `epoch`, its end offset); (-1, -1) if there is none."""

@@ -2,9 +2,25 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
+from itertools import accumulate
+from operator import attrgetter
+from typing import NamedTuple
 
 from logd.storage.segment import Segment
+
+_base_offset = attrgetter("base_offset")
+
+
+class SeenSegments(NamedTuple):
+    """The segments of a view, with what spares a read from looking at each of them."""
+
+    all: tuple[Segment, ...]
+    #: Those that have aborted transactions, and the active one, which may get some.
+    with_aborted: tuple[Segment, ...]
+    #: For each segment, the size of all that precede it.
+    bytes_before: tuple[int, ...]
 
 
 class SegmentList:
@@ -20,17 +36,17 @@ class SegmentList:
 
     def reset(self, segments: Sequence[Segment]) -> None:
         """Consist of these segments, which are at least one."""
-        self.all: tuple[Segment, ...] = tuple(segments)
-        #: The last segment, which takes the appends. The others are sealed.
-        self.active = segments[-1]
-        self._sealed_bytes = sum(segment.size for segment in segments[:-1])
-        self._publish()
+        sealed = segments[:-1]
+        with_aborted = (*filter(attrgetter("aborted"), sealed), segments[-1])
+        bytes_before = tuple(accumulate(map(attrgetter("size"), sealed), initial=0))
+        self._publish(SeenSegments(tuple(segments), with_aborted, bytes_before))
 
-    def _publish(self) -> None:
-        with_aborted = (*(one for one in self.all[:-1] if one.aborted), self.active)
-        #: For a view, in one piece: all segments, and those that have aborted transactions or may
-        #: get some.
-        self.seen = (self.all, with_aborted)
+    def _publish(self, seen: SeenSegments) -> None:
+        self.all = seen.all
+        #: The last segment, which takes the appends. The others are sealed.
+        self.active = seen.all[-1]
+        self._sealed_bytes = seen.bytes_before[-1]
+        self.seen = seen
 
     @property
     def size_bytes(self) -> int:
@@ -38,27 +54,24 @@ class SegmentList:
 
     def count_below(self, offset: int) -> int:
         """How many sealed segments lie wholly below `offset`."""
-        sealed = len(self.all) - 1
-        return next((i for i in range(sealed) if self.all[i + 1].base_offset > offset), sealed)
+        return max(bisect_right(self.all, offset, key=_base_offset) - 1, 0)
 
     def add(self, segment: Segment) -> None:
         """Make `segment` the active one, behind the one that was."""
-        self.all = (*self.all, segment)
-        self._sealed_bytes += self.active.size
-        self.active = segment
-        self._publish()
+        segments, with_aborted, bytes_before = self.seen
+        if not self.active.aborted:
+            with_aborted = with_aborted[:-1]
+        bytes_before += (self.size_bytes,)
+        self._publish(SeenSegments((*segments, segment), (*with_aborted, segment), bytes_before))
 
     def remove_oldest(self, count: int) -> tuple[Segment, ...]:
         """Remove and return the first `count` segments, which are sealed."""
-        removed, self.all = self.all[:count], self.all[count:]
-        self._sealed_bytes -= sum(segment.size for segment in removed)
-        self._publish()
+        removed = self.all[:count]
+        if removed:
+            self.reset(self.all[count:])
         return removed
 
     def replace(self, sources: Sequence[Segment], segment: Segment) -> None:
         """Put `segment` in the place of adjacent sealed ones."""
         at = self.all.index(sources[0])
-        behind = self.all[at + len(sources) :]
-        self._sealed_bytes += segment.size - sum(source.size for source in sources)
-        self.all = (*self.all[:at], segment, *behind)
-        self._publish()
+        self.reset((*self.all[:at], segment, *self.all[at + len(sources) :]))
