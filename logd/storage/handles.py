@@ -2,7 +2,7 @@
 
 A handle is pinned while it is read or has bytes that are not synced; handles that nobody pins are
 closed, the longest unused first, beyond `open_max`. Each log has a cache, and a `HandleBudget`
-bounds all those of a node together.
+bounds all those of a node together, with the indexes of their sealed segments.
 """
 
 from __future__ import annotations
@@ -10,11 +10,19 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict, deque
 from itertools import islice
+from typing import Final
 from weakref import ref
+
+from logd_wire.limits import MIB
 
 from logd.storage.files import File, Files
 from logd.storage.no_wait import THIS_THREAD, WouldWait
 from logd.storage.segment import Segment
+
+#: Memory for the indexes of a node's sealed segments. One of the default size has 384 KiB at most.
+INDEX_BYTES_MAX: Final = 32 * MIB
+_INDEX_ENTRY_BYTES: Final = 24
+_EMPTY_INDEX_BYTES: Final = 1024
 
 
 class Handle:
@@ -96,6 +104,25 @@ class HandleCache:
                 self._pinned.discard(id(handle))
                 if handle.dropped:
                     handle.file.close()
+        if handle.segment.sealed:
+            self.count_index(handle.segment)
+
+    def count_index(self, segment: Segment) -> None:
+        """Have the budget count the index of a sealed segment, as used just now."""
+        if self._budget is not None and (index := segment.index) is not None:
+            size = _EMPTY_INDEX_BYTES + len(index.relative) * _INDEX_ENTRY_BYTES
+            self._budget.used_index(segment, size, self)
+
+    def unload_if_idle(self, segment: Segment) -> bool:
+        """Drop the index of a sealed segment; False: it may be in use. The loop may call."""
+        if not self._lock.acquire(blocking=False):
+            return False
+        handle = self._handles.get(segment)
+        is_idle = handle is None or not handle.pins
+        if is_idle:
+            segment.index = None
+        self._lock.release()
+        return is_idle
 
     def may_keep_pin(self) -> bool:
         """Whether so few files are pinned that a clean one may stay so, for its next write."""
@@ -161,9 +188,16 @@ class HandleBudget:
     Idle files are closed here, the oldest first. Pinned ones are the writer's to bound: unsynced
     logs may hold half of the budget, and one round a quarter. Within the first eighth, logs keep
     their pins between rounds.
+
+    Indexes of sealed segments are dropped beyond `index_bytes_max`, the longest unused first.
     """
 
-    def __init__(self, open_max: int) -> None:
+    def __init__(self, open_max: int, index_bytes_max: int = INDEX_BYTES_MAX) -> None:
+        self._index_room = index_bytes_max
+        # An index that was dropped with its file counts until its turn comes.
+        self._indexes: OrderedDict[Segment, tuple[int, ref[HandleCache]]] = OrderedDict()
+        # The loop takes it, so it is never held during I/O, as `_lock` is.
+        self._index_lock = threading.Lock()
         self._open_max = open_max
         #: Logs that may be written to before they are synced.
         self.round_max = max(open_max // 4, 1)
@@ -186,6 +220,24 @@ class HandleBudget:
                 other, owner = oldest[0](), oldest[1]()
                 if other is not None and owner is not None and not owner.close_if_idle(other):
                     self._open.append(oldest)
+
+    def used_index(self, segment: Segment, size: int, cache: HandleCache) -> None:
+        """Count an index, and drop others beyond the budget."""
+        with self._index_lock:
+            indexes = self._indexes
+            if segment not in indexes:
+                indexes[segment] = size, ref(cache)
+                self._index_room -= size
+            indexes.move_to_end(segment)
+            for _ in range(len(indexes) - 1):
+                if self._index_room >= 0:
+                    return
+                oldest = next(iter(indexes))
+                owner = indexes[oldest][1]()
+                if owner is None or owner.unload_if_idle(oldest):
+                    self._index_room += indexes.pop(oldest)[0]
+                else:
+                    indexes.move_to_end(oldest)
 
     def is_tight(self) -> bool:
         """Whether every log that is written to has to be synced, whatever its `flush`."""
