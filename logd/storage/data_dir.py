@@ -357,13 +357,20 @@ class DataDirectory:
             self.files.unlink(join(QUARANTINE, name))
         return name
 
-    def delete_partition(self, key: LogKey) -> None:
-        """Delete a closed partition log for good. `unlink_deleted_log` or a start frees it."""
-        path = self.partition_path(key)
+    def delete_partition(self, key: LogKey) -> str | None:
+        """Delete a closed partition log for good; return where its files are, if it has any.
+
+        `unlink_deleted_log` or a start frees them.
+        """
+        path = target = self.partition_path(key)
         if not self.files.exists(path):
-            return
-        self.files.rename(path, path + _DELETE_SUFFIX)
+            return None
+        # An earlier log of this partition may still be being unlinked.
+        while self.files.exists(target):
+            target += _DELETE_SUFFIX
+        self.files.rename(path, target)
         self.files.sync_dir(PARTITIONS)
+        return target
 
     def quarantine_partition(self, key: LogKey, now_ms: int) -> None:
         """Move a closed partition log to quarantine, where it stays for a day."""
@@ -373,16 +380,17 @@ class DataDirectory:
             self.files.sync_dir(QUARANTINE)
             self.files.sync_dir(PARTITIONS)
 
-    def unlink_deleted_log(self, key: LogKey) -> None:
-        """Unlink the files of a deleted log, before another log of this key is deleted.
+    def unlink_deleted_log(self, path: str | None) -> None:
+        """Unlink the files that `delete_partition` has named.
 
         Any thread. It takes a time that grows with the log's size.
         """
-        remove_tree(self.files, self.partition_path(key) + _DELETE_SUFFIX)
+        if path is not None:
+            remove_tree(self.files, path)
 
     def _finish_deletions(self) -> None:
         for entry in self.files.list_dir(PARTITIONS):
-            name = entry.name.removesuffix(_DELETE_SUFFIX)
+            name = entry.name.replace(_DELETE_SUFFIX, "")
             if entry.is_dir and name != entry.name and parse_partition_name(name) is not None:
                 remove_tree(self.files, join(PARTITIONS, entry.name))
 

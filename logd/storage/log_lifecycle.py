@@ -82,17 +82,17 @@ def open_partition(
 
 def forget_partition(
     directory: DataDirectory, ledger: Ledger, key: LogKey, journal: Journal | None = None
-) -> None:
+) -> str | None:
     """Delete a closed partition log, and its end in the ledger first; durable on return.
 
     A ledger that speaks of a log that is gone would have the next start take it for damaged. Raises
-    OSError; for want of space nothing has changed. Call `DataDirectory.unlink_deleted_log` next.
+    OSError; for want of space nothing has changed. Returns as `DataDirectory.delete_partition`.
     """
     if journal is not None:
         journal.void(key)
     ledger.append({key: FORGOTTEN})
     ledger.sync()
-    directory.delete_partition(key)
+    return directory.delete_partition(key)
 
 
 def set_aside_unknown(

@@ -270,6 +270,7 @@ class PartitionLog(RunLog):
         self._sync.guarded(lambda: self._take_first(batch, header, append_ms))
 
     def _take_first(self, batch: bytes, header: BatchHeader, append_ms: int) -> None:
+        self._deletion.finish_renames()
         segment = begin_inside(self._context, self._segments.active, batch, header, append_ms)
         self._segments.reset((segment,))
         self.written_end = segment.next_offset
@@ -358,6 +359,7 @@ class PartitionLog(RunLog):
         self._write_snapshot()
         old.sealed, old.recent = True, ()
         old.write_sidecars(self._files, self._context.identity)
+        self._context.handles.count_index(old)
         self._writer.drop()
         self._segments.add(new)
         self._sync.names_changed()
@@ -394,6 +396,7 @@ class PartitionLog(RunLog):
 
         `limit_offset` is the high watermark; the rest is a `Moment`. The active segment is rolled
         when its turn comes; without room for another file it stays, and the others go.
+        One call deletes `EXPIRED_MAX` at most.
         """
         self._sync.check_usable()
         deleted = self.retention.expired(Moment(now_ms, brake, trusted_since_ms), limit_offset)
@@ -417,13 +420,13 @@ class PartitionLog(RunLog):
         doomed = self._segments.remove_oldest(count)
         self._version += 1
         self._sync.forget(doomed)
-        self._deletion.rename(doomed)
+        self._deletion.remove(doomed)
         self._snapshots.prune(first_base)
 
     def unlink_deleted(self, now_ms: int) -> int:
         """Unlink renamed segments `file_delete_delay_ms` after the first call that met them.
 
-        Returns how many were unlinked.
+        Returns how many were unlinked. It is one step: see `Deletion.unlink_due`.
         """
         return self._deletion.unlink_due(now_ms, self._config.file_delete_delay_ms)
 

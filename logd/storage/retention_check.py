@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import Protocol
+from typing import Final, Protocol
 
 from logd.storage.cleaner.control import CleaningControl
 from logd.storage.config import LogConfig
@@ -20,6 +20,9 @@ from logd.storage.retention import (
 )
 from logd.storage.segment_list import SegmentList
 from logd.storage.writing import roll_is_due
+
+#: Segments that expire in one step of the writer, which may have to read the digest of each.
+EXPIRED_MAX: Final = 256
 
 
 class RetainedLog(Protocol):
@@ -67,9 +70,11 @@ class RetentionCheck:
         return may_have_expired(self._segments.all, self._log.config, bounds, moment)
 
     def expired(self, moment: Moment, limit_offset: int) -> list[DeletedSegment]:
-        """The oldest segments that may go. OSError: a segment cannot be looked at."""
-        bounds = self._bounds(limit_offset)
-        return expired(self._context, self._segments.all, self._log.config, bounds, moment)
+        """The oldest segments that may go in one step. OSError: a segment cannot be looked at."""
+        segments, bounds = self._segments.all[: EXPIRED_MAX + 1], self._bounds(limit_offset)
+        if len(segments) > EXPIRED_MAX:
+            bounds = bounds._replace(needed_from=min(bounds.needed_from, segments[-1].base_offset))
+        return expired(self._context, segments, self._log.config, bounds, moment)
 
     def status(self, moment: Moment, limit_offset: int) -> RetentionStatus:
         """What may go, and when the next segment may. Raises as `expired`."""

@@ -66,6 +66,11 @@ class ClockNow(Protocol):
     def monotonic_ms(self) -> int: ...
 
 
+def _drop_error(done: asyncio.Future[T]) -> None:
+    if not done.cancelled():
+        done.exception()
+
+
 class DiskDriver:
     """Owns all writing to the logs of one data directory.
 
@@ -201,6 +206,14 @@ class DiskDriver:
         self.submit(QueuedCall(work, target, sync, future, apart=apart))
         return future
 
+    def call_long(
+        self, work: Callable[[], T], target: WrittenLog, *, sync: bool = False
+    ) -> asyncio.Future[T]:
+        """As `call` with `apart`, for work that no round may wait for."""
+        future: asyncio.Future[T] = self._loop.create_future()
+        self.submit(QueuedCall(work, target, sync, future, apart=True, is_long=True))
+        return future
+
     def between_rounds(
         self, work: Callable[[], T], target: WrittenLog, *, sync: bool = False
     ) -> asyncio.Future[T]:
@@ -233,7 +246,7 @@ class DiskDriver:
             # of many partitions would keep the writer waiting for one such sync after another.
             begun = self.call(lambda: begin_copied(target.log, batches), target, apart=True)
             # Its error is dropped, because the copy meets the same one and reports it.
-            begun.add_done_callback(lambda done: done.cancelled() or done.exception())
+            begun.add_done_callback(_drop_error)
         waits, size = target.sync_before_ack, len(batches)
         self.submit(
             QueuedCopy(
@@ -242,9 +255,13 @@ class DiskDriver:
         )
 
     def truncate(self, target: WrittenLog, offset: int) -> asyncio.Future[int]:
-        """Queue a cut to whole batches below `offset`; the future yields the new end, durable."""
+        """Queue a cut to whole batches below `offset`; the future yields the new end, durable.
 
-        def work() -> int:
+        The cut may unlink and read many segments, so it runs apart. Only the writer may change the
+        ledger and the journal, and does so first.
+        """
+
+        def prepare() -> None:
             view = target.log.view
             border = view.batch_border(offset)
             if any(one.overlaps(offset, offset + 1) for one in view.damage):
@@ -255,9 +272,18 @@ class DiskDriver:
             # the log shorter than the ledger says, and take that for damage.
             self._ledger.append({target.key: low})
             self._ledger.sync()
+            target.log.journaling.leave()
+
+        def cut() -> int:
+            prepared.result()
             return target.log.truncate(offset)
 
-        return self.call(work, target, sync=True)
+        # The log's earlier operations get a round of their own. In that of `prepare`, their sync
+        # would raise the ledger again before the cut.
+        self.call_long(lambda: None, target).add_done_callback(_drop_error)
+        prepared = self.call(prepare, target)
+        prepared.add_done_callback(_drop_error)
+        return self.call_long(cut, target, sync=True)
 
     def record_end(self, target: WrittenLog) -> asyncio.Future[None]:
         """Sync the log's durable end to the ledger, so that no recovery cuts the log below it."""

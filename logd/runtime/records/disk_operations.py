@@ -306,6 +306,8 @@ class QueuedCall:
     future: asyncio.Future[Any]
     #: It touches the log of `target` alone, and mostly waits for the disk.
     apart: bool = False
+    #: It runs apart even if that makes it wait for a round that touches its log.
+    is_long: bool = False
     result: Any = None
     count: ClassVar[int] = 0
     size: ClassVar[int] = 0

@@ -125,7 +125,7 @@ class DiskQueue:
             operation = queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None
-            if call is not None and None in touched:
+            if call is not None and (None in touched or (call.is_long and target in touched)):
                 break
             self._left(queue.popleft())
             if apart and target is None:

@@ -47,6 +47,7 @@ from logd.storage import (
     open_partition,
     set_aside_unknown,
 )
+from logd.storage.deletion import STEP_BYTES, STEP_SEGMENTS
 
 _logger = logging.getLogger("logd.partitions")
 
@@ -106,6 +107,7 @@ class Partitions:
             is_spare=self._is_spare,
             directory=directory,
             driver=driver,
+            disk=disk,
             needs=self.needs,
             clock=clock,
             steady=steady,
@@ -128,7 +130,8 @@ class Partitions:
         self._in_step_with = ClusterImage()
         #: `follow` has begun, and did not come to the end yet.
         self._unfinished = False
-        #: One log at a time, or a deleted topic would take all threads that sync.
+        #: One log at a time, or a deleted topic would fill a round and all threads that sync.
+        self._forgetting = asyncio.Lock()
         self._unlinking = asyncio.Lock()
 
     def take_part(
@@ -381,17 +384,33 @@ class Partitions:
 
     def restart(self, partition: Partition, offset: int) -> asyncio.Future[None]:
         """Forget everything of a copied partition, and go on empty at `offset`."""
-        return self._driver.call(partial(self._make_anew, partition, offset), partition, sync=True)
+        left: list[str] = []
 
-    def _make_anew(self, partition: Partition, offset: int) -> None:
-        """On the writer. A crash in between leaves an old log, or none: it is done again."""
+        def unlink_left(_made: object) -> None:
+            for path in left:
+                self._spawn(self._unlink(path), f"delete {partition.name}")
+
+        work = partial(self._make_anew, partition, offset, left)
+        made = self._driver.call(work, partition, sync=True)
+        made.add_done_callback(unlink_left)
+        return made
+
+    def _make_anew(self, partition: Partition, offset: int, left: list[str]) -> None:
+        """On the writer. A crash in between leaves an old log, or none: it is done again.
+
+        `left` gets the path of an old log that is too large to be unlinked here.
+        """
         is_kept = partition.must_report and partition.view.size_bytes > 0
         partition.log.close(clean=False)
         if is_kept:
             # It may hold the only copy of a range that is damaged on the leader.
             self._directory.quarantine_partition(partition.key, self._steady.wall_ms())
-        self._forget(partition.key)
-        self._directory.unlink_deleted_log(partition.key)
+        path, view = self._forget(partition.key), partition.view
+        is_large = view.segment_count > STEP_SEGMENTS or view.size_bytes > STEP_BYTES
+        if path is not None and (is_large or partition.log.retention.deletion.is_pending):
+            left.append(path)
+        else:
+            self._directory.unlink_deleted_log(path)
         partition.log = create_log(
             self._directory.files,
             self._directory.partition_path(partition.key),
@@ -403,18 +422,18 @@ class Partitions:
 
     async def _delete(self, key: LogKey) -> None:
         """Delete a closed log. Its files are unlinked beside the writer, which all logs share."""
-        await self._driver.call(partial(self._forget, key))
-        unlink = partial(self._directory.unlink_deleted_log, key)
-        async with self._unlinking:
-            try:
-                await self._disk.sync(unlink)
-            except OSError:
-                # The writer decides what an error of the disk means for the node.
-                await self._driver.call(unlink)
+        async with self._forgetting:
+            path = await self._driver.call(partial(self._forget, key))
+        await self._unlink(path)
 
-    def _forget(self, key: LogKey) -> None:
+    async def _unlink(self, path: str | None) -> None:
+        unlink = partial(self._directory.unlink_deleted_log, path)
+        async with self._unlinking:
+            await self.reclaimer.remove_directories(unlink)
+
+    def _forget(self, key: LogKey) -> str | None:
         """On the writer."""
-        forget_partition(self._directory, self._ledger, key, self._driver.journal)
+        return forget_partition(self._directory, self._ledger, key, self._driver.journal)
 
     def _flush_by_interval(self, partition: Partition) -> None:
         """Start the timer of a partition with flush=interval; it ends with this configuration."""

@@ -12,13 +12,13 @@ import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from logd_wire.errors import LogdError, StorageFullError
 from logd_wire.limits import MIB
 
 from logd.model.ids import TopicPartitionId
-from logd.runtime.ports import Clock
+from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import report_removed, retain
 from logd.runtime.records.partition import Partition
@@ -27,6 +27,9 @@ from logd.runtime.replicas.queue_needs import QueueNeeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import DataDirectory, LogKey, Moment
+from logd.storage.retention_check import EXPIRED_MAX
+
+T = TypeVar("T")
 
 _logger = logging.getLogger("logd.partitions")
 
@@ -43,7 +46,7 @@ class Reclaimer:
 
     `has_full_replica` says whether one of a partition's nodes is evicted for a full disk. Only the
     leader can move the start of the log for it. `is_spare` says whether a log in quarantine may go
-    early, and runs on the writer.
+    early, and runs on a thread of the disk.
     """
 
     def __init__(
@@ -54,6 +57,7 @@ class Reclaimer:
         is_spare: Callable[[LogKey], bool],
         directory: DataDirectory,
         driver: DiskDriver,
+        disk: Disk,
         needs: QueueNeeds,
         clock: Clock,
         steady: SteadyClock,
@@ -63,6 +67,8 @@ class Reclaimer:
         self._is_spare = is_spare
         self._directory = directory
         self._driver = driver
+        self._disk = disk
+        self._purging = asyncio.Lock()
         self._needs = needs
         self._clock = clock
         self._steady = steady
@@ -84,6 +90,14 @@ class Reclaimer:
         with suppress(TimeoutError):
             async with asyncio.timeout(delay_ms / 1000):
                 await self._full.wait()
+
+    async def remove_directories(self, work: Callable[[], T]) -> T:
+        """Unlink whole logs beside the writer, which all logs share. `work` may be repeated."""
+        try:
+            return await self._disk.sync(work)
+        except OSError:
+            # The writer decides what an error of the disk means for the node.
+            return await self._driver.call(work)
 
     async def run(self, check_interval_ms: int) -> None:
         """Runs until it is cancelled, which must come before the logs are closed."""
@@ -166,16 +180,18 @@ class Reclaimer:
                 # A topic that never syncs is synced now and then all the same: a start after a
                 # crash has to copy what lies beyond the ledger.
                 await self._driver.call(lambda: None, partition, sync=True)
-        await self._driver.call(partial(self._finish_retention, moment))
+        await self._driver.call(self._finish_retention)
+        if not moment.brake:
+            times = moment.now_ms, moment.trusted_since_ms
+            async with self._purging:
+                await self.remove_directories(partial(self._directory.purge_quarantine, *times))
 
-    def _finish_retention(self, moment: Moment) -> None:
+    def _finish_retention(self) -> None:
         """On the writer."""
         self._steady.save()
         if self._driver.journal is not None:
             # Else a quiet node would keep deleted records in it for ever.
             self._driver.journal.seal()
-        if not moment.brake:
-            self._directory.purge_quarantine(moment.now_ms, moment.trusted_since_ms)
 
     async def _tidy(self) -> None:
         now_ms = self._steady.wall_ms()
@@ -185,8 +201,12 @@ class Reclaimer:
                 await self._drop_purged(partition)
                 await self._retain(partition, self._steady.check())
             partition.is_purged = False
-            if partition.log.retention.deletion.is_due(now_ms) and self._is_open(partition):
-                await self._driver.call(partial(_unlink, partition, now_ms), partition)
+            await self._unlink_due(partition, now_ms)
+
+    async def _unlink_due(self, partition: Partition, now_ms: int) -> None:
+        """A step in each round of the writer, so that appends go on in between."""
+        while partition.log.retention.deletion.is_due(now_ms) and self._is_open(partition):
+            await self._driver.call(partial(_unlink, partition, now_ms), partition)
 
     async def _make_room(self) -> None:
         moment = self._steady.check()
@@ -203,19 +223,25 @@ class Reclaimer:
     async def empty_quarantine_while_full(self) -> None:
         purge = partial(self._directory.purge_oldest_in_quarantine, self._is_spare)
         while await self._is_full():
-            name = await self._driver.call(purge)
+            async with self._purging:
+                name = await self.remove_directories(purge)
             if name is None:
                 return
             _logger.warning("quarantine/%s is deleted early, because the disk is full", name)
 
     async def _retain(self, partition: Partition, moment: Moment) -> None:
         await self._needs.update_if_expired(partition, moment)
-        limit = partition.removal_limit
-        if self._is_open(partition) and partition.log.retention.is_due(moment, limit):
+        while self._is_open(partition):
+            limit = partition.removal_limit
+            if not partition.log.retention.is_due(moment, limit):
+                return
             removed = await self._driver.call(partial(retain, partition, moment, limit), partition)
             report_removed(partition.name, removed)
             if removed:
                 partition.start_moved()
+            await self._unlink_due(partition, moment.now_ms)
+            if len(removed) < EXPIRED_MAX:
+                return
 
     async def _drop_purged(self, partition: Partition) -> None:
         """Trim a purged queue to the first offset that it needs, ahead of its retention."""
@@ -244,7 +270,8 @@ def _should_roll(partition: Partition, room: int = 0) -> bool:
 
 def _unlink(partition: Partition, now_ms: int) -> None:
     """On the writer, with the log that the partition has by then."""
-    partition.log.unlink_deleted(now_ms)
+    if not partition.log.closed:
+        partition.log.unlink_deleted(now_ms)
 
 
 def _hurry(partition: Partition, now_ms: int, rolls: bool) -> None:

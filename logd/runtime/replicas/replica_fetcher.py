@@ -410,7 +410,7 @@ class _Copying:
                 self._later(made, lambda _: self.handle(Restarted(offset)))
             case TrimTo():
                 offset = effect.offset
-                trimmed = self._driver.call(lambda: partition.log.trim(offset), partition)
+                trimmed = self._driver.call_long(lambda: partition.log.trim(offset), partition)
                 trimmed.add_done_callback(self._trimmed)
             case RetryAt():
                 self._wake_at(effect.at_ms)

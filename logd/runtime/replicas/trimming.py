@@ -47,7 +47,7 @@ async def trim(partition: Partition, offset: int, driver: DiskDriver, clock: Clo
             "the next checkpoint (10 minutes at most)",
         )
     leader_epoch = partition.leader_epoch
-    await driver.call(partial(partition.log.trim, offset), partition)
+    await driver.call_long(partial(partition.log.trim, offset), partition)
     partition.start_moved()
     await _followed(partition, offset, leader_epoch, clock)
     return partition.view.start_offset

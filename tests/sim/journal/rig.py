@@ -276,8 +276,8 @@ class Rig:
         await self.driver.call(partial(target.log.close, clean=False), target, sync=True)
 
         def forget():
-            forget_partition(self.directory, self.ledger, key, self.journal)
-            self.directory.unlink_deleted_log(key)
+            path = forget_partition(self.directory, self.ledger, key, self.journal)
+            self.directory.unlink_deleted_log(path)
 
         await self.driver.call(forget)
         self.promises.gone |= values

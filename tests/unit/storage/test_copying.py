@@ -426,8 +426,7 @@ def test_a_log_that_is_being_forgotten_is_whole_or_gone_and_never_damaged(seed: 
         directory, ledger, path = _data_directory(files)
         crash_after(files, operations)
         try:
-            forget_partition(directory, ledger, KEY)
-            directory.unlink_deleted_log(KEY)
+            directory.unlink_deleted_log(forget_partition(directory, ledger, KEY))
             crashed = False
         except Crash:
             pass
