@@ -48,7 +48,7 @@ from logd.storage.sidecar import (
     version_of,
 )
 
-_MAGIC = b"logd-pr\0"
+SNAPSHOT_MAGIC = b"logd-pr\0"
 _ID = struct.Struct(">qhqB")
 _BATCH = struct.Struct(">iiqq")
 #: What stays of a full window when a batch is added.
@@ -305,7 +305,12 @@ def encode_snapshot(state: ProducerState, identity: int, offset: int) -> bytes:
     """Return the bytes of a snapshot file: all batches below `offset`."""
     version = VERSION if state.transactions.is_unused else TRANSACTIONS_VERSION
     return encode_sidecar(
-        _MAGIC, state.encode(), identity=identity, base_offset=offset, covered=0, version=version
+        SNAPSHOT_MAGIC,
+        state.encode(),
+        identity=identity,
+        base_offset=offset,
+        covered=0,
+        version=version,
     )
 
 
@@ -317,13 +322,16 @@ def load_snapshot(
         data = read_all(files, path)
     except OSError:
         return None
-    return _decoded(data, identity, offset, ids_max)
+    return parse_snapshot(data, identity, offset, ids_max)
 
 
-def _decoded(data: bytes, identity: int | None, offset: int, ids_max: int) -> ProducerState | None:
+def parse_snapshot(
+    data: bytes, identity: int | None, offset: int, ids_max: int
+) -> ProducerState | None:
+    """As `load_snapshot`, for the bytes of a file."""
     payload = decode_sidecar(
         data,
-        _MAGIC,
+        SNAPSHOT_MAGIC,
         identity=identity,
         base_offset=offset,
         covered=0,
@@ -338,5 +346,5 @@ def _decoded(data: bytes, identity: int | None, offset: int, ids_max: int) -> Pr
 
 def decode_snapshot(data: bytes, offset: int) -> list[dict[str, int]] | None:
     """Return the producer ids in a snapshot file's bytes; None: damaged."""
-    state = _decoded(data, None, offset, 1 << 30)
+    state = parse_snapshot(data, None, offset, 1 << 30)
     return None if state is None else state.rows()

@@ -16,6 +16,8 @@ from __future__ import annotations
 import struct
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Callable
+from functools import partial
 
 from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import CONTROL_BIT
@@ -24,13 +26,14 @@ from logd_wire.control import read_marker
 from logd_wire.runs import RunCounts
 
 from logd.storage.aborted import ABORTED_MAGIC, ABORTED_SUFFIX, AbortedIndex, payload_bytes
+from logd.storage.columns import pack_rows, unpack_rows
 from logd.storage.files import Files, join
 from logd.storage.sidecar import (
     TRANSACTIONS_VERSION,
     VERSION,
     decode_sidecar,
     encode_sidecar,
-    read_sidecar,
+    read_or_empty,
     write_sidecar,
 )
 from logd.storage.tail_cache import Recent
@@ -50,6 +53,12 @@ RELATIVE_OFFSET_MAX = (1 << 32) - 1
 _INDEX_MAGIC = b"logd-ix\0"
 _TIME_MAGIC = b"logd-tx\0"
 _DIGEST_MAGIC = b"logd-dg\0"
+SIDECAR_MAGICS = {
+    DIGEST_SUFFIX: _DIGEST_MAGIC,
+    INDEX_SUFFIX: _INDEX_MAGIC,
+    TIME_INDEX_SUFFIX: _TIME_MAGIC,
+    ABORTED_SUFFIX: ABORTED_MAGIC,
+}
 _INDEX_ENTRY = struct.Struct(">II")
 _TIME_ENTRY = struct.Struct(">qqI")
 _DIGEST = struct.Struct(">qIIIIIqqqI")
@@ -277,20 +286,32 @@ class Segment:
             version=TRANSACTIONS_VERSION if self.aborted else VERSION,
         )
 
+    def read_sidecar(self, files: Files, suffix: str) -> bytes:
+        """Return the bytes of a file beside this segment; none if it cannot be read."""
+        return read_or_empty(files, self.sidecar(suffix))
+
+    def _payload(
+        self, read: Callable[[str], bytes], suffix: str, identity: int | None
+    ) -> bytes | None:
+        return decode_sidecar(
+            read(suffix),
+            SIDECAR_MAGICS[suffix],
+            identity=identity,
+            base_offset=self.base_offset,
+            covered=self.size,
+            version_max=TRANSACTIONS_VERSION if suffix == DIGEST_SUFFIX else VERSION,
+        )
+
     def load_digest(self, files: Files, identity: int | None) -> bool:
         """Take the counters from the digest if there is one of exactly this segment.
 
         It counts only together with the aborted transactions that it speaks of.
         """
-        payload = read_sidecar(
-            files,
-            self.sidecar(DIGEST_SUFFIX),
-            _DIGEST_MAGIC,
-            identity=identity,
-            base_offset=self.base_offset,
-            covered=self.size,
-            version_max=TRANSACTIONS_VERSION,
-        )
+        return self.take_digest(partial(self.read_sidecar, files), identity)
+
+    def take_digest(self, read: Callable[[str], bytes], identity: int | None) -> bool:
+        """As `load_digest`; `read` returns the sidecar with a suffix."""
+        payload = self._payload(read, DIGEST_SUFFIX, identity)
         if payload is None or len(payload) < _DIGEST.size:
             return False
         *counters, epochs = _DIGEST.unpack_from(payload)
@@ -299,7 +320,7 @@ class Segment:
         size = _DIGEST.size + epochs * _EPOCH.size
         if len(payload) not in (size, size + _ABORTS.size):
             return False
-        if len(payload) > size and not self._load_aborted(files, identity, _aborts(payload)):
+        if len(payload) > size and not self._take_aborted(read, identity, _aborts(payload)):
             return False
         self.take_counters(
             dict(zip(_COUNTERS, counters, strict=True)),
@@ -307,15 +328,8 @@ class Segment:
         )
         return True
 
-    def _load_aborted(self, files: Files, identity: int | None, count: int) -> bool:
-        payload = read_sidecar(
-            files,
-            self.sidecar(ABORTED_SUFFIX),
-            ABORTED_MAGIC,
-            identity=identity,
-            base_offset=self.base_offset,
-            covered=self.size,
-        )
+    def _take_aborted(self, read: Callable[[str], bytes], identity: int | None, count: int) -> bool:
+        payload = self._payload(read, ABORTED_SUFFIX, identity)
         if payload is None or len(payload) != payload_bytes(count):
             return False
         self.aborted = AbortedIndex(payload)
@@ -323,31 +337,19 @@ class Segment:
 
     def load_index(self, files: Files, identity: int | None) -> bool:
         """Take the index from its two files if both speak of exactly this segment."""
-        payloads = [
-            read_sidecar(
-                files,
-                self.sidecar(suffix),
-                magic,
-                identity=identity,
-                base_offset=self.base_offset,
-                covered=self.size,
-            )
-            for suffix, magic in (
-                (INDEX_SUFFIX, _INDEX_MAGIC),
-                (TIME_INDEX_SUFFIX, _TIME_MAGIC),
-            )
-        ]
-        if payloads[0] is None or payloads[1] is None:
+        return self.take_index(partial(self.read_sidecar, files), identity)
+
+    def take_index(self, read: Callable[[str], bytes], identity: int | None) -> bool:
+        """As `load_index`; `read` returns the sidecar with a suffix."""
+        offsets = self._payload(read, INDEX_SUFFIX, identity)
+        times = self._payload(read, TIME_INDEX_SUFFIX, identity)
+        if offsets is None or times is None:
             return False
         index = SegmentIndex()
-        offsets = list(_INDEX_ENTRY.iter_unpack(payloads[0]))
-        times = list(_TIME_ENTRY.iter_unpack(payloads[1]))
-        if [relative for relative, _ in offsets] != [relative for _, _, relative in times]:
+        index.relative, index.positions = unpack_rows(offsets, "II")
+        index.timestamps, index.append_times, relative = unpack_rows(times, "qqI")
+        if relative != index.relative:
             return False
-        index.relative.extend([relative for relative, _ in offsets])
-        index.positions.extend([position for _, position in offsets])
-        index.timestamps.extend([timestamp for timestamp, _, _ in times])
-        index.append_times.extend([append_ms for _, append_ms, _ in times])
         self.indexed_position = index.positions[-1] if offsets else 0
         self.index = index
         return True
@@ -373,20 +375,13 @@ class Segment:
         index = self.index
         if index is None:
             return made
-        entries = zip(
-            index.relative, index.positions, index.timestamps, index.append_times, strict=True
-        )
-        offsets, times = [], []
-        for relative, position, timestamp, append_ms in entries:
-            offsets.append(_INDEX_ENTRY.pack(relative, position))
-            times.append(_TIME_ENTRY.pack(timestamp, append_ms, relative))
-        for suffix, magic, parts in (
-            (INDEX_SUFFIX, _INDEX_MAGIC, offsets),
-            (TIME_INDEX_SUFFIX, _TIME_MAGIC, times),
+        for suffix, columns in (
+            (INDEX_SUFFIX, (index.relative, index.positions)),
+            (TIME_INDEX_SUFFIX, (index.timestamps, index.append_times, index.relative)),
         ):
             data = encode_sidecar(
-                magic,
-                b"".join(parts),
+                SIDECAR_MAGICS[suffix],
+                pack_rows(*columns),
                 identity=identity,
                 base_offset=self.base_offset,
                 covered=self.size,
@@ -429,7 +424,14 @@ def _aborts(digest: bytes) -> int:
 
 def remove_segment_files(files: Files, segment: Segment) -> None:
     """Unlink a segment's batches and whatever lies beside them."""
-    for path in (segment.path, *(segment.sidecar(suffix) for suffix in SIDECAR_SUFFIXES)):
+    if files.exists(segment.path):
+        files.unlink(segment.path)
+    remove_sidecars(files, segment)
+
+
+def remove_sidecars(files: Files, segment: Segment) -> None:
+    """Unlink a segment's sidecars, which would verify for other bytes of the same length too."""
+    for path in map(segment.sidecar, SIDECAR_SUFFIXES):
         if files.exists(path):
             files.unlink(path)
 

@@ -79,6 +79,34 @@ def version_of(data: bytes) -> int:
     return int(_FRAME.unpack_from(data)[1])
 
 
+def covered_by(data: bytes) -> int:
+    """Return the size of the segment that an unverified file claims to describe; 0: it is cut."""
+    return int(_FRAME.unpack_from(data)[5]) if len(data) >= FRAME_BYTES else 0
+
+
+def base_offset_of(data: bytes) -> int:
+    """As `covered_by`, for the base offset."""
+    return int(_FRAME.unpack_from(data)[4]) if len(data) >= FRAME_BYTES else 0
+
+
+def split_frames(data: bytes) -> dict[bytes, bytes]:
+    """Return the unverified files that were joined into `data`, by their magics."""
+    frames, at = {}, 0
+    while at + FRAME_BYTES <= len(data):
+        magic, *_, size = _FRAME.unpack_from(data, at)
+        frames[magic] = data[at : at + FRAME_BYTES + size]
+        at += FRAME_BYTES + size
+    return frames
+
+
+def read_or_empty(files: Files, path: str) -> bytes:
+    """Return the bytes of a file that can be rebuilt; none if it is missing or cannot be read."""
+    try:
+        return read_all(files, path)
+    except OSError:
+        return b""
+
+
 def read_sidecar(
     files: Files,
     path: str,
@@ -90,12 +118,8 @@ def read_sidecar(
     version_max: int = VERSION,
 ) -> bytes | None:
     """`decode_sidecar` of a file; None where there is no such file or it cannot be read."""
-    try:
-        data = read_all(files, path)
-    except OSError:
-        return None
     return decode_sidecar(
-        data,
+        read_or_empty(files, path),
         magic,
         identity=identity,
         base_offset=base_offset,
