@@ -1,4 +1,4 @@
-"""The settings of the background work on a node's logs: the cleaner and the scrubber."""
+"""The settings of the background work on a node's logs: cleaner, recovery points and scrubber."""
 
 from __future__ import annotations
 
@@ -48,6 +48,27 @@ MAINTENANCE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             "32MiB",
             "Bytes that compaction may read and write in a second; -1: no limit.",
             minimum=-1,
+        ),
+    ),
+    (
+        "recovery_point.backlog_bytes",
+        Setting(
+            "recovery_point.backlog_bytes",
+            Kind.SIZE,
+            "16MiB",
+            "Logs get new recovery points once a start after a crash would scan this much in all "
+            "of them. Each batch counts 1 KiB more than its size.",
+            minimum=0,
+        ),
+    ),
+    (
+        "recovery_point.interval_ms",
+        Setting(
+            "recovery_point.interval_ms",
+            Kind.DURATION,
+            "5s",
+            "How long the node waits before it looks again for logs that need a recovery point.",
+            minimum=10,
         ),
     ),
     (

@@ -90,6 +90,14 @@ class LogSection:
 
 
 @dataclass(frozen=True, slots=True)
+class RecoveryPointSection:
+    """How much a start after a crash may have to scan."""
+
+    backlog_bytes: int
+    interval_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class ScrubSection:
     """The background check of all stored batches. `bytes_per_second` 0: there is none."""
 
@@ -167,6 +175,7 @@ class NodeConfig:
     replication: ReplicationSection
     log: LogSection
     cleaner: CleanerSection
+    recovery_point: RecoveryPointSection
     scrub: ScrubSection
     topics: TopicsSection
     topic_defaults: Mapping[str, str]
@@ -329,6 +338,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
         replication=ReplicationSection(**sections["replication"]),
         log=LogSection(**sections["log"]),
         cleaner=CleanerSection(**sections["cleaner"]),
+        recovery_point=RecoveryPointSection(**sections["recovery_point"]),
         scrub=ScrubSection(**sections["scrub"]),
         topics=TopicsSection(**sections["topics"]),
         topic_defaults=MappingProxyType(_topic_defaults(given)),

@@ -50,6 +50,7 @@ from logd.runtime.replicas.cleaner import Cleaner, InlineCleaning
 from logd.runtime.replicas.damage_reports import DamageReports
 from logd.runtime.replicas.isr_proposals import IsrProposals
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.recovery_points import RecoveryPoints
 from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetcher
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
@@ -114,6 +115,10 @@ class Node:
         self._partitions.start()
         check_ms = self.config.log.retention_check_interval_ms
         self._retention = self._spawn(self._partitions.reclaimer.run(check_ms), "retention")
+        points = RecoveryPoints(
+            self._partitions.all, self._driver, self._ledger, ports.disk, ports.clock
+        )
+        self._points = self._spawn(points.run(self.config.recovery_point), "recovery points")
         self._cleaner.start(self._spawn)
         self._spawn(self._scrubber.run(), "scrubber")
         self._groups.start()
@@ -465,9 +470,10 @@ class Node:
         self.broker.begin_stop()
         self._queues.stop()
         await self._cleaner.stop()
-        # It would find logs closed, and take that for a failure.
-        self._retention.cancel()
-        await ended(self._retention)
+        # They would find logs closed, and take that for a failure.
+        for task in (self._retention, self._points):
+            task.cancel()
+            await ended(task)
         in_order = self.failure is None and await self._finish()
         self.peers.leave()  # It may not have come so far.
         self.broker.messages.stop()

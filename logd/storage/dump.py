@@ -20,10 +20,17 @@ from logd.storage.epochs import FILE_NAME as EPOCHS_FILE
 from logd.storage.epochs import decode_epochs
 from logd.storage.files import read_all
 from logd.storage.journal_format import JournalName, parse_journal_name, read_frames
-from logd.storage.layout import COPY_SUFFIX, DELETED_SUFFIX, SNAPSHOT_SUFFIX, offset_in_name
+from logd.storage.layout import (
+    COPY_SUFFIX,
+    DELETED_SUFFIX,
+    RECOVERY_POINT,
+    SNAPSHOT_SUFFIX,
+    offset_in_name,
+)
 from logd.storage.ledger import Ledger, partition_label
 from logd.storage.producers import decode_snapshot
 from logd.storage.real_files import RealFiles
+from logd.storage.recovery_point import point_parts
 from logd.storage.segment import (
     DIGEST_SUFFIX,
     INDEX_SUFFIX,
@@ -33,6 +40,7 @@ from logd.storage.segment import (
     decode_index,
     decode_time_index,
 )
+from logd.storage.sidecar import base_offset_of
 from logd.storage.walk import Walker
 
 
@@ -59,6 +67,8 @@ def dump_file(path: str | Path, *, verify: bool = False) -> Iterator[DumpEntry]:
             f"{target} is not a file", hint="name a .log, .index, .journal or ledger file"
         )
     name = target.name
+    if name == RECOVERY_POINT:
+        return _recovery_point(target)
     for suffix in (DELETED_SUFFIX, COPY_SUFFIX):
         name = name.removesuffix(suffix)
     if name.endswith(LOG_SUFFIX):
@@ -201,6 +211,17 @@ def _sidecar(path: Path, name: str) -> Iterator[DumpEntry]:
             hint="it is made anew from the segment when the node needs it",
         )
     return iter(entries)
+
+
+def _recovery_point(path: Path) -> Iterator[DumpEntry]:
+    """Its digest, which says how far it reaches."""
+    digest = point_parts(read_all(RealFiles(path.parent), path.name))[DIGEST_SUFFIX]
+    if (rows := decode_digest(digest, base_offset_of(digest))) is None:
+        raise ConfigError(
+            f"{path} is damaged: it does not verify",
+            hint="nothing is lost: a start after a crash scans the last segment instead",
+        )
+    return iter(_entries(_KINDS[DIGEST_SUFFIX], rows))
 
 
 def _epochs(data: bytes) -> list[DumpEntry] | None:

@@ -12,6 +12,8 @@ SNAPSHOT_SUFFIX = ".producers"
 DELETED_SUFFIX = ".deleted"
 #: A copy that has not yet taken the place of a segment.
 COPY_SUFFIX = ".copy"
+#: Its suffix makes releases remove it that would not keep it true.
+RECOVERY_POINT = "recovery-point" + COPY_SUFFIX
 TEMPORARY_SUFFIX = ".tmp"
 #: What a pass of the cleaner has written and nobody uses yet.
 CLEANED_SUFFIX = ".cleaned"
@@ -50,6 +52,8 @@ def read_layout(entries: list[Entry]) -> Layout:
     """Sort the names of a partition directory; what is not ours is passed over."""
     layout = Layout()
     for entry in entries:
+        if entry.name == RECOVERY_POINT:
+            continue
         base = offset_in_name(entry.name, LOG_SUFFIX)
         snapshot = offset_in_name(entry.name, SNAPSHOT_SUFFIX)
         if base is not None:

@@ -38,6 +38,7 @@ from logd.storage.producers import KnownProducer, ProducerState
 from logd.storage.reader import LogView
 from logd.storage.rebuilding import SegmentRebuild
 from logd.storage.recovery import Recovered, Recovery, RecoveryReport
+from logd.storage.recovery_point import PointDraft, PointFile, remove_point
 from logd.storage.retention import DeletedSegment, Moment
 from logd.storage.retention_check import RetentionCheck
 from logd.storage.runs import RunLog
@@ -74,6 +75,7 @@ class PartitionLog(RunLog):
         self._sync = SyncState(context)
         self._writer = BatchWriter(context, self._sync)
         self.journaling = Journaling(context, self._sync)
+        self.point = PointFile(context, self._segments, self._sync, found.backlog)
         self.cleaning = CleaningControl(context, self._deletion, self._sync, self)
         self.retention = RetentionCheck(context, self._segments, self._deletion, self)
         self._publish_context()
@@ -359,6 +361,7 @@ class PartitionLog(RunLog):
         self._write_snapshot()
         old.sealed, old.recent = True, ()
         old.write_sidecars(self._files, self._context.identity)
+        remove_point(self._files, self._context.directory)
         self._context.handles.count_index(old)
         self._writer.drop()
         self._segments.add(new)
@@ -371,6 +374,10 @@ class PartitionLog(RunLog):
             # The repair replays from the last snapshot that is complete.
             return
         self._snapshots.write(self._producers, self.written_end, self._segments.all[0].base_offset)
+
+    def draft_point(self, room: int) -> PointDraft | None:
+        """Begin a recovery point of at most `room` bytes, for `point.install`. Raises OSError."""
+        return self.point.draft(self._producers, room)
 
     def trim(self, offset: int) -> None:
         """Let the log start at `offset`; durable on return. Whole segments below are deleted.
@@ -539,9 +546,10 @@ class PartitionLog(RunLog):
             self._sync.guarded(self._restore_files)
         self._begin_generation()
         self._sync.guarded(lambda: self.cleaning.lower(active_base(self._segments.all, offset)))
+        snapshots, ids_max = self._snapshots.offsets, self._config.producer_ids_max
         with self._sync.irrevocably():
-            segments = cut_segments(
-                self._context, self._segments.all, self._snapshots.offsets, offset
+            segments, producers = cut_segments(
+                self._context, self._segments.all, snapshots, offset, ids_max
             )
         self._segments.reset(segments)
         self.written_end = max(self._segments.active.next_offset, self.start_offset)
@@ -550,7 +558,10 @@ class PartitionLog(RunLog):
         self._context.damage = self._context.damage.below(self.written_end)
         self._publish_context()
         self._version += 1
-        self._replay_producers()
+        if producers is None:
+            self._replay_producers()
+        else:
+            self._take_producers(producers)
         # There may be no room for that: the next append does it then.
         self._forget_empty_epochs()
         if self._segments.active.next_offset < self.written_end:

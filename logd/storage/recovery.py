@@ -46,6 +46,9 @@ written. Entries that begin behind the recovered end had no batch that survived;
 **Create.** The directory, `log-start`, `leader-epochs` and the first segment are made, then
 synced, before the log is used. A crash leaves any selection of them; opening adds what is missing.
 
+**Recovery point.** The segment that holds E is scanned from its newest point at or below E, which
+`recovery_point` describes. Bytes before the point are verified when they are read or scrubbed.
+
 **Clean stop.** With the node's clean-stop marker, the digest of the last segment and a snapshot at
 its end stand for a walk; if either does not verify, or the ledger is ahead, the stop is treated as
 unclean. Where the snapshot says that the log holds a marker, the same goes for the digests of all
@@ -54,10 +57,9 @@ segments: a read needs their aborted transactions at once.
 
 from __future__ import annotations
 
+from bisect import insort
 from dataclasses import dataclass, field
 from typing import NamedTuple
-
-from logd_wire.control import is_marker
 
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.cleaner.swap import finish_swaps
@@ -67,12 +69,15 @@ from logd.storage.epochs import LeaderEpochs, epochs_from, load_epochs, store_ep
 from logd.storage.files import join
 from logd.storage.layout import LOG_START, Layout, read_layout, snapshot_path
 from logd.storage.log_context import LogContext, take_counters
-from logd.storage.producers import ProducerState, load_snapshot
+from logd.storage.producers import ProducerState, encode_snapshot, load_snapshot
+from logd.storage.recovery_point import remove_point, resume, scan_cost
+from logd.storage.scan import Scan
 from logd.storage.segment import Segment, SegmentIndex, remove_segment_files
+from logd.storage.sidecar import write_sidecar
 from logd.storage.snapshots import load_for_replay
 from logd.storage.tail import Tail, TailBegin, find_tail, install_tail
 from logd.storage.truncation import drop_snapshots
-from logd.storage.walk import Found, Walker
+from logd.storage.walk import Walker
 
 
 @dataclass(slots=True)
@@ -81,6 +86,8 @@ class RecoveryReport:
 
     clean: bool = False
     scanned_bytes: int = 0
+    #: What a recovery point has spared the scan.
+    skipped_bytes: int = 0
     cut_bytes: int = 0
     copied_bytes: int = 0
     damage: tuple[Damage, ...] = ()
@@ -100,6 +107,8 @@ class Recovered:
     report: RecoveryReport
     removed: list[str] = field(default_factory=list)
     rebuilt: list[str] = field(default_factory=list)
+    #: The cost of the batches that another crash would have scanned again.
+    backlog: int = 0
 
 
 class _Walked(NamedTuple):
@@ -119,8 +128,7 @@ class Recovery:
         self._files = context.files
         self._directory = context.directory
         self._epochs_known = True
-        self._producers = ProducerState(config.producer_ids_max)
-        self._replayed_from = 0
+        self._scan = Scan(context, ProducerState(config.producer_ids_max), 0, context.opened_ms)
 
     def run(self, *, durable_end: int | None, clean: bool) -> Recovered:
         """Bring the directory in order and return the log. Raises OSError."""
@@ -128,7 +136,7 @@ class Recovery:
         log_start = OffsetCheckpoint(self._files, join(self._directory, LOG_START))
         found = Recovered(
             [],
-            self._producers,
+            self._scan.producers,
             sorted(layout.snapshots),
             layout.deleted,
             log_start,
@@ -141,9 +149,8 @@ class Recovery:
         self._load_start(found, layout, clean=clean)
         self._load_epochs(found)
         start = log_start.offset or 0
-        ledger_end = max(start, durable_end or 0)
         if not (clean and self._open_clean(found, layout, start, durable_end)):
-            self._open_unclean(found, layout, start, ledger_end)
+            self._open_unclean(found, layout, start, durable_end or 0)
         self._drop_from_behind(found)
         found.report.damage = self._context.damage.ranges
         found.report.removed = tuple(found.removed)
@@ -241,21 +248,28 @@ class Recovery:
 
     # -- after anything else ---------------------------------------------------------------
 
-    def _open_unclean(self, found: Recovered, layout: Layout, start: int, ledger_end: int) -> None:
+    def _open_unclean(self, found: Recovered, layout: Layout, start: int, durable_end: int) -> None:
+        ledger_end = max(start, durable_end)
         below = [base for base in _live_bases(layout, start) if base < ledger_end]
         first = below[0] if below else ledger_end
         if first > start:
             self._context.damage.add(
                 Damage(start, first, start, 0, "the files of these offsets are missing")
             )
-        self._choose_snapshot(found, first, below[-1] if below else ledger_end)
-        self._producers.is_incomplete = first > max(start, self._replayed_from)
         sealed = self._known_segments(layout, below)
+        counted = self._resume(found, sealed, durable_end)
+        if counted is None:
+            self._choose_snapshot(found, first, below[-1] if below else ledger_end)
+        found.producers = self._scan.producers
+        found.producers.is_incomplete = first > max(start, self._scan.replay_from)
         if sealed:
             sealed[-1].next_offset = ledger_end
         for segment in sealed[:-1]:
             self._check_sealed(found, segment)
-        last = self._walk_last(found, sealed[-1]) if sealed else None
+        last = self._walk_last(found, sealed[-1], counted) if sealed else None
+        snapshot = b""
+        if last is not None and last.end_position < sealed[-1].size:
+            snapshot = self._encode_producers(last.segment.next_offset)
         tail = find_tail(
             self._context.files,
             self._directory,
@@ -266,7 +280,7 @@ class Recovery:
                 last.end_position if last else 0,
             ),
             epochs=self._context.epochs if self._epochs_known else None,
-            on_batch=self._count_tail,
+            count=self._scan.count,
         )
         found.report.scanned_bytes += tail.size
         if not self._epochs_known:
@@ -274,6 +288,36 @@ class Recovery:
             self._collect_epochs([*sealed[:-1], *ends, *(file.segment for file in tail.files)])
         self._settle(found, layout, sealed[:-1], last, tail)
         self._remove_below_start(found, layout, below or [start])
+        found.backlog += sum(scan_cost(file.segment) for file in tail.files)
+        if last is not None and last.segment.sealed:
+            # As after a roll: the next start need not replay the segment that the tail has left.
+            self._store_snapshot(found, last.segment.next_offset, snapshot)
+            remove_point(self._files, self._directory)
+
+    def _resume(self, found: Recovered, below: list[Segment], durable_end: int) -> Segment | None:
+        """Let the scan begin at a recovery point; return the last segment up to there."""
+        if not below:
+            remove_point(self._files, self._directory)
+            return None
+        end = durable_end if self._epochs_known else 0
+        point = resume(self._context, below[-1], end, self._config.producer_ids_max)
+        if point is None:
+            return None
+        self._scan.producers, self._scan.replay_from = point.producers, point.segment.next_offset
+        found.report.skipped_bytes = point.segment.size
+        found.backlog -= scan_cost(point.segment)
+        return point.segment
+
+    def _encode_producers(self, offset: int) -> bytes:
+        state = self._scan.producers
+        return (
+            b"" if state.is_incomplete else encode_snapshot(state, self._context.identity, offset)
+        )
+
+    def _store_snapshot(self, found: Recovered, offset: int, snapshot: bytes) -> None:
+        if snapshot and offset not in found.snapshots:
+            write_sidecar(self._files, snapshot_path(self._directory, offset), snapshot)
+            insort(found.snapshots, offset)
 
     def _choose_snapshot(self, found: Recovered, first: int, last: int) -> None:
         """Take the newest snapshot that the walk to come can continue.
@@ -285,17 +329,15 @@ class Recovery:
             if first <= offset <= last:
                 state = load_for_replay(self._context, offset, self._config.producer_ids_max)
                 if state is not None:
-                    self._producers = state
-                    self._replayed_from = offset
+                    self._scan.producers, self._scan.replay_from = state, offset
                     break
-        found.producers = self._producers
 
     def _check_sealed(self, found: Recovered, segment: Segment) -> None:
         """Believe a digest, or walk: also where producer state or epochs must be collected."""
         known = segment.load_digest(self._files, self._context.identity)
-        if known and segment.next_offset <= self._replayed_from:
+        if known and segment.next_offset <= self._scan.replay_from:
             return
-        walked = self._walk(found, segment)
+        walked = self._walk(found, segment, None)
         if known:
             return
         take_counters(segment, walked.segment)
@@ -305,9 +347,9 @@ class Recovery:
             segment.write_sidecars(self._files, self._context.identity)
         segment.index = None
 
-    def _walk_last(self, found: Recovered, segment: Segment) -> _Walked:
+    def _walk_last(self, found: Recovered, segment: Segment, counted: Segment | None) -> _Walked:
         """Walk the segment that holds the end of the ledger; counters of what lies below it."""
-        walked = self._walk(found, segment)
+        walked = self._walk(found, segment, counted)
         if walked.damaged:
             # What is appended from now on must not lie behind bytes that cannot be believed.
             walked.segment.sealed = True
@@ -315,48 +357,26 @@ class Recovery:
             walked.segment.next_offset = segment.next_offset
         return walked
 
-    def _walk(self, found: Recovered, segment: Segment) -> _Walked:
-        fresh = Segment(segment.directory, segment.base_offset)
-        fresh.index = SegmentIndex()
-        damaged = False
+    def _walk(self, found: Recovered, segment: Segment, counted: Segment | None) -> _Walked:
+        """Count the batches of a segment, behind those that `counted` has."""
+        if counted is None:
+            counted = Segment(segment.directory, segment.base_offset)
+            counted.index = SegmentIndex()
         with Walker.over(
             self._files,
             segment.path,
             segment_base=segment.base_offset,
+            position=counted.size,
             end_position=segment.size,
-            expected=segment.base_offset,
+            expected=counted.next_offset,
             epochs=self._context.epochs if self._epochs_known else None,
             bound=segment.next_offset,
             resync=True,
         ) as walker:
-            for item in walker:
-                if isinstance(item, Damage):
-                    damaged = True
-                    self._context.damage.add(item)
-                    if item.end_offset > self._replayed_from:
-                        # Whose batches they were is unknown: see `_choose_snapshot`.
-                        self._producers.clear()
-                else:
-                    fresh.add_found(item, self._context.opened_ms, self._context.index_interval)
-                    self._replay(item)
+            damage = self._scan.count(walker, counted)
         found.report.scanned_bytes += walker.bytes_read
-        return _Walked(fresh, damaged, walker.position)
-
-    def _count_tail(self, segment: Segment, item: Found) -> None:
-        segment.add_found(item, self._context.opened_ms, self._context.index_interval)
-        self._replay(item)
-
-    def _replay(self, found: Found) -> None:
-        header = found.header
-        if (
-            header.producer_id >= 0
-            and header.base_sequence >= 0
-            and header.base_offset >= self._replayed_from
-            and (self._config.producer_ids_max > 0 or header.is_transactional)
-        ):
-            self._producers.record(header, header.base_offset, self._context.opened_ms)
-        elif is_marker(header) and header.base_offset >= self._replayed_from:
-            self._producers.record_marker(header, header.base_offset, self._context.opened_ms)
+        found.backlog += scan_cost(counted)
+        return _Walked(counted, damage is not None, walker.position)
 
     def _collect_epochs(self, segments: list[Segment]) -> None:
         self._context.epochs = epochs_from(
@@ -392,6 +412,7 @@ class Recovery:
             if not segment.sealed:
                 segment.sealed = True
                 segment.write_sidecars(self._files, self._context.identity)
+                segment.index = None
         found.segments = segments
 
     def _drop_from_behind(self, found: Recovered) -> None:

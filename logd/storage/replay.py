@@ -21,6 +21,7 @@ from logd.storage.files import Files, is_no_space, join, pwrite_all, read_all
 from logd.storage.journal import delete_journal
 from logd.storage.journal_format import JOURNAL, JournalName, parse_journal_name, read_frames
 from logd.storage.ledger import Ledger, LogKey
+from logd.storage.recovery_point import remove_point
 from logd.storage.segment import Segment
 
 
@@ -129,6 +130,10 @@ class Replay:
 
     def finish(self, directory: DataDirectory, ledger: Ledger) -> None:
         """Every log is restored: tell the ledger, and delete the journal. Raises OSError."""
+        if self.damage:
+            # Any log may lack bytes below its point, and only a scan tells which.
+            for path in directory.partitions().values():
+                remove_point(self._files, path)
         if ends := self.raised_ends(ledger.ends):
             try:
                 ledger.append(ends)

@@ -11,19 +11,18 @@ from typing import NamedTuple
 
 from logd_wire.errors import StorageFullError
 
-from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs
 from logd.storage.files import Files, is_no_space, join, pwrite_all
 from logd.storage.layout import COPY_SUFFIX, Layout
 from logd.storage.segment import (
     LOG_SUFFIX,
-    SIDECAR_SUFFIXES,
     Segment,
     SegmentIndex,
     remove_segment_files,
+    remove_sidecars,
     segment_name,
 )
-from logd.storage.walk import Found, Walker
+from logd.storage.walk import Walker
 
 _COPY_BYTES = 4 << 20
 
@@ -69,19 +68,18 @@ def find_tail(
     *,
     begin: TailBegin,
     epochs: LeaderEpochs | None,
-    on_batch: Callable[[Segment, Found], None],
+    count: Callable[[Walker, Segment], object],
 ) -> Tail:
     """Follow valid batches from `begin` on, from file to file, up to the first that does not fit.
 
-    `on_batch` counts each into its new segment.
+    `count` adds those of each file to its new segment.
     """
     tail = Tail(begin)
     source, position = begin.segment_base, begin.position
     if begin.offset in layout.segments and begin.offset != source:
         source, position = begin.offset, 0
     expected = begin.offset
-    while source >= 0:
-        size = layout.segments[source]
+    while source >= 0 and position < (size := layout.segments[source]):
         segment = Segment(directory, expected)
         segment.index = SegmentIndex()
         with Walker.over(
@@ -93,9 +91,7 @@ def find_tail(
             expected=expected,
             epochs=epochs,
         ) as walker:
-            for item in walker:
-                assert not isinstance(item, Damage), "this walk ends at damage"
-                on_batch(segment, item._replace(position=item.position - position))
+            count(walker, segment)
         if segment.batches:
             tail.files.append(TailFile(source, position, segment))
         expected = walker.expected
@@ -131,18 +127,16 @@ def install_tail(
     for piece in tail.files:
         path = join(directory, segment_name(piece.segment.base_offset))
         files.rename(path + LOG_SUFFIX + COPY_SUFFIX, path + LOG_SUFFIX)
-        _remove_sidecars(files, piece.segment)
+        remove_sidecars(files, piece.segment)
     if tail.files:
         files.sync_dir(directory)
-    if last is not None:
-        _remove_sidecars(files, last)
-        if cut_at is not None and layout.segments[last.base_offset] > cut_at:
-            file = files.open(last.path)
-            try:
-                file.truncate(cut_at)
-                file.sync()
-            finally:
-                file.close()
+    if last is not None and cut_at is not None and layout.segments[last.base_offset] > cut_at:
+        file = files.open(last.path)
+        try:
+            file.truncate(cut_at)
+            file.sync()
+        finally:
+            file.close()
     removed = []
     kept = {piece.segment.base_offset for piece in tail.files}
     for base in sorted(layout.segments, reverse=True):
@@ -153,14 +147,6 @@ def install_tail(
     if tail.files or removed or last is not None:
         files.sync_dir(directory)
     return removed
-
-
-def _remove_sidecars(files: Files, segment: Segment) -> None:
-    """Remove sidecars: one of other bytes with the same length would be believed later."""
-    for suffix in SIDECAR_SUFFIXES:
-        path = segment.sidecar(suffix)
-        if files.exists(path):
-            files.unlink(path)
 
 
 def _no_room(directory: str, piece: TailFile) -> StorageFullError:

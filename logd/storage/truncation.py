@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from logd_wire.control import is_marker
-
 from logd.storage.damage import Damage
 from logd.storage.files import pwrite_all
 from logd.storage.holes import hole_batch
 from logd.storage.layout import snapshot_path
 from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState
+from logd.storage.recovery_point import RecoveryPoint, resume
+from logd.storage.scan import Scan
 from logd.storage.segment import (
-    SIDECAR_SUFFIXES,
     Segment,
     SegmentIndex,
     remove_segment_files,
 )
 from logd.storage.snapshots import load_for_replay
-from logd.storage.walk import Walker
+from logd.storage.walk import OFFSET_MAX, Walker
 
 
 def _kept(segments: Sequence[Segment], offset: int) -> list[Segment]:
@@ -35,10 +34,15 @@ def active_base(segments: Sequence[Segment], offset: int) -> int:
 
 
 def cut_segments(
-    context: LogContext, segments: Sequence[Segment], snapshots: list[int], offset: int
-) -> list[Segment]:
+    context: LogContext,
+    segments: Sequence[Segment],
+    snapshots: list[int],
+    offset: int,
+    ids_max: int,
+) -> tuple[list[Segment], ProducerState | None]:
     """Keep whole batches below `offset`; return the segments, of which the last is active.
 
+    With them comes the producer state, if a recovery point has led to it.
     Producer snapshots from behind the new end are removed too: the same offsets may come to hold
     other batches. Durable on return. The order is described in `recovery`.
     """
@@ -50,11 +54,10 @@ def cut_segments(
         remove_segment_files(files, segment)
         files.sync_dir(context.directory)
     old = kept.pop()
-    active, hole = _recount(context, old, offset)
+    # A point knows nothing of damage that was found after it.
+    point = resume(context, old, 0 if context.damage.ranges else offset, ids_max)
+    active, hole = _recount(context, old, offset, point)
     drop_snapshots(context, snapshots, active.next_offset)
-    for suffix in SIDECAR_SUFFIXES:
-        if files.exists(old.sidecar(suffix)):
-            files.unlink(old.sidecar(suffix))
     file = files.open(old.path)
     try:
         pwrite_all(file, hole, active.size - len(hole))
@@ -63,7 +66,7 @@ def cut_segments(
     finally:
         file.close()
     files.sync_dir(context.directory)
-    return [*kept, active]
+    return [*kept, active], point.producers if point else None
 
 
 def drop_snapshots(context: LogContext, snapshots: list[int], end_offset: int) -> bool:
@@ -77,32 +80,24 @@ def drop_snapshots(context: LogContext, snapshots: list[int], end_offset: int) -
     return bool(dropped)
 
 
-def _recount(context: LogContext, old: Segment, offset: int) -> tuple[Segment, bytes]:
+def _recount(
+    context: LogContext, old: Segment, offset: int, point: RecoveryPoint | None
+) -> tuple[Segment, bytes]:
     """Walk a segment up to `offset`; return fresh counters, and the hole that ends it, if any."""
-    hole = b""
-    fresh = Segment(old.directory, old.base_offset)
-    fresh.index = SegmentIndex()
     append_ms = old.last_append_ms if old.last_append_ms >= 0 else context.opened_ms
-    with Walker.over(
-        context.files,
-        old.path,
-        segment_base=old.base_offset,
-        end_position=old.size,
-        expected=old.base_offset,
-        epochs=context.epochs,
-        bound=min(offset, old.next_offset),
-        resync=True,
-    ) as walker:
-        for item in walker:
-            if isinstance(item, Damage):
-                context.damage.add(item)
-                start, end = item.start_offset, item.end_offset
-                if start < end:
-                    hole = hole_batch(start, end, context.epochs.epoch_at(start))
-                fresh.next_offset = item.end_offset
-            elif item.header.next_offset <= offset:
-                fresh.add_found(item, append_ms, context.index_interval)
-                hole = b""
+    if point is None:
+        fresh = Segment(old.directory, old.base_offset)
+        fresh.index = SegmentIndex()
+        scan = Scan(context, ProducerState(0), OFFSET_MAX, append_ms, offset)
+    else:
+        fresh = point.segment
+        scan = Scan(context, point.producers, fresh.next_offset, append_ms, offset)
+    damage = _count(scan, old, fresh)
+    if damage is None or damage.end_offset <= fresh.next_offset:
+        return fresh, b""
+    start, end = damage.start_offset, damage.end_offset
+    hole = hole_batch(start, end, context.epochs.epoch_at(start))
+    fresh.next_offset = end
     fresh.size += len(hole)
     return fresh, hole
 
@@ -117,31 +112,24 @@ def rebuild_producers(
         if found is not None:
             state, start = found, offset
             break
+    scan = Scan(context, state, start, context.opened_ms)
     for segment in segments:
         if segment.next_offset > start:
-            _replay(context, segment, state, start)
+            _count(scan, segment, Segment(segment.directory, segment.base_offset))
     return state
 
 
-def _replay(context: LogContext, segment: Segment, state: ProducerState, start: int) -> None:
+def _count(scan: Scan, stored: Segment, fresh: Segment) -> Damage | None:
+    """Count the batches of `stored` that `fresh` lacks; return the last damage among them."""
     with Walker.over(
-        context.files,
-        segment.path,
-        segment_base=segment.base_offset,
-        end_position=segment.size,
-        expected=segment.base_offset,
-        epochs=context.epochs,
-        bound=segment.next_offset,
+        scan.context.files,
+        stored.path,
+        segment_base=stored.base_offset,
+        position=fresh.size,
+        end_position=stored.size,
+        expected=fresh.next_offset,
+        epochs=scan.context.epochs,
+        bound=min(scan.end_offset, stored.next_offset),
         resync=True,
     ) as walker:
-        for item in walker:
-            if isinstance(item, Damage):
-                context.damage.add(item)
-                if item.end_offset > start:
-                    state.clear()
-                continue
-            header = item.header
-            if header.producer_id >= 0 <= header.base_sequence and header.base_offset >= start:
-                state.record(header, header.base_offset, context.opened_ms)
-            elif is_marker(header) and header.base_offset >= start:
-                state.record_marker(header, header.base_offset, context.opened_ms)
+        return scan.count(walker, fresh)

@@ -57,7 +57,8 @@ class Walker:
     `expected` is the base offset of the first batch. Batches at or above `bound` are not visited;
     with `resync` everything below it must be there, and what is not is yielded as Damage; without,
     the walk ends at the first byte that cannot be believed. `epochs` None: epochs may only grow.
-    Afterwards `position` and `expected` say how far it came.
+    Afterwards `position` and `expected` say how far it came. A caller that has verified batches
+    itself may advance both, and iterate anew.
     """
 
     def __init__(
@@ -119,6 +120,11 @@ class Walker:
             )
         finally:
             file.close()
+
+    @property
+    def run_end(self) -> int:
+        """The offset up to which batches may have the leader epoch of the one found last."""
+        return self._bound if self._epochs is None else min(self._bound, self._epoch_until)
 
     def __iter__(self) -> Iterator[Found | Damage]:
         while self.position < self._end and self.expected < self._bound:

@@ -23,6 +23,9 @@ from tests.sim.world import Topic, World
 
 T = TypeVar("T")
 
+#: Settings with which the small logs of a simulation get recovery points.
+EAGER_POINTS = {"recovery_point.backlog_bytes": "4KiB", "recovery_point.interval_ms": "100"}
+
 
 async def _at_once(_: SimProcess) -> None:
     """A node may start again whenever it has ended."""

@@ -38,6 +38,7 @@ STATES = (
     "record unknown",
     "refused below min.insync.replicas",
     "replica cut",
+    "resumed at a recovery point",
     "replica moved away",
     "replica moved in",
     "replicas reassigned",

@@ -12,7 +12,9 @@ from logd_wire import iter_headers
 
 from logd.model.ids import TopicPartitionId
 from logd.storage import Ledger
+from logd.storage.layout import RECOVERY_POINT
 from logd.storage.memory_files import MemoryFiles
+from logd.storage.sidecar import covered_by, read_or_empty
 from logd.testing.rng import SimRng
 from tests.sim.journal.states import replay_now
 from tests.sim.rot import corrupt
@@ -25,7 +27,8 @@ def damage_one(
     """Change one byte of one of these logs, durably; None: no batch of them is vouched for. The
     node must not run.
 
-    In the segment that holds the end of the ledger, which is read when a log is opened.
+    In a batch that is read when the log is opened: from the last one of its recovery point to the
+    end of the ledger. `bit_rot` damages the others.
     """
     replay_now(files)
     hook, files.before = files.before, None
@@ -59,10 +62,12 @@ def _choose(
     file = files.open(path, read_only=True)
     data = file.pread(file.size(), 0)
     file.close()
+    points = (f"{folder}/{RECOVERY_POINT}", path.removesuffix(".log") + ".digest")
+    covered = max(covered_by(read_or_empty(files, each)) for each in points)
     batches = [
         (position, header.size)
         for position, header in iter_headers(data)
-        if header.next_offset <= end
+        if header.next_offset <= end and position + header.size >= covered
     ]
     if not batches:
         return None

@@ -31,7 +31,7 @@ from tests.sim.coverage import Sometimes
 from tests.sim.history import Seen
 from tests.sim.journal.states import JOURNAL_SIZES, noting_journal_states
 from tests.sim.keyed import KeyedWorker
-from tests.sim.nodes import Nodes
+from tests.sim.nodes import EAGER_POINTS, Nodes
 from tests.sim.producers import ProducerWorker
 from tests.sim.replicas import bit_rot
 from tests.sim.replicas.changes import Changes
@@ -103,6 +103,7 @@ class ReplicaSimulation:
             restart_max=self.plan.restart_max,
             config={
                 **CLEANER,
+                **EAGER_POINTS,
                 **(bit_rot.SCRUBBER if self.rots else {}),
                 "disk.journal_bytes": journal_bytes,
             },
@@ -232,6 +233,8 @@ class ReplicaSimulation:
                     end = each.view.written_end_offset
                     if end < ends.get(end_key, 0):
                         self.sometimes("replica cut")
+                    if end_key not in ends and each.log.recovery.skipped_bytes:
+                        self.sometimes("resumed at a recovery point")
                     ends[end_key] = end
                     self.changes.note(each.id, each.state)
                     self._note_repair(node_id, each)

@@ -58,6 +58,13 @@ def sync(log: PartitionLog) -> None:
         log.complete_sync(point)
 
 
+def write_point(log: PartitionLog) -> None:
+    """Write a recovery point at the written end, whatever is durable: opening must judge it."""
+    if (draft := log.draft_point(1 << 30)) is not None:
+        draft.store()
+        log.point.install(draft, log.written_end)
+
+
 def fill(log: PartitionLog, batches: int, *, leader_epoch: int = 0, size: int = 50) -> list[Stored]:
     """Append numbered batches of one to three records and sync them."""
     stored = []

@@ -24,6 +24,7 @@ from tests.unit.storage.kit import (
     make_batch,
     read_from,
     reopen,
+    write_point,
 )
 
 T = TypeVar("T")
@@ -282,6 +283,16 @@ class LogMachine(RuleBasedStateMachine):
             self._do(lambda: self.ledger.append({KEY: self.durable_end}))
             if also_sync:
                 self._do(self.ledger.sync)
+        except _Crashed:
+            return
+
+    @rule(is_vouched_for=st.booleans())
+    def write_recovery_point(self, is_vouched_for: bool) -> None:
+        if is_vouched_for:
+            self.sync()
+            self.write_ledger(also_sync=True)
+        try:
+            self._do(lambda: write_point(self.log))
         except _Crashed:
             return
 
