@@ -282,6 +282,14 @@ def as_control(batch: bytes) -> bytes:
     return b"".join((batch[:CRC_FIELD_POSITION], CRC.pack(crc32c(covered)), covered))
 
 
+def with_header(batch: Buffer, header: BatchHeader) -> tuple[bytes, BatchHeader]:
+    """Return the one batch in `batch` with another header, and that header with its new CRC."""
+    fixed, area = HEADER.pack(*header), memoryview(batch)[HEADER.size :]
+    crc = crc32c(area, crc32c(fixed[CRC_POSITION:]))
+    parts = (fixed[:CRC_FIELD_POSITION], CRC.pack(crc), fixed[CRC_POSITION:], area)
+    return b"".join(parts), header._replace(crc=crc)
+
+
 def stamped_parts(batch: Buffer, base_offset: int, leader_epoch: int) -> tuple[bytes, memoryview]:
     """Return new first `STAMP_BYTES` bytes for the one batch in `batch`, and a view of the rest.
 

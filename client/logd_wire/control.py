@@ -22,6 +22,7 @@ from logd_wire.batch import (
     MARKER_BITS,
     TRANSACTIONAL_BIT,
     BatchHeader,
+    with_header,
 )
 from logd_wire.checksum import crc32c
 from logd_wire.records import Buffer
@@ -87,6 +88,4 @@ def without_transaction(batch: bytes) -> bytes:
     """Return the one batch in `batch` without its transactional bit."""
     header = BatchHeader._make(HEADER.unpack_from(batch))
     header = header._replace(attributes=header.attributes & ~TRANSACTIONAL_BIT)
-    records = memoryview(batch)[HEADER.size :]
-    crc = crc32c(records, crc32c(HEADER.pack(*header)[CRC_POSITION:]))
-    return HEADER.pack(*header._replace(crc=crc)) + records
+    return with_header(batch, header)[0]

@@ -5,13 +5,9 @@ from __future__ import annotations
 from logd_wire import iter_records
 from logd_wire.batch import (
     APPEND_TIME_BIT,
-    CRC,
-    CRC_FIELD_POSITION,
-    CRC_POSITION,
-    HEADER,
     BatchHeader,
+    with_header,
 )
-from logd_wire.checksum import crc32c
 from logd_wire.records import Buffer
 
 
@@ -22,17 +18,10 @@ def with_max_timestamp(batch: Buffer, header: BatchHeader) -> tuple[bytes, Batch
     The records keep their bytes and their compression. Raises what `iter_records` raises.
     """
     times = [record.timestamp for record in iter_records(batch, verify=False)]
-    return _with_header(batch, header._replace(max_timestamp=max([-1, *times])))
+    return with_header(batch, header._replace(max_timestamp=max([-1, *times])))
 
 
 def with_append_time(batch: Buffer, header: BatchHeader, now_ms: int) -> tuple[bytes, BatchHeader]:
     """A copy of a verified batch whose records all have this timestamp; only the header changes."""
     attributes = header.attributes | APPEND_TIME_BIT
-    return _with_header(batch, header._replace(attributes=attributes, max_timestamp=now_ms))
-
-
-def _with_header(batch: Buffer, header: BatchHeader) -> tuple[bytes, BatchHeader]:
-    fixed, area = HEADER.pack(*header), memoryview(batch)[HEADER.size :]
-    crc = crc32c(area, crc32c(fixed[CRC_POSITION:]))
-    parts = (fixed[:CRC_FIELD_POSITION], CRC.pack(crc), fixed[CRC_POSITION:], area)
-    return b"".join(parts), header._replace(crc=crc)
+    return with_header(batch, header._replace(attributes=attributes, max_timestamp=now_ms))

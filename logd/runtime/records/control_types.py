@@ -30,3 +30,5 @@ QUEUE_CHECKPOINT: Final = ControlType(b"\x00\x00QC", uses_reserve=True, overtake
 # Without its marker, a transaction would hold readers back for as long as the disk is full.
 ABORT_MARKER: Final = ControlType(b"\x00\x00\x00\x00", uses_reserve=True)
 COMMIT_MARKER: Final = ControlType(b"\x00\x00\x00\x01", uses_reserve=True)
+# Kafka's Fetch makes it up for a gap that no record follows. It is never stored.
+PLACEHOLDER: Final = ControlType(b"\x00\x00PH")

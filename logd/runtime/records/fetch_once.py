@@ -201,7 +201,8 @@ class OnceFetcher:
         left = room = min(terms.bytes_max, RESERVE_BYTES)
         for position in self._touched:
             partition = position.partition
-            if partition is None or position.offset < position.tail:
+            # Of new batches, only a queue's decisions have to be left out.
+            if partition is None or position.offset < position.tail or partition.config.queue:
                 return []
             place = partition, position.offset, terms.read_committed
             frame = readers.frames.get(place)

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
-from logd_wire import iter_headers
 from logd_wire.errors import LogdError
 from logd_wire.isolation import Aborted
 
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.records.visible_batches import SKIPPED_BYTES_MAX, read_visible
 from logd.storage import LogView, ReadResult
 
 
@@ -101,14 +102,13 @@ def read_all(shared: SharedReads, reads: list[Read], room: int, results: Results
 
     Only the first batch may exceed the room.
     """
+    skipped = 0
     for position, partition, view, readable_end in reads:
         bytes_max = max(min(position.bytes_max, room - size), 1)
         end = max(readable_end, view.start_offset)
+        read = partial(shared.read, partition, view)
         try:
-            result = shared.read(partition, view, position.offset, bytes_max, end)
-            # Compaction leaves empty batches, and kafkajs advances only by records.
-            while result.next_offset < end and not _has_records(result.records):
-                result = shared.read(partition, view, result.next_offset, bytes_max, end)
+            result, left_out = read_visible(read, position.offset, bytes_max, end)
         except LogdError as error:
             results[position] = error
             continue
@@ -117,10 +117,7 @@ def read_all(shared: SharedReads, reads: list[Read], room: int, results: Results
             break
         results[position] = result
         size += count
-        if room - size < count:
+        skipped += left_out
+        if room - size < count or skipped >= SKIPPED_BYTES_MAX:
             break
     return size
-
-
-def _has_records(batches: bytes) -> bool:
-    return any(header.records_count for _, header in iter_headers(batches))

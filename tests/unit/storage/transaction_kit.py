@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from logd_wire import decode_batch, read_header
-from logd_wire.batch import TRANSACTIONAL_BIT
+from logd_wire.batch import TRANSACTIONAL_BIT, with_header
 from logd_wire.control import encode_marker, read_marker
-from logd_wire.timestamps import _with_header
 
 from tests.unit.storage.compaction_kit import batch_of
 from tests.unit.storage.kit import append, read_from
@@ -14,7 +13,7 @@ from tests.unit.storage.kit import append, read_from
 def transactional(batch):
     header = read_header(batch)
     attributes = header.attributes | TRANSACTIONAL_BIT
-    return _with_header(batch, header._replace(attributes=attributes))[0]
+    return with_header(batch, header._replace(attributes=attributes))[0]
 
 
 def send(log, producer_id, *puts, epoch=0, sequence=0):
