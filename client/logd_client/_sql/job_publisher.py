@@ -3,9 +3,13 @@
 A transaction cannot write to a queue, and a queue forgets ids. So a round first notes in the
 database which rows form which batch, with its producer id and sequence. Whoever finds such a note
 sends the same batches, and the leader stores each once. Any number of relays may do that.
+After a pause the leader may have forgotten the producer, so the queue's log is searched first.
 """
 
 from __future__ import annotations
+
+import time
+from typing import Final
 
 from logd_wire.errors import ConfigError, LogdError, OutOfOrderSequenceError
 
@@ -14,8 +18,12 @@ from logd_client._engine.jobs.planned_jobs import JobSender, Planned
 from logd_client._runtime import Lifecycle
 from logd_client._sql.destination import Destination
 from logd_client._sql.publisher import Publisher, is_about_row
-from logd_client._sql.reconciling import delete_sent_rows
+from logd_client._sql.reconciling import delete_sent_rows, find_sent_rows
+from logd_client._sql.rows import Row
 from logd_client._sql.store import Checkpoint, Overtaken, State, Store, logger
+
+#: A note that is found this long after the relay's last round may be of any age.
+_PAUSE_S: Final = 60.0
 
 
 class JobPublisher(Publisher):
@@ -35,6 +43,7 @@ class JobPublisher(Publisher):
         #: Nothing in the cluster tells that the database went back, so every start compares.
         self._has_compared = False
         self._version = -1
+        self._sent_at_s = float("-inf")
 
     async def step(self) -> bool:
         store, outbox = self._store, self._outbox
@@ -57,7 +66,7 @@ class JobPublisher(Publisher):
             if await store.state(outbox) != state:
                 # Some rows may be gone, and the others be in a later plan.
                 raise Overtaken
-            await self._send(state, plan, {row.id: row.outgoing() for row in rows})
+            await self._send(state, plan, await self._unsent(plan, rows))
         elif self._destination is not None and not self._has_compared:
             await self._compare(self._destination, state)
         elif rows := await store.oldest(outbox, self._count):
@@ -65,6 +74,14 @@ class JobPublisher(Publisher):
         else:
             return False
         return True
+
+    async def _unsent(self, plan: list[Planned], rows: list[Row]) -> dict[int, NewJob]:
+        """The jobs of a note, without the batches that are found whole in the queue's log."""
+        stored: set[int] = set()
+        if self._destination is not None and time.monotonic() - self._sent_at_s > _PAUSE_S:
+            found = await find_sent_rows(self._destination, rows)
+            stored.update(*(batch.rows for batch in plan if found.issuperset(batch.rows)))
+        return {row.id: row.outgoing() for row in rows if row.id not in stored}
 
     async def _compare(self, destination: Destination, state: State) -> None:
         try:
@@ -114,6 +131,7 @@ class JobPublisher(Publisher):
             else:
                 refused[batch.rows[0]] = error
         await self._store.change(state, None, sent=sent, refused=refused)
+        self._sent_at_s = time.monotonic()
         if any(errors):
             self.sent += len(sent)
         else:

@@ -13,6 +13,7 @@ from logd_wire.errors import AuthError, LogdError, NotLeaderError, UnknownTopicE
 from logd_client._sql.destination import Destination
 from logd_client._sql.errors import OutboxDivergedError
 from logd_client._sql.publisher import ROUND_ROWS, is_about_row
+from logd_client._sql.rows import Row
 from logd_client._sql.store import State, Store, logger
 
 #: The clocks of application, relay and nodes may differ by so much.
@@ -100,6 +101,17 @@ async def delete_sent_rows(
                 "or delete them from logd_outbox",
             )
     return state
+
+
+async def find_sent_rows(destination: Destination, rows: list[Row]) -> set[int]:
+    """The ids of those rows, all of one topic, whose records are found there."""
+    if not rows:
+        return set()
+    waiting: _Waiting = defaultdict(deque)
+    for row in rows:
+        waiting[digest(row.key, row.value, row.wire_headers())].append((row.id, row.created_ms))
+    sent, _ = await _find(destination, rows[0].topic, waiting, is_strict=False)
+    return set(sent)
 
 
 async def _has_records(destination: Destination, name: str, since_ms: int) -> bool:

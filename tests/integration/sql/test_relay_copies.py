@@ -224,3 +224,15 @@ def test_jobs_are_not_sent_under_a_producer_id_of_another_cluster(db, address, t
     query(db, "UPDATE logd_outbox SET value = %s", (b"2",))
     drain(db, Outbox(db), address)
     assert values(address, queue.name) == ["1", "2"]
+
+
+@on_sqlite
+def test_jobs_are_not_sent_again_when_the_leader_has_forgotten_their_producer(db, monkeypatch):
+    with serve({"producer.ids.max": 1}) as node, App(node.grpc) as app:
+        queue = app.queue("q", partitions=1, keep_done=0)
+        with db.transaction() as tx:
+            queue.add("work", 1, tx=tx)
+        die_before_deleting(db, node.grpc, monkeypatch)
+        queue.add("work", 2)
+        drain(db, Outbox(db), node.grpc)
+        assert values(node.grpc, "q") == ["1", "2"]
