@@ -41,6 +41,8 @@ logger = logging.getLogger("logd.client.producer")
 #: How long an abort, or `close`, waits for the coordinator. Nothing depends on the answer but the
 #: time for which readers wait.
 ABORT_TIMEOUT_MS: Final = 5_000.0
+#: After so long a pause the id may have expired, which would abort the next transaction.
+_RENEW_AFTER_MS: Final = 60_000
 
 
 class TransactionCoordinator(Coordinator):
@@ -73,6 +75,7 @@ class TransactionalEngine(ProducerEngine):
         self._calling: asyncio.Task[None] | None = None
         #: What the owed call has failed with last.
         self._trouble: LogdError | None = None
+        self._identified_ms = self.clock.monotonic_ms()
         #: Held while offsets are on their way.
         self._adding = asyncio.Lock()
         self.accumulator.check_transaction = self._machine.check_open
@@ -87,6 +90,8 @@ class TransactionalEngine(ProducerEngine):
     def begin(self) -> Progress | None:
         """Open a transaction; None: wait for `last_transaction` first."""
         with self._lock:
+            if self.clock.monotonic_ms() - self._identified_ms > _RENEW_AFTER_MS:
+                self._machine.renew()
             return self._machine.begin()
 
     def abort(self, progress: Progress) -> None:
@@ -305,6 +310,7 @@ class TransactionalEngine(ProducerEngine):
 
     def _write_as(self, producer: common_pb2.ProducerEpoch) -> TransactionId:
         identity = _from_proto(producer)
+        self._identified_ms = self.clock.monotonic_ms()
         self.sender.sequences.start_over(identity)
         return identity
 

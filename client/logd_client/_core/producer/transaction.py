@@ -101,6 +101,11 @@ class Transactions:
         self.phase, self.current = TransactionPhase.OPEN, Progress(self.identity)
         return self.current
 
+    def renew(self) -> None:
+        """Between transactions, end an empty one. That initializes an id again that has expired."""
+        if self.phase is TransactionPhase.READY and self.identity is not None:
+            self.phase, self.current = TransactionPhase.ABORTING, Progress(self.identity)
+
     def check_open(self) -> Progress:
         """The transaction that takes records and offsets; raises why there is none."""
         self.check_not_fenced()
