@@ -11,13 +11,12 @@ from __future__ import annotations
 
 from bisect import insort
 from collections.abc import Sequence
-from contextlib import closing
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from logd_wire.limits import MIB
 
-from logd.storage.files import Files, is_no_space, join
+from logd.storage.files import is_no_space, join
 from logd.storage.layout import DELETED_SUFFIX
 from logd.storage.log_context import LogContext
 from logd.storage.segment import LOG_SUFFIX, SIDECAR_SUFFIXES, Segment
@@ -140,11 +139,6 @@ class Deletion:
         if due.segment is not None:
             self._context.handles.drop(due.segment)
         if files.exists(due.path):
-            size = _size_of(files, due.path) if due.segment is None else due.segment.size
+            size = files.size(due.path)
             files.unlink(due.path)
         return size
-
-
-def _size_of(files: Files, path: str) -> int:
-    with closing(files.open(path, read_only=True)) as file:
-        return file.size()

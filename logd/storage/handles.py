@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict, deque
+from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 from weakref import ref
@@ -131,21 +132,22 @@ class HandleCache:
     def drop(self, segment: Segment) -> None:
         """Close a segment's file as soon as nobody reads it: it was deleted or replaced."""
         with self._lock:
+            self._unload(segment)
             handle = self._handles.pop(segment, None)
             if handle is not None:
                 handle.dropped = True
                 if not handle.pins:
                     handle.file.close()
 
-    def close(self) -> None:
+    def close(self, segments: Iterable[Segment] = ()) -> None:
         """Close everything; readers in flight keep their file until they are done.
 
         The journal and late readers may still acquire a file. It closes at their release, because
-        an open file would keep the disk space of a deleted log.
+        an open file would keep the disk space of a deleted log. `segments` lose their indexes.
         """
         with self._lock:
             self._is_closed = True
-            segments = list(self._handles)
+            segments = [*self._handles, *(each for each in segments if each.index is not None)]
         for segment in segments:
             self.drop(segment)
 
@@ -178,8 +180,13 @@ class HandleCache:
     def _close(self, handle: Handle) -> None:
         del self._handles[handle.segment]
         handle.file.close()
-        if handle.segment.sealed:
-            handle.segment.index = None
+        self._unload(handle.segment)
+
+    def _unload(self, segment: Segment) -> None:
+        if segment.sealed:
+            segment.index = None
+            if self._budget is not None:
+                self._budget.forget_index(segment)
 
 
 class HandleBudget:
@@ -194,7 +201,6 @@ class HandleBudget:
 
     def __init__(self, open_max: int, index_bytes_max: int = INDEX_BYTES_MAX) -> None:
         self._index_room = index_bytes_max
-        # An index that was dropped with its file counts until its turn comes.
         self._indexes: OrderedDict[Segment, tuple[int, ref[HandleCache]]] = OrderedDict()
         # The loop takes it, so it is never held during I/O, as `_lock` is.
         self._index_lock = threading.Lock()
@@ -238,6 +244,12 @@ class HandleBudget:
                     self._index_room += indexes.pop(oldest)[0]
                 else:
                     indexes.move_to_end(oldest)
+
+    def forget_index(self, segment: Segment) -> None:
+        """Stop counting an index that its cache has dropped."""
+        with self._index_lock:
+            if (counted := self._indexes.pop(segment, None)) is not None:
+                self._index_room += counted[0]
 
     def is_tight(self) -> bool:
         """Whether every log that is written to has to be synced, whatever its `flush`."""

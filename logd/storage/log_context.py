@@ -19,7 +19,7 @@ from logd.storage.damage import Damage, DamageMap
 from logd.storage.epochs import LeaderEpochs
 from logd.storage.files import File, Files
 from logd.storage.handles import Handle, HandleCache
-from logd.storage.segment import Segment, SegmentIndex
+from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
 from logd.storage.sidecar import identity_of
 from logd.storage.walk import Walker
 
@@ -58,10 +58,10 @@ def index_of(context: LogContext, handle: Handle) -> SegmentIndex:
         return index
     with handle.lock:
         segment = handle.segment
-        if segment.index is None:
+        # A pin does not keep the index of a file that was dropped meanwhile.
+        while (index := segment.index) is None:
             _load(context, segment, handle.file)
-        assert segment.index is not None, "loading either takes the index or makes it"
-        return segment.index
+        return index
 
 
 def summarize(context: LogContext, segment: Segment) -> None:
@@ -90,7 +90,7 @@ def _load(context: LogContext, segment: Segment, file: File) -> None:
     if damaged:
         return
     if sealed_crc in (None, segment.header_crc):
-        if segment.sealed:
+        if segment.sealed and segment.suffix == LOG_SUFFIX:
             # They only save the next look some work: a reader does not fail for them.
             with contextlib.suppress(OSError):
                 segment.write_sidecars(context.files, context.identity)

@@ -232,3 +232,37 @@ async def test_a_cut_that_breaks_off_for_want_of_space_stops_the_node(
     with pytest.raises(OutcomeUnknownError, match="no space"):
         await bench.answered(bench.driver.truncate(bench.target, 1))
     assert len(bench.fatal) == 1
+
+
+async def test_other_logs_are_written_during_a_cut_and_the_ledger_stays_low(copied_bench):
+    bench, stored, other = copied_bench, copied_bench.stored, Target(b"b", sync_before_ack=False)
+    await bench.copied(stored[:6])
+    append_copied(bench.driver, bench.target, stored[6].data, 5_000)
+    offset = stored[4].base_offset
+    cut = bench.driver.truncate(bench.target, offset)
+    await settle()
+    while bench.ledger.ends.get(bench.target.key) != offset:
+        bench.disk.finish_sync()
+        await settle()
+    bench.now_ms += 1_000
+    appended = bench.append(other)
+    # The sync of the ledger, which ends that round.
+    bench.disk.finish_sync()
+    await settle()
+    assert appended.result() == 0
+    assert bench.target.log.written_end == stored[6].next_offset
+    assert await bench.answered(cut) == bench.ledger.ends[bench.target.key] == offset
+
+
+async def test_nothing_is_cut_if_the_ledger_cannot_be_lowered(copied_bench):
+    bench, stored = copied_bench, copied_bench.stored
+    await bench.copied(stored)
+
+    def refuse(operation, path):
+        if operation == "pwrite" and path.startswith("ledger"):
+            raise OSError(errno.ENOSPC, "no room", path)
+
+    bench.files.before = refuse
+    with pytest.raises(StorageFullError):
+        await bench.answered(bench.driver.truncate(bench.target, 1))
+    assert read_from(bench.target.log.view, 0) == stored
