@@ -87,6 +87,7 @@ class LogSection:
     free_bytes_min: int
     journal_bytes: int
     producer_ids_max: int
+    producer_ids_cached: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -206,6 +206,18 @@ NODE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             maximum=1_000_000,
         ),
     ),
+    (
+        "log.producer_ids_cached",
+        Setting(
+            "producer.ids.cached",
+            Kind.INTEGER,
+            "100000",
+            "Idempotent producers in the node's memory, counted once for each of their partitions. "
+            "Beyond that, idle ones move to the disk and are still deduplicated.",
+            minimum=1,
+            maximum=100_000_000,
+        ),
+    ),
     *MAINTENANCE_SETTINGS,
     (
         "topics.auto_create",

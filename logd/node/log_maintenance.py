@@ -115,9 +115,9 @@ class LogMaintenance:
         words = await self._cleaner.in_words(self._find(key, -1))
         return replace(stats, compaction=words)
 
-    def producers(self, key: TopicPartitionId) -> list[KnownProducer]:
+    async def producers(self, key: TopicPartitionId) -> list[KnownProducer]:
         """The producers that this node's copy remembers, led here or not."""
-        return self._partitions.copy_of(key, self._metadata.image).log.producers()
+        return await self._partitions.producers(key, self._metadata.image)
 
     async def describe_copy(self, topic_id: TopicId, partition: int) -> CopyStats | None:
         """How this node's copy stands, led here or not; None: it has none."""

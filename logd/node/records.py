@@ -268,11 +268,11 @@ class RecordService:
         topic.partition(partition)
         return self._broker.offsets(TopicPartitionId(topic.topic_id, partition), leader_epoch)
 
-    def producers(self, caller: Caller, name: str, partition: int) -> list[KnownProducer]:
+    async def producers(self, caller: Caller, name: str, partition: int) -> list[KnownProducer]:
         """The producers of this node's copy of a partition, with their open transactions."""
         topic = self._access.topic(caller, Operation.READ, name)
         topic.partition(partition)
-        return self._broker.logs.producers(TopicPartitionId(topic.topic_id, partition))
+        return await self._broker.logs.producers(TopicPartitionId(topic.topic_id, partition))
 
     async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
         """An unused producer id, and its epoch."""

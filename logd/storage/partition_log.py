@@ -67,6 +67,7 @@ class PartitionLog(RunLog):
         self._snapshots = SnapshotFiles(context, found.snapshots, newest_is_end=found.report.clean)
         self._log_start = found.log_start
         self.start_offset = found.log_start.offset or 0
+        self._producers = found.producers
         self._take_producers(found.producers)
         self._segments = SegmentList(found.segments)
         self.written_end = self._segments.active.next_offset
@@ -137,6 +138,7 @@ class PartitionLog(RunLog):
 
     def _take_producers(self, producers: ProducerState) -> None:
         producers.transactions.trim(self.start_offset)
+        producers.spill_to(self._producers.idle)
         self._producers = producers
         #: Those open at the written end. Any thread may look; a cut replaces the object.
         self.transactions: OpenTransactions = producers.transactions
@@ -152,11 +154,11 @@ class PartitionLog(RunLog):
         return max(end, self.start_offset)
 
     def producers(self) -> list[KnownProducer]:
-        """Return the producer ids that are remembered. Any thread."""
+        """Return the producer ids that are remembered. Only for the writer."""
         return self._producers.known()
 
     def producer_epoch(self, producer_id: int) -> int:
-        """Return the newest epoch of a producer id; -1: it is not remembered. Any thread."""
+        """Return the newest epoch of a producer id; -1: it is not in memory. Any thread."""
         return self._producers.epoch_of(producer_id)
 
     def last_epoch(self) -> int:
@@ -592,7 +594,8 @@ class PartitionLog(RunLog):
             if self._segments.active.sidecars_stale and self._segments.active.size:
                 self._segments.active.write_sidecars(self._files, self._context.identity)
             self._write_snapshot()
+            self._producers.close()
         self._writer.drop()
         self._sync.reset()
         self._sync.failed = self.closed = True
-        self._context.handles.close()
+        self._context.handles.close(self._segments.all)

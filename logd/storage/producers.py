@@ -3,10 +3,12 @@
 The rules are Kafka's (idempotent producers): of each id the last batches are remembered, 32 where
 Kafka has five; a batch whose first and last sequence equal one of them is a duplicate and gets that
 one's offset; anything else must follow the last sequence; a new producer epoch starts at sequence
-0; a lower one is fenced; an id without state may start anywhere. Forgetting an id (the cap, expiry)
+0; a lower one is fenced; an id without state may start anywhere. Forgetting an id beyond the cap
 opens the window for duplicates of that id again.
 
-`check` decides and changes nothing, `record` changes: a failed write has nothing to roll back.
+`check` decides and changes no window, `record` changes: a failed write has nothing to roll back.
+The ids that are idle longest may be spilled to `idle_producers`. They count like the others, and
+come back when a batch names them.
 
     <offset>.producers   sidecar frame · {producer id i64 · epoch i16 · last ms i64 · count u8
                          · count x {first i32 · last i32 · base offset i64 · append ms i64}}
@@ -24,7 +26,7 @@ from __future__ import annotations
 import struct
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader
@@ -39,6 +41,7 @@ from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 from logd_wire.runs import Sequenced
 
 from logd.storage.files import Files, read_all
+from logd.storage.idle_producers import IdleProducers
 from logd.storage.open_transactions import OpenTransactions
 from logd.storage.sidecar import (
     TRANSACTIONS_VERSION,
@@ -100,6 +103,18 @@ class _Producer:
         window = self.window
         return RememberedBatch(*_BATCH.unpack_from(window, -_BATCH.size)) if window else _NO_BATCH
 
+    def encode(self, producer_id: int) -> bytes:
+        return _ID.pack(producer_id, self.epoch, self.last_ms, len(self)) + self.window
+
+
+def _decode_entries(data: bytes, position: int = 0) -> Iterator[tuple[int, _Producer]]:
+    while position < len(data):
+        producer_id, epoch, last_ms, count = _ID.unpack_from(data, position)
+        position += _ID.size
+        end = position + count * _BATCH.size
+        yield producer_id, _Producer(epoch, last_ms, data[position:end])
+        position = end
+
 
 class ProducerState:
     """All producer ids of a partition, the longest idle first; at most `ids_max`."""
@@ -113,9 +128,69 @@ class ProducerState:
         self._open = self.transactions.by_producer
         #: Whether it was replayed over damage, and may therefore lack batches.
         self.is_incomplete = False
+        #: None: all ids stay in memory.
+        self.idle: IdleProducers | None = None
 
     def __len__(self) -> int:
+        return len(self._producers) + (self.idle.count if self.idle else 0)
+
+    @property
+    def cached(self) -> int:
+        """How many ids are in memory. Any thread."""
         return len(self._producers)
+
+    def spill_to(self, idle: IdleProducers | None) -> None:
+        """Take a file over, and use it at once if the node's memory has no room. Raises OSError."""
+        self.idle = idle
+        if idle:
+            idle.remove()
+            if self.cached > idle.budget.room:
+                self.spill(self.cached)
+            idle.budget.room -= self.cached
+
+    def close(self) -> None:
+        """Unlink the file, after the last snapshot. Raises OSError."""
+        if self.idle:
+            self.idle.remove()
+
+    def spill(self, count: int) -> bool:
+        """Move up to so many ids to the file; False: none could be moved. Raises OSError."""
+        ids = self._idlest(count)
+        entries = [self._producers[each].encode(each) for each in ids]
+        if not (entries and self.idle and self.idle.add(entries)):
+            return False
+        for producer_id in ids:
+            del self._producers[producer_id]
+        # A dictionary keeps its table when it loses keys.
+        self.by_id = self._producers = OrderedDict(self._producers)
+        return True
+
+    def recall(self, producer_ids: Iterable[int]) -> bool:
+        """Bring these ids into memory.
+
+        Returns whether any was spilled. Raises OSError, and WouldWait on the loop.
+        """
+        idle, cached = self.idle, self._producers
+        if not (idle and idle.count):
+            return False
+        entries = idle.take([each for each in producer_ids if each not in cached])
+        if entries:
+            cached.update(_decode_entries(b"".join(entries)))
+            idle.budget.room -= len(entries)
+        return bool(entries)
+
+    def _recalled(self, producer_id: int) -> _Producer | None:
+        self.recall([producer_id])
+        return self._producers.get(producer_id)
+
+    def _spilled(self) -> bytes:
+        return b"".join(self.idle.entries()) if self.idle else b""
+
+    def _all(self) -> Iterator[tuple[int, _Producer]]:
+        return chain(_decode_entries(self._spilled()), self._producers.items())
+
+    def _idlest(self, count: int) -> list[int]:
+        return list(islice((each for each in self._producers if each not in self._open), count))
 
     def check(self, header: BatchHeader) -> RememberedBatch | None:
         """Return the batch that `header` repeats, None if it is a new one that may be appended.
@@ -133,7 +208,7 @@ class ProducerState:
         if self._open:
             self.transactions.check(header)
         producer = self._producers.get(header.producer_id)
-        if producer is None:
+        if producer is None and (producer := self._recalled(header.producer_id)) is None:
             return None
         first = header.base_sequence
         if header.producer_epoch != producer.epoch or not producer.window:
@@ -158,16 +233,20 @@ class ProducerState:
         batch = _BATCH.pack(header.base_sequence, header.last_sequence, base_offset, time_ms)
         if header.attributes & TRANSACTIONAL_BIT:
             self.transactions.add_batch(header, base_offset, append_time_ms)
+        if self.idle and header.producer_id not in self._producers:
+            self.recall([header.producer_id])
         self.remember(((header.producer_id, header.producer_epoch, batch),), append_time_ms)
 
     def remember(self, batches: Iterable[Sequenced], append_time_ms: int) -> None:
-        """Put batches that were appended into the windows of their producers."""
+        """Put batches that were appended into the windows of their producers, after `recall`."""
         producers = self._producers
         for producer_id, epoch, batch in batches:
             producer = producers.get(producer_id)
             if producer is None:
                 producers[producer_id] = _Producer(epoch, append_time_ms, batch)
-                if len(producers) > self.ids_max:
+                if self.idle:
+                    self.idle.budget.room -= 1
+                if len(self) > self.ids_max:
                     self._forget_idle(1)
                 continue
             if producer.epoch == epoch:
@@ -180,7 +259,7 @@ class ProducerState:
 
     def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
         """Remember a marker that was appended. An id without state stays without."""
-        producer = self._producers.get(header.producer_id)
+        producer = self._recalled(header.producer_id)
         if producer is not None:
             if header.producer_epoch > producer.epoch:
                 producer.epoch, producer.window = header.producer_epoch, b""
@@ -191,17 +270,19 @@ class ProducerState:
 
     def _forget_idle(self, count_max: int) -> None:
         """Forget the ids beyond the cap that are idle longest, up to so many."""
-        excess = len(self._producers) - len(self._open) - max(self.ids_max, 0)
+        excess = min(len(self) - len(self._open) - max(self.ids_max, 0), count_max)
+        while excess > 0 and self.idle and self.idle.count:
+            self.idle.forget_oldest()
+            excess -= 1
         if excess > 0:
-            idle = (each for each in self._producers if each not in self._open)
-            for producer_id in list(islice(idle, min(excess, count_max))):
+            for producer_id in self._idlest(excess):
                 del self._producers[producer_id]
 
     def batch_offsets(self, end_offset: int) -> tuple[int, ...]:
         """Return the base offsets below `end_offset` of all remembered batches, ascending."""
         found = {
             batch.base_offset
-            for producer in self._producers.values()
+            for _, producer in self._all()
             for batch in producer
             if batch.base_offset < end_offset
         }
@@ -213,7 +294,7 @@ class ProducerState:
         The result knows no transactions, like a replica that begins at `offset`.
         """
         state = ProducerState(self.ids_max)
-        for producer_id, producer in self._producers.items():
+        for producer_id, producer in self._all():
             count = sum(base < offset for _, _, base, _ in _BATCH.iter_unpack(producer.window))
             # An empty window still has the epoch, with which a marker has fenced older instances.
             if count or not producer.window:
@@ -224,25 +305,25 @@ class ProducerState:
     def clear(self) -> None:
         """Forget all sequences. Open transactions stay open: their outcome is not known here."""
         self._producers.clear()
+        if self.idle:
+            self.idle.clear()
         self.is_incomplete = True
 
     def epoch_of(self, producer_id: int) -> int:
-        """Return the newest epoch of an id; -1: it has no state. Any thread."""
+        """Return the newest epoch of an id; -1: it has no state in memory. Any thread."""
         producer = self._producers.get(producer_id)
         return -1 if producer is None else producer.epoch
 
     def known(self) -> list[KnownProducer]:
-        """Return all ids, the longest idle first. Any thread."""
+        """Return all ids, the longest idle first. Raises OSError."""
         known = []
-        # The ids are copied in one step, because the writer may change them meanwhile.
-        for producer_id in list(self._producers):
-            if (producer := self._producers.get(producer_id)) is not None:
-                found = self._open.get(producer_id)
-                open_from = -1 if found is None else found.first_offset
-                last = producer.newest().last_sequence
-                known.append(
-                    KnownProducer(producer_id, producer.epoch, last, producer.last_ms, open_from)
-                )
+        for producer_id, producer in self._all():
+            found = self._open.get(producer_id)
+            open_from = -1 if found is None else found.first_offset
+            last = producer.newest().last_sequence
+            known.append(
+                KnownProducer(producer_id, producer.epoch, last, producer.last_ms, open_from)
+            )
         return known
 
     def rows(self) -> list[dict[str, int]]:
@@ -256,7 +337,7 @@ class ProducerState:
                 "batches": len(producer),
                 "last_ms": producer.last_ms,
             }
-            for producer_id, producer in self._producers.items()
+            for producer_id, producer in self._all()
         ]
         for row in rows:
             if (found := self._open.get(row["producer_id"])) is not None:
@@ -266,23 +347,15 @@ class ProducerState:
     def encode(self) -> bytes:
         """Return the payload of a snapshot."""
         parts = [] if self.transactions.is_unused else [self.transactions.encode()]
-        for producer_id, producer in self._producers.items():
-            parts += (
-                _ID.pack(producer_id, producer.epoch, producer.last_ms, len(producer)),
-                producer.window,
-            )
+        parts.append(self._spilled())
+        parts += [producer.encode(each) for each, producer in self._producers.items()]
         return b"".join(parts)
 
     def decode(self, payload: bytes, version: int = VERSION) -> None:
         """Take the state of a snapshot's payload; the cap applies."""
         self._producers.clear()
         position = 0 if version == VERSION else self.transactions.decode(payload)
-        while position < len(payload):
-            producer_id, epoch, last_ms, count = _ID.unpack_from(payload, position)
-            position += _ID.size
-            end = position + count * _BATCH.size
-            self._producers[producer_id] = _Producer(epoch, last_ms, payload[position:end])
-            position = end
+        self._producers.update(_decode_entries(payload, position))
         self._forget_idle(len(self._producers))
 
 

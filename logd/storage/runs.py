@@ -67,6 +67,11 @@ class RunLog(ABC):
     _version: int
     _writer: BatchWriter
 
+    @property
+    def producer_state(self) -> ProducerState:
+        """What the log remembers of its producers. A cut replaces the object."""
+        return self._producers
+
     @abstractmethod
     def append(
         self, batch: Buffer, header: BatchHeader, *, leader_epoch: int, now_ms: int
@@ -112,14 +117,24 @@ class RunLog(ABC):
         ):
             return None
         known, opened = producers.by_id, producers.transactions.by_producer
-        return self._planned(stamp_run(batches, start, end, known, opened, Appended))
+        plan = self._planned(stamp_run(batches, start, end, known, opened, Appended))
+        if (idle := producers.idle) and idle.count and self._recall(plan):
+            # The first plan took them for new producers, which may send any sequence.
+            return self.plan_run(batches, start, leader_epoch, now_ms)
+        return plan
 
     def plan_copy(
         self, batches: bytes, start: int, append_ms: int, offset_max: int = INT64_MAX
     ) -> PlannedRun | None:
         """As `plan_run`, for another replica's batches from the byte `start` on; verifies them."""
         end = self._segment_end(append_ms, offset_max)
-        return None if end is None else self._planned(copied_run(batches, start, end))
+        plan = None if end is None else self._planned(copied_run(batches, start, end))
+        if (idle := self._producers.idle) and idle.count:
+            self._recall(plan)
+        return plan
+
+    def _recall(self, plan: PlannedRun | None) -> bool:
+        return plan is not None and self._producers.recall(each[0] for each in plan.sequenced)
 
     def _segment_end(self, now_ms: int, offset_max: int) -> SegmentEnd | None:
         """None: the next batch may do more than continue the active segment and its epoch."""

@@ -98,11 +98,9 @@ async def describe_producers(call: KafkaCall, request: Fields) -> Fields:
 
 async def _producers(call: KafkaCall, name: str, partition: int) -> Fields:
     try:
-        found = call.edge.services.records.producers(call.caller, name, partition)
+        found = await call.edge.services.records.producers(call.caller, name, partition)
     except LogdError as error:
         return {"error_code": code_of(error), "error_message": message_of(error)}
-    if found:
-        await call.edge.clock.sleep_ms(0)
     return {
         "active_producers": [
             {

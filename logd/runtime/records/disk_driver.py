@@ -51,6 +51,7 @@ from logd.storage import (
     begin_copied,
     begins_epoch,
 )
+from logd.storage.idle_producers import ProducerBudget
 
 T = TypeVar("T")
 
@@ -106,6 +107,9 @@ class DiskDriver:
         self.ran_short = asyncio.Event()
         #: What may be written before the disk counts as full; for a thread of the disk.
         self.spare_bytes: Callable[[], int] = lambda: free_bytes() - free_bytes_min
+        self.producers = ProducerBudget(self.spare_bytes)
+        #: Set by a round that ends beyond that budget. Its waiter clears it.
+        self.has_many_producers = asyncio.Event()
         self._rounds = RoundContext(
             disk, writing, self._queue, clock.monotonic_ms, self._owe_ledger, self._next
         )
@@ -341,6 +345,8 @@ class DiskDriver:
         shortage = self.shortage
         if follows_round and (shortage.is_below_floor or shortage.room < shortage.room_watched):
             self.ran_short.set()
+        if self.producers.room < 0:
+            self.has_many_producers.set()
         if self._ended.done():
             return
         try:

@@ -30,6 +30,7 @@ from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.records.refusals import not_led_here, not_open_yet
 from logd.runtime.replicas.log_copies import LogCopies
 from logd.runtime.replicas.partition_stats import PartitionStats, stats_of
+from logd.runtime.replicas.producer_cache import bound_cached_producers
 from logd.runtime.replicas.queue_needs import FindNeeded, QueueNeeds
 from logd.runtime.replicas.reclaimer import Reclaimer
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
@@ -48,6 +49,8 @@ from logd.storage import (
     set_aside_unknown,
 )
 from logd.storage.deletion import STEP_BYTES, STEP_SEGMENTS
+from logd.storage.idle_producers import IdleProducers
+from logd.storage.producers import KnownProducer
 
 _logger = logging.getLogger("logd.partitions")
 
@@ -92,6 +95,7 @@ class Partitions:
         self._directory = directory
         self._ledger = ledger
         self._driver = driver
+        driver.producers.room = config.log.producer_ids_cached
         self._disk = disk
         self._clock = clock
         self._steady = steady
@@ -328,7 +332,12 @@ class Partitions:
             handles=HandleCache(self._directory.files, budget=self._driver.handles),
         )
         report_recovery(one.name, log.recovery)
+        self._bound_producers(log)
         return log
+
+    def _bound_producers(self, log: PartitionLog) -> None:
+        idle = IdleProducers(self._directory.files, log.view.directory, self._driver.producers)
+        log.producer_state.spill_to(idle)
 
     async def _reconfigure(self, topics: Iterable[TopicImage]) -> None:
         """Let all of them take their configuration in one round of the writer."""
@@ -419,6 +428,7 @@ class Partitions:
             now_ms=self._steady.wall_ms(),
             handles=HandleCache(self._directory.files, budget=self._driver.handles),
         )
+        self._bound_producers(partition.log)
 
     async def _delete(self, key: LogKey) -> None:
         """Delete a closed log. Its files are unlinked beside the writer, which all logs share."""
@@ -469,6 +479,15 @@ class Partitions:
         """Sizes and offsets of a partition on this node; raises LogdError when it is not here."""
         return await stats_of(self.find(key, -1, image), self._steady.check(), self._disk)
 
+    async def producers(self, key: TopicPartitionId, image: ClusterImage) -> list[KnownProducer]:
+        """The producers that this node's copy remembers; raises as `copy_of`."""
+        partition = self.copy_of(key, image)
+
+        def known() -> list[KnownProducer]:
+            return [] if partition.log.closed else partition.log.producers()
+
+        return await self._driver.call_long(known, partition)
+
     async def trim(self, key: TopicPartitionId, offset: int, image: ClusterImage) -> int:
         """As `trimming.trim`; raises NotLeaderError too, unless this node leads."""
         partition = self.find(key, -1, image)
@@ -489,6 +508,8 @@ class Partitions:
         """Begin what goes on in the background while the node serves."""
         self._spawn(self._ticks.run(self._fetcher), "replicas")
         self._spawn(self._high_watermarks.run(self.all), "high watermarks")
+        cached_max = self._config.log.producer_ids_cached
+        self._spawn(bound_cached_producers(self.all, self._driver, cached_max), "idle producers")
 
     async def close_all(self) -> None:
         """Sync and close every log, with everything that a fast start needs."""
