@@ -36,7 +36,7 @@ NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_proces
 COSTS := build/test-costs
 DIST ?= dist
 SEEDS ?= 0:100
-BENCHMARKS := rates jobs flows bullmq amqp steady single crowd links transactions console schemas sizing
+BENCHMARKS := rates jobs flows bullmq amqp steady single crowd links transactions console schemas sizing steps
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
 PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -128,6 +128,7 @@ bench-full: $(DEV) ## the same with every setting and longer rounds, and what gr
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.schemas --seconds 5
 	$(BIN)/python -m bench.sizing --rounds 3
+	$(BIN)/python -m bench.steps --rounds 3
 	$(BIN)/python -m bench.growth --only active
 
 docs: $(DEV) ## build the manual as a site with search, in build/site

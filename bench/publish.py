@@ -28,6 +28,7 @@ from bench.sheet import Comparison, lost_rows, table
 from bench.single import tables as single_tables
 from bench.sizing import tables as sizing_tables
 from bench.steady import tables as steady_tables
+from bench.steps import tables as steps_tables
 from bench.transactions import tables as transactions_tables
 
 _PARTS: dict[str, Tables] = {
@@ -41,6 +42,7 @@ _PARTS: dict[str, Tables] = {
     "crowd": crowd_tables,
     "transactions": transactions_tables,
     "sizing": sizing_tables,
+    "steps": steps_tables,
     "console": Report("console"),
     "schemas": Report("schemas"),
 }
