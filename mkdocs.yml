@@ -137,6 +137,7 @@ nav:
       - reference/limits.md
       - reference/cluster.md
       - reference/storage.md
+      - reference/clocks.md
       - reference/unused-options.md
       - reference/security.md
       - reference/rabbitmq-users.md

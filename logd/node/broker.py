@@ -55,7 +55,6 @@ from logd.runtime.quorum.consensus_driver import ConsensusDriver, ConsensusStatu
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
-from logd.runtime.records.disk_driver import ClockNow
 from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.fetch_once import OnceFetcher
 from logd.runtime.records.fetch_session import FetchSession
@@ -67,6 +66,7 @@ from logd.runtime.records.waiting_readers import WaitingReaders
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.transactions.gate import TransactionGate
 from logd.runtime.transactions.led_logs import LedLogs
@@ -103,7 +103,7 @@ class Broker:
         queues: QueueCoordinator,
         transactions: TransactionCoordinator,
         ports: Ports,
-        steady: ClockNow,
+        steady: SteadyClock,
         spawn: Spawn,
         meters: Meters,
     ) -> None:

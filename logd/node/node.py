@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Coroutine, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -29,10 +30,12 @@ from logd.node.logins.founding import Founding
 from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.services import Services
 from logd.observe import Meters, NodeFacts, NodePhase
+from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.cluster.formation import Formation, founding_level
 from logd.runtime.cluster.lineage import check_standing
 from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
+from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.pacing import Pausing, unpaced
@@ -82,7 +85,8 @@ class Node:
     ) -> None:
         self.config = config
         self._config_entries = config_entries
-        self.ports = ports
+        self._calendar = CalendarClock(ports.clock)
+        self.ports = replace(ports, clock=self._calendar)
         self._version = version
         self._spawn = ports.spawn(self._on_fatal)
         self._founding = Founding(config.security.admin_password_file, ports.rng)
@@ -129,7 +133,8 @@ class Node:
         check_standing(self._directory)
         self._ledger = await ports.disk.write(partial(Ledger.open, ports.files, "ledger"))
         await replay_journal(self._directory, self._ledger, ports.disk)
-        self._steady = await ports.disk.write(partial(SteadyClock, ports.clock, ports.files))
+        self._steady = await ports.disk.write(partial(SteadyClock, self._calendar, ports.files))
+        self._timekeeper = self.peers.timekeeper = Timekeeper(self._steady, ports.transport)
         self._driver = DiskDriver(
             disk=ports.disk,
             ledger=self._ledger,
@@ -285,6 +290,7 @@ class Node:
             formation=formation,
             founding=self._founding.command,
             waiting=self.waiting,
+            timekeeper=self._timekeeper,
             ports=ports,
             spawn=self._spawn,
             on_fatal=self._on_fatal,
@@ -295,6 +301,7 @@ class Node:
         await member.begin(self.peers, self._introduce(member.incarnation_id), self.meters.repair)
         await member.register()
         self._founding.check(member.metadata.image)
+        await self._learn_time(member)
         await self._partitions.open_all(member.metadata.image)
         # Before the controller counts on this node, and may let it lead.
         await self._damage.all_of(self._partitions.all())
@@ -331,6 +338,10 @@ class Node:
             denials=self.services.security.own_denials,
             transactions=self.broker.transaction_gate.answer,
         )
+
+    async def _learn_time(self, member: Membership) -> None:
+        await self._timekeeper.start(member.cluster_id, member.addresses.known)
+        self._spawn(self._timekeeper.keep(self.ports.disk), "timekeeper")
 
     def _coordinate(self, member: Membership) -> None:
         """Run groups, transactions and queues in the partitions that this node comes to lead."""

@@ -17,6 +17,7 @@ from functools import partial
 from itertools import chain, islice, takewhile
 from typing import Final, TypeVar
 
+from logd.model.clocks import CONFIRM_MS
 from logd.model.queue_config import Keep, QueueConfig
 from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
@@ -76,6 +77,8 @@ class Queue(Changes):
         self.is_cut_short = False
         #: Wall time of the first arrival since `advance`: a ttl of 0 gets one chance.
         self._arrived_ms: int | None = None
+        #: Times that may not have come yet. Deadlines among them wait for `CONFIRM_MS` more.
+        self.doubted = range(0)
 
     def lead(self, now_ms: int, wall_ms: int) -> None:
         """The log is replayed: each holder gets its whole timeout to attach."""
@@ -332,7 +335,9 @@ class Queue(Changes):
             self._fail([JobFailure(at, "child", why.decode()) for at, why in some], wall_ms)
         if starting := self.state.dependencies.starting:
             self._do(open_flows.release(self.state, wall_ms, BULK_MAX))
-        if due := self.state.timers.count_due(wall_ms, BULK_MAX):
+        timers = self.state.timers
+        sure_ms = self._sure_ms(timers.next_due_ms, wall_ms) if self.doubted else wall_ms
+        if due := timers.count_due(sure_ms, BULK_MAX):
             self._do(steps.Due(due), wall_ms=wall_ms)
         self.is_cut_short = BULK_MAX in (due, returned) or bool(starting)
         if 0 < self.state.throttled_until_ms <= wall_ms:
@@ -350,8 +355,20 @@ class Queue(Changes):
             self._lazy_until_ms = self._lazy_until_ms or now_ms + LAZY_MS
             self._urgent = self._lazy_until_ms <= now_ms
 
+    def _sure_ms(self, first_ms: int | None, wall_ms: int) -> int:
+        """The time by which to judge a line of deadlines that begins with `first_ms`."""
+        doubted = self.doubted
+        if first_ms is None or first_ms >= doubted.stop or wall_ms >= doubted.stop + CONFIRM_MS:
+            return wall_ms
+        return min(doubted.start - 1, wall_ms)
+
+    def _has_expired(self, offset: int, wall_ms: int) -> bool:
+        at_ms = self.state.expiries.get(offset)
+        return 0 < at_ms <= wall_ms and at_ms <= self._sure_ms(at_ms, wall_ms)
+
     def _release_expired(self, wall_ms: int) -> None:
         known = self.state.deduplication
+        wall_ms = self._sure_ms(known.release_ms, wall_ms)
         if known.release_ms is not None and known.release_ms <= wall_ms:
             for _ in range(BULK_MAX // IDS_PER_STEP):
                 if expired := known.expired(wall_ms):
@@ -360,7 +377,10 @@ class Queue(Changes):
     def _drop_surplus(self, wall_ms: int) -> None:
         self._has_surplus = False
         for which, ended, keep in self._kept():
-            surplus = ended.surplus(keep, wall_ms, BULK_MAX)
+            sure_ms = wall_ms
+            if self.doubted and ended.oldest_ms is not None:
+                sure_ms = self._sure_ms(ended.oldest_ms + keep.age_ms, wall_ms)
+            surplus = ended.surplus(keep, sure_ms, BULK_MAX)
             if surplus and self.state.forwards:
                 surplus = self._reported(ended, min(surplus, BULK_MAX + 1))
             if surplus:
@@ -405,7 +425,7 @@ class Queue(Changes):
         """Fail the jobs before the first one that has not expired; returns how many."""
         expired = []
         for offset in offsets:
-            if not 0 < self.state.expiries.get(offset) <= wall_ms:
+            if not self._has_expired(offset, wall_ms):
                 break
             expired.append(JobFailure(offset, "expired", "it waited longer than its ttl"))
         self._fail(expired, wall_ms)
@@ -432,6 +452,8 @@ class Queue(Changes):
         for _, ended, keep in self._kept():
             if keep.age_ms >= 0 and (oldest_ms := ended.oldest_ms) is not None:
                 wall.append(oldest_ms + keep.age_ms)
+        if doubted := self.doubted:
+            wall = [doubted.stop + CONFIRM_MS if ms and ms in doubted else ms for ms in wall]
         clocks = (monotonic, now_ms), (wall, wall_ms)
         waits = [ms - at_ms for times, at_ms in clocks for ms in times if ms is not None]
         return max(min(waits), 0) if waits else None
@@ -498,7 +520,7 @@ class Queue(Changes):
             offsets = self._startable_for(session, count)
         failed_max = state.totals.failed + (_AT_ONCE_MAX if session.pull else EXPIRED_MAX)
         while state.expiries.chunks and (
-            expired := [each for each in offsets or () if 0 < state.expiries.get(each) <= wall_ms]
+            expired := [each for each in offsets or () if self._has_expired(each, wall_ms)]
         ):
             if state.totals.failed >= failed_max:
                 return None

@@ -513,6 +513,14 @@ Step = (
 )
 
 
+class ClockMark(NamedTuple):
+    """How a queue's time relates to the steady clock; see `QueueTurn` for the fields."""
+
+    lag_ms: int = 0
+    steps: int = 0
+    stepped_ms: int = 0
+
+
 class Turn(NamedTuple):
     """The steps that are logged together, as one control batch."""
 
@@ -520,3 +528,5 @@ class Turn(NamedTuple):
     seen_end: int
     checkpoint: int
     steps: tuple[Step, ...]
+    #: Of a turn that is read from the log.
+    clock: ClockMark = ClockMark()

@@ -16,6 +16,7 @@ from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
 from logd.consensus.messages import Message
 from logd.metadata import METADATA_VERSION, ClusterImage, Command, Reply
 from logd.model.access import Denial
+from logd.model.clocks import ClockReading
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.queue_stats import QueueStats
@@ -69,6 +70,8 @@ class Identified:
     log_end: LogPoint = LOG_START
     #: The highest metadata version that the node reads; 0: its release does not say.
     metadata_version: int = METADATA_VERSION
+    #: None: its release does not say.
+    clock: ClockReading | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +104,8 @@ class NodeHeartbeat:
     kafka_nodes: tuple[NodeId, ...] = ()
     #: None: the node measures nothing.
     vitals: Vitals | None = None
+    #: None: its release does not say.
+    clock: ClockReading | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +115,8 @@ class NodeHeartbeatAnswer:
     fenced: bool
     #: For so long the node has lacked a change of users, rules or mode; see `AccessChanges`.
     behind_ms: int = 0
+    #: None: its release does not say.
+    clock: ClockReading | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,53 +1,56 @@
-"""The node's clock for append times and ages: it does not jump when the wall clock does."""
+"""The clock for append times and ages: all nodes share it, and it ignores a wrong wall clock."""
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from typing import Final, NamedTuple
 
+from logd.model.clocks import AGREEMENT_MS, ClockReading, Standing
 from logd.model.units import rough_duration
-from logd.runtime.ports import Clock
+from logd.runtime.calendar_clock import CalendarClock
 from logd.storage import ClockGuard, Files, Moment, load_clock, store_clock
+from logd.storage.clock_guard import NOISE_MS, SETTLE_MS
 
 _logger = logging.getLogger("logd.clock")
 
-#: A smaller change of the offset is no step: the clocks are read one after the other.
-_STEP_MS: Final = 250
-
-
-class _Span(NamedTuple):
-    """A time in words, and which way."""
-
-    length: str
-    way: str
-
 
 class SteadyClock:
-    """Implements `ClockNow`; `logd.storage.clock_guard` has the rules."""
+    """This node's steady clock, as a `ClockNow`.
 
-    def __init__(self, clock: Clock, files: Files) -> None:
-        self._clock = clock
-        self.monotonic_ms = clock.monotonic_ms
+    `logd.storage.clock_guard` has the rules, and `cluster.timekeeper` keeps it with the peers'.
+    """
+
+    def __init__(self, calendar: CalendarClock, files: Files) -> None:
+        self.calendar = calendar
+        self.monotonic_ms = calendar.monotonic_ms
         self._files = files
-        boot = clock.boot_time()
-        self._guard = ClockGuard(
-            wall_ms=clock.wall_ms(), boot_ms=boot.ms, boot_id=boot.boot_id, saved=load_clock(files)
+        boot_id, boot_ms = calendar.boot_time()
+        self.guard = ClockGuard(
+            wall_ms=calendar.wall_ms(), boot_ms=boot_ms, boot_id=boot_id, saved=load_clock(files)
         )
+        #: Whether this node applies the rules. If not, it copies the controller's clock.
+        self.decides = False
+        #: Set by a change that a crash must not forget.
+        self.is_unsaved = asyncio.Event()
         self._offset_ms = 0
-        if self._guard.braked:
-            self._report_brake()
+        self._reported = self.guard.state._replace(braked=False)
+        self._is_outvoted = False
 
     def wall_ms(self) -> int:
-        """Return the wall-clock time without its jumps. Any thread."""
-        return self._guard.steady_ms(self._clock.boot_time().ms)
+        """Return the time without the wall clock's jumps. Any thread."""
+        return self.guard.steady_ms(self.calendar.boot_time().ms)
+
+    def reading(self) -> ClockReading:
+        state = self.guard.state_at(self.calendar.boot_time().ms)
+        return ClockReading(self.guard.standing, state, self.calendar.machine.wall_ms())
 
     def calendar_offset_ms(self) -> int:
-        """How far the wall clock is ahead of this one. Calendar times follow the wall clock."""
-        before_ms, wall_ms, after_ms = self.wall_ms(), self._clock.wall_ms(), self.wall_ms()
-        if not before_ms - _STEP_MS <= wall_ms - self._offset_ms <= after_ms + _STEP_MS:
+        """How far the calendar is ahead of this clock."""
+        before_ms, wall_ms, after_ms = self.wall_ms(), self.calendar.wall_ms(), self.wall_ms()
+        if not before_ms - NOISE_MS <= wall_ms - self._offset_ms <= after_ms + NOISE_MS:
             step_ms, self._offset_ms = wall_ms - after_ms - self._offset_ms, wall_ms - after_ms
-            # Smaller steps also come from the guard, which leads this clock to the wall clock.
-            if abs(step_ms) >= 4 * _STEP_MS:
+            # Smaller steps also come from the guard, which leads this clock to the calendar.
+            if abs(step_ms) >= 4 * NOISE_MS:
                 _logger.warning(
                     "the wall clock was set %s by %s: schedules follow it, and delays and"
                     " retention keep their lengths",
@@ -58,45 +61,63 @@ class SteadyClock:
 
     def trusted_since_ms(self) -> int:
         """Nothing counts as older than this; while the clocks are apart, nothing as old at all."""
-        return self.wall_ms() if self._guard.braked else self._guard.trusted_since_ms
+        state = self.guard.state
+        return self.wall_ms() if state.braked else state.trusted_since_ms
 
     def check(self) -> Moment:
-        """Compare the clocks and return what ages are counted with; say it when they part."""
-        guard = self._guard
-        before, since = guard.braked, guard.trusted_since_ms
-        guard.observe(self._clock.wall_ms(), self._clock.boot_time().ms)
-        self.calendar_offset_ms()
-        if guard.braked and not before:
-            self._report_brake()
-        elif before and not guard.braked:
-            _logger.warning(
-                "the wall clock %s: retention by age goes on",
-                "came back" if guard.trusted_since_ms == since else "is believed from now on",
-            )
+        """Compare the clocks and return what ages are counted with; log what has changed."""
+        # In this order, a pause between the two does not look like a calendar that went back.
+        boot_ms, calendar_ms = self.calendar.boot_time().ms, self.calendar.wall_ms()
+        if self.decides:
+            self.guard.observe(calendar_ms, boot_ms)
+        else:
+            self.guard.advance(boot_ms)
+        if self.guard.standing is Standing.RUNNING:
+            self._report_changes()
+            self._report_own_clock(self.calendar.machine.wall_ms() - calendar_ms)
+            self.calendar_offset_ms()
         return self.moment()
 
     def moment(self) -> Moment:
         """What the last check found."""
-        brake = self.brake_in_words() if self._guard.braked else ""
-        return Moment(self._guard.now_ms(), brake, self._guard.trusted_since_ms)
+        state, now_ms = self.guard.state, self.guard.now_ms()
+        brake = self._brake_in_words() if state.braked else ""
+        return Moment(now_ms, brake, state.trusted_since_ms, state.steady_ms - now_ms)
 
-    def brake_in_words(self) -> str:
-        """Why nothing goes by age, and what ends it."""
-        span = self._apart()
-        settles = rough_duration(max(self._guard.settles_in_ms(), 0))
+    def _brake_in_words(self) -> str:
+        state = self.guard.state
+        settles = rough_duration(max(SETTLE_MS - state.braked_for_ms, 0))
         return (
-            f"nothing is deleted by age: the wall clock is {span.length} {span.way} what it should"
-            f" be; ends when it comes back, or in {settles} if it jumps no more"
+            f"nothing is deleted by age: the wall clock is {_distance(state.apart_ms)} what it"
+            f" should be; ends when it comes back, or in {settles} if it jumps no more"
         )
 
-    def _apart(self) -> _Span:
-        apart_ms = self._guard.apart_ms
-        length = rough_duration(abs(apart_ms))
-        return _Span(length, "ahead of" if apart_ms > 0 else "behind")
+    def _report_changes(self) -> None:
+        before, self._reported = self._reported, (state := self.guard.state)
+        if state.steps != before.steps or state.trusted_since_ms > before.trusted_since_ms:
+            self._offset_ms = state.apart_ms
+            _logger.warning(
+                "the wall clock is believed from now on, after a jump or a long downtime: stored"
+                " records and offsets may stay for up to one more retention period"
+            )
+            self.is_unsaved.set()
+        elif before.braked and not state.braked:
+            _logger.warning("the wall clock came back: retention by age goes on")
+        if state.braked and not before.braked:
+            _logger.error("%s", self._brake_in_words())
 
-    def _report_brake(self) -> None:
-        _logger.error("%s", self.brake_in_words())
+    def _report_own_clock(self, ahead_ms: int) -> None:
+        before, self._is_outvoted = self._is_outvoted, abs(ahead_ms) > AGREEMENT_MS
+        if self._is_outvoted and not before:
+            _logger.warning(
+                "this machine's clock is %s the cluster's time, which the node goes by; check NTP",
+                _distance(ahead_ms),
+            )
 
     def save(self) -> None:
         """Keep it for the next start; on the writer, or before anything writes."""
-        store_clock(self._files, self._guard.saved())
+        store_clock(self._files, self.guard.saved)
+
+
+def _distance(ahead_ms: int) -> str:
+    return f"{rough_duration(abs(ahead_ms))} {'ahead of' if ahead_ms > 0 else 'behind'}"

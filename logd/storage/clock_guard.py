@@ -1,24 +1,19 @@
-"""A clock that does not jump, and the brake for when the wall clock does.
+"""The rules of the steady clock, which stamps and judges all stored times (decision 125).
 
-Two clocks are compared: the wall clock, which may be set to anything at any time, and the time
-since the machine was booted (it goes on while the machine sleeps), which only ever runs. From them
-comes a third, the *steady* clock: it began as the wall clock and runs as the boot clock does.
-Append times and ages are counted on it.
+It begins at the *calendar*, which is what the wall clocks say and may be set to anything, and runs
+with the time since the machine was booted, which only ever runs.
 
-    close     |wall - steady| <= 1 h. The steady clock is led to the wall clock by a ten-thousandth
-              of the time that passes. What it was led forward is taken off again where ages are
-              counted, so that a small step of the wall clock makes nothing old.
+    close     They are within 1 h. The steady clock is slewed to the calendar by a ten-thousandth of
+              the time that passes. Ages leave out what it was led forward.
     braked    They are further apart: one of the two is wrong. Nothing may go by age.
-      -> close when the wall clock comes back,
-      -> close when it has run 24 h without another jump: it is believed, the steady clock is set to
-         it, and all existing records count as no older than this moment (`trusted_since_ms`).
+      -> close when the calendar comes back,
+      -> step when it has run 24 h without another jump, or at once in the hour after a start, when
+         NTP corrects clocks.
+    step      The steady clock is set to the calendar. Ages count from this moment at the earliest
+              (`trusted_since_ms`), and queues leave the step out (`stepped_ms`).
 
-Across a restart: with the machine still up the steady clock goes on as if nothing had happened.
-After a boot there is only the wall clock. Ahead of what was saved by up to 3 days it is believed;
-back by more than 1 h it is wrong for certain, further ahead it may be: braked.
-
-    clock    sidecar frame · boot id 36 B · boot ms i64 · steady ms i64 · led ms i64
-             · trusted since ms i64 · braked u8 · braked for ms i64 · apart ms i64
+While the machine stays up, the steady clock goes on across a restart. After a boot it takes the
+time of a peer that has kept running. Without one, the calendar tells the downtime.
 
 Pure: every time comes from outside, in milliseconds.
 """
@@ -28,168 +23,216 @@ from __future__ import annotations
 import struct
 from typing import NamedTuple
 
+from logd.model.clocks import HOUR_MS, SKEW_MS_MAX, ClockState, Standing
 from logd.storage.files import Files, is_no_space, write_atomic
 from logd.storage.sidecar import encode_sidecar, read_sidecar
 
 FILE_NAME = "clock"
-HOUR_MS = 3_600_000
-#: Wall clock and steady clock may be this far apart.
-SKEW_MS_MAX = HOUR_MS
-#: How long a wall clock that jumped must run on its own before it is believed.
+#: How long a calendar that jumped must run on its own before it is believed.
 SETTLE_MS = 24 * HOUR_MS
-#: A node that was down longer, across a boot, cannot be told from a clock that is ahead.
+#: A longer downtime cannot be told from a clock that is ahead, so it makes nothing old.
 DOWN_MS_MAX = 72 * HOUR_MS
-#: The share of the time that passes by which the steady clock is led to the wall clock.
+#: For so long after a start, a jump of the calendar counts as its correction.
+CORRECTION_MS = HOUR_MS
+#: A larger jump is more likely a broken clock than a downtime or a correction.
+PLAUSIBLE_MS_MAX = 360 * 24 * HOUR_MS
+#: A smaller difference comes from reading clocks one after the other.
+NOISE_MS = 250
+#: A machine whose clock is before 2020 has not learned the time yet.
+_UNSET_MS = 1_577_836_800_000
+#: The share of the time that passes by which the steady clock is led to the calendar.
 _LEAD_PARTS = 10_000
 
 _MAGIC = b"logd-ck\0"
-_STATE = struct.Struct(">36sqqqqBqq")
+_STATE = struct.Struct(">36sqqqq?qqqqqq?")
+#: Up to `apart_ms`. Releases up to 0.3.0 read only a file of this size.
+_SHORT_BYTES = struct.calcsize(">36sqqqq?qq")
 
 
 class SavedClock(NamedTuple):
-    """What a restart needs to know. `boot_id` empty: unknown, never the same."""
+    """The steady clock at a time since the boot. `boot_id` empty: unknown, never the same."""
 
     boot_id: str
     boot_ms: int
-    steady_ms: int
-    led_ms: int
-    trusted_since_ms: int
-    braked: bool
-    braked_for_ms: int
-    apart_ms: int
+    state: ClockState
 
 
 class ClockGuard:
-    """See the module's text. `observe` moves it; `steady_ms` may be asked on any thread."""
+    """The steady clock of one node. `resume` or `follow` comes first; `observe` moves it."""
 
     def __init__(
         self, *, wall_ms: int, boot_ms: int, boot_id: str, saved: SavedClock | None = None
     ) -> None:
-        self._boot_id = boot_id
-        self._boot_ms = boot_ms
-        self._wall_ms = wall_ms
-        # One object, replaced as a whole: (steady ms, boot ms) of one moment.
-        self._base = (wall_ms, boot_ms)
-        self._led_ms = 0
-        self.trusted_since_ms = 0
-        #: The boot time since which the wall clock has run without a jump; None: not braked.
-        self._braked_from: int | None = None
-        self._apart_ms = 0
-        self._ahead_ms_max = SKEW_MS_MAX
-        if saved is not None:
-            self._resume(saved)
-        self.observe(wall_ms, boot_ms)
+        #: What the next start is to know. It is replaced as a whole, so any thread may read it.
+        self.saved = SavedClock(boot_id, boot_ms, saved.state if saved else ClockState(wall_ms))
+        self.standing = Standing.BOOTED if saved else Standing.NEW
+        if saved and boot_id and saved.boot_id == boot_id and boot_ms >= saved.boot_ms:
+            self.saved, self.standing = saved, Standing.RESTARTED
+        #: False beside a controller of an older release, whose queues know no steps.
+        self.counts_steps = True
+        self._corrects_until_ms = boot_ms + CORRECTION_MS
 
-    def _resume(self, saved: SavedClock) -> None:
-        same_boot = bool(saved.boot_id) and saved.boot_id == self._boot_id
-        went_on = same_boot and self._boot_ms >= saved.boot_ms
-        passed_ms = self._boot_ms - saved.boot_ms if went_on else 0
-        self._base = (saved.steady_ms + passed_ms, self._boot_ms)
-        self._led_ms = saved.led_ms
-        self.trusted_since_ms = saved.trusted_since_ms
-        if saved.braked:
-            self._braked_from = self._boot_ms - saved.braked_for_ms - passed_ms
-            self._apart_ms = saved.apart_ms
-        if not went_on:
-            # Nobody knows how long the machine was down.
-            self._ahead_ms_max = DOWN_MS_MAX
-            ahead_ms = self._wall_ms - saved.steady_ms
-            if not saved.braked and 0 <= ahead_ms <= DOWN_MS_MAX:
-                self._base = (self._wall_ms, self._boot_ms)
+    @property
+    def state(self) -> ClockState:
+        return self.saved.state
 
     def steady_ms(self, boot_ms: int) -> int:
-        """The steady clock when the machine has been up for `boot_ms`."""
-        steady, since = self._base
-        return steady + boot_ms - since
-
-    @property
-    def braked(self) -> bool:
-        return self._braked_from is not None
-
-    @property
-    def apart_ms(self) -> int:
-        """How far the wall clock is ahead of the steady clock (behind: negative), while braked."""
-        return self._apart_ms
-
-    def observe(self, wall_ms: int, boot_ms: int) -> None:
-        """Compare the clocks; call it before every decision on ages."""
-        passed_ms = boot_ms - self._boot_ms
-        self._boot_ms, self._wall_ms = boot_ms, wall_ms
-        steady_ms = self.steady_ms(boot_ms)
-        apart_ms = wall_ms - steady_ms
-        if self._braked_from is None:
-            if abs(apart_ms) > SKEW_MS_MAX:
-                self._braked_from, self._apart_ms = boot_ms, apart_ms
-            else:
-                self._ahead_ms_max = SKEW_MS_MAX
-                self._lead(apart_ms, passed_ms)
-        elif -SKEW_MS_MAX <= apart_ms <= self._ahead_ms_max:
-            if apart_ms > SKEW_MS_MAX:
-                self._base = (wall_ms, boot_ms)
-            self._release()
-        elif abs(apart_ms - self._apart_ms) > SKEW_MS_MAX:
-            self._braked_from, self._apart_ms = boot_ms, apart_ms
-        elif boot_ms - self._braked_from >= SETTLE_MS:
-            self._base = (wall_ms, boot_ms)
-            self._trust_from(wall_ms)
-            self._release()
-
-    def _lead(self, apart_ms: int, passed_ms: int) -> None:
-        step_ms = min(abs(apart_ms), max(passed_ms, 0) // _LEAD_PARTS)
-        steady, since = self._base
-        if apart_ms > 0:
-            self._base = (steady + step_ms, since)
-            self._led_ms += step_ms
-            if self._led_ms > SKEW_MS_MAX:
-                self._trust_from(self.steady_ms(self._boot_ms))
-        else:
-            self._base = (steady - step_ms, since)
-
-    def _trust_from(self, steady_ms: int) -> None:
-        self.trusted_since_ms = steady_ms
-        self._led_ms = 0
-
-    def _release(self) -> None:
-        self._braked_from, self._apart_ms = None, 0
-        self._ahead_ms_max = SKEW_MS_MAX
+        """The steady clock when the machine has been up for `boot_ms`. Any thread."""
+        _, since_ms, state = self.saved
+        return state.steady_ms + boot_ms - since_ms
 
     def now_ms(self) -> int:
         """What ages may be counted to: the clock that is behind, without what it was led."""
-        return min(self.steady_ms(self._boot_ms), self._wall_ms) - self._led_ms
+        state = self.state
+        return state.steady_ms + min(state.apart_ms, 0) - state.led_ms
 
-    def settles_in_ms(self) -> int:
-        """How long until the wall clock is believed if it jumps no more."""
-        assert self._braked_from is not None, "only while braked"
-        return self._braked_from + SETTLE_MS - self._boot_ms
-
-    def saved(self) -> SavedClock:
-        """What the next start is to know."""
-        braked_for_ms = 0 if self._braked_from is None else self._boot_ms - self._braked_from
-        return SavedClock(
-            self._boot_id,
-            self._boot_ms,
-            self.steady_ms(self._boot_ms),
-            self._led_ms,
-            self.trusted_since_ms,
-            self.braked,
-            braked_for_ms,
-            self._apart_ms,
+    def state_at(self, boot_ms: int) -> ClockState:
+        """The state if only time has passed."""
+        _, since_ms, state = self.saved
+        passed_ms = boot_ms - since_ms
+        return state._replace(
+            steady_ms=state.steady_ms + passed_ms,
+            braked_for_ms=state.braked_for_ms + passed_ms if state.braked else 0,
         )
+
+    def advance(self, boot_ms: int) -> None:
+        """Let time pass, on a node that leaves the decisions to another."""
+        self._set(self.state_at(boot_ms), boot_ms)
+
+    def _set(self, state: ClockState, boot_ms: int) -> None:
+        self.saved = SavedClock(self.saved.boot_id, boot_ms, state)
+
+    def follow(self, theirs: ClockState, standing: Standing, boot_ms: int, age_ms: int) -> None:
+        """Take over another node's clock, which was read at most `age_ms` ago."""
+        own = self.state_at(boot_ms)
+        steady_ms = theirs.steady_ms
+        if self.standing is not Standing.BOOTED:
+            # A clock that may be right stays, so the network's delays do not shake it.
+            expected_ms = own.steady_ms + theirs.stepped_ms - own.stepped_ms
+            steady_ms = min(max(expected_ms, steady_ms - 1), steady_ms + age_ms + 1)
+        since_ms = min(max(own.trusted_since_ms, theirs.trusted_since_ms), steady_ms)
+        has_run = self.standing >= Standing.RESTARTED or own.braked
+        if has_run and own.steps == theirs.steps and abs(steady_ms - own.steady_ms) > SKEW_MS_MAX:
+            # It may have stamped records by the wrong time.
+            since_ms = steady_ms
+        self._set(theirs._replace(steady_ms=steady_ms, trusted_since_ms=since_ms), boot_ms)
+        self.standing = standing
+
+    def resume(self, calendar_ms: int, boot_ms: int, *, is_confirmed: bool = False) -> None:
+        """Begin to run where no peer does. `is_confirmed`: two wall clocks show this time."""
+        state = self.state_at(boot_ms)
+        if self.standing is Standing.NEW:
+            state = ClockState(calendar_ms)
+        elif self.standing is Standing.BOOTED:
+            state = _after_downtime(state, calendar_ms, is_confirmed=is_confirmed)
+        self._set(state, boot_ms)
+        self.standing, self._corrects_until_ms = Standing.RUNNING, boot_ms + CORRECTION_MS
+        self.observe(calendar_ms, boot_ms)
+
+    def observe(self, calendar_ms: int, boot_ms: int) -> None:
+        """Compare the clocks; call it before every decision on ages."""
+        slew_ms = max(boot_ms // _LEAD_PARTS - self.saved.boot_ms // _LEAD_PARTS, 0)
+        before = self.state_at(boot_ms)
+        state = before._replace(apart_ms=calendar_ms - before.steady_ms)
+        if state.resumed_ms:
+            state = _with_corrected_downtime(state)
+        if abs(state.apart_ms) <= SKEW_MS_MAX:
+            state = _slewed(state._replace(braked=False, braked_for_ms=0), slew_ms)
+        elif boot_ms < self._corrects_until_ms and _may_be_correction(state):
+            state = _stepped(state)
+        elif not state.braked or abs(state.apart_ms - before.apart_ms) > SKEW_MS_MAX:
+            state = state._replace(braked=True, braked_for_ms=0)
+        elif state.braked_for_ms >= SETTLE_MS:
+            state = _stepped(state)
+        if not self.counts_steps:
+            state = state._replace(steps=before.steps, stepped_ms=before.stepped_ms)
+        self._set(state, boot_ms)
+
+
+def _after_downtime(state: ClockState, calendar_ms: int, *, is_confirmed: bool) -> ClockState:
+    downtime_ms = calendar_ms - state.steady_ms
+    if 0 < state.apart_ms <= downtime_ms + SKEW_MS_MAX:
+        # The calendar had this lead before the stop.
+        downtime_ms -= state.apart_ms
+    if downtime_ms < 0 < state.downtime_ms:
+        # The boot before this one may have taken a wrong clock for a downtime.
+        return state
+    if not 0 <= downtime_ms <= PLAUSIBLE_MS_MAX:
+        downtime_ms = 0
+    steady_ms, is_long = state.steady_ms + downtime_ms, downtime_ms > DOWN_MS_MAX
+    state = state._replace(
+        steady_ms=steady_ms,
+        resumed_ms=steady_ms,
+        downtime_ms=downtime_ms,
+        is_downtime_doubted=is_long and not is_confirmed,
+    )
+    return _trusted_from_now(state) if is_long else state
+
+
+def _with_corrected_downtime(state: ClockState) -> ClockState:
+    """A calendar that goes back soon after a boot shows that the downtime was shorter."""
+    if state.steady_ms - state.resumed_ms >= CORRECTION_MS:
+        return state._replace(resumed_ms=0, downtime_ms=0, is_downtime_doubted=False)
+    back_ms = min(-state.apart_ms, state.downtime_ms)
+    if back_ms <= 4 * NOISE_MS or -state.apart_ms > state.downtime_ms + SKEW_MS_MAX:
+        return state
+    steady_ms = state.steady_ms - back_ms
+    state = state._replace(
+        steady_ms=steady_ms,
+        apart_ms=state.apart_ms + back_ms,
+        trusted_since_ms=min(state.trusted_since_ms, steady_ms),
+        steps=state.steps + 1,
+        resumed_ms=state.resumed_ms - back_ms,
+        downtime_ms=state.downtime_ms - back_ms,
+        is_downtime_doubted=False,
+    )
+    return _trusted_from_now(state) if back_ms > SKEW_MS_MAX else state
+
+
+def _may_be_correction(state: ClockState) -> bool:
+    if state.apart_ms > 0:
+        return state.apart_ms <= PLAUSIBLE_MS_MAX or state.steady_ms < _UNSET_MS
+    # After a boot, a time before the last stop is wrong.
+    return -state.apart_ms <= PLAUSIBLE_MS_MAX and not state.resumed_ms
+
+
+def _stepped(state: ClockState) -> ClockState:
+    steady_ms, stepped_ms = state.steady_ms + state.apart_ms, state.stepped_ms + state.apart_ms
+    return _trusted_from_now(ClockState(steady_ms, steps=state.steps + 1, stepped_ms=stepped_ms))
+
+
+def _slewed(state: ClockState, at_most_ms: int) -> ClockState:
+    if not at_most_ms or abs(state.apart_ms) <= NOISE_MS:
+        return state
+    by_ms = max(min(state.apart_ms, at_most_ms), -at_most_ms)
+    state = state._replace(
+        steady_ms=state.steady_ms + by_ms,
+        apart_ms=state.apart_ms - by_ms,
+        stepped_ms=state.stepped_ms + by_ms,
+        led_ms=state.led_ms + max(by_ms, 0),
+    )
+    return _trusted_from_now(state) if state.led_ms > SKEW_MS_MAX else state
+
+
+def _trusted_from_now(state: ClockState) -> ClockState:
+    return state._replace(trusted_since_ms=state.steady_ms, led_ms=0)
 
 
 def load_clock(files: Files) -> SavedClock | None:
     """Read the file; None: missing or damaged."""
     payload = read_sidecar(files, FILE_NAME, _MAGIC, identity=None, base_offset=0, covered=0)
-    if payload is None or len(payload) != _STATE.size:
+    if payload is None or len(payload) not in (_SHORT_BYTES, _STATE.size):
         return None
-    boot_id, boot_ms, steady_ms, led_ms, since_ms, braked, for_ms, apart_ms = _STATE.unpack(payload)
-    name = boot_id.rstrip(b"\0").decode("ascii", "replace")
-    return SavedClock(name, boot_ms, steady_ms, led_ms, since_ms, bool(braked), for_ms, apart_ms)
+    boot_id, boot_ms, *state = _STATE.unpack(bytes(payload).ljust(_STATE.size, b"\0"))
+    return SavedClock(boot_id.rstrip(b"\0").decode("ascii", "replace"), boot_ms, ClockState(*state))
 
 
 def store_clock(files: Files, saved: SavedClock) -> None:
     """Write the file, durable on return; on a full disk the one before it stays."""
-    payload = _STATE.pack(saved.boot_id.encode("ascii", "replace")[:36], *saved[1:])
+    boot_id = saved.boot_id.encode("ascii", "replace")[:36]
+    payload = _STATE.pack(boot_id, saved.boot_ms, *saved.state)
+    if not any(payload[_SHORT_BYTES:]):
+        payload = payload[:_SHORT_BYTES]
     data = encode_sidecar(_MAGIC, payload, identity=0, base_offset=0, covered=0)
     try:
         write_atomic(files, FILE_NAME, data)

@@ -6,7 +6,8 @@ active segment may go too: it is rolled first, so that a log always has one.
 *Age* is counted from the largest record time of a segment, if that can be believed. It cannot if
 it lies behind the last append (a stamp of the future would pin the log), or so far before the
 first append that the segment would have been gone when it was written (old records that are
-copied here stay as long as new ones). Then the time of the last append counts.
+copied here stay as long as new ones). Then the time of the last append counts. A time far behind
+the last append counts once it has come, because the append time may be the wrong one.
 
 *Append times* are those of the node's steady clock (`clock_guard`). Where that clock had to be set
 anew, nothing is older than the moment of the setting: `trusted_since_ms`.
@@ -18,7 +19,7 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from logd.storage.clock_guard import SKEW_MS_MAX
+from logd.model.clocks import SKEW_MS_MAX
 from logd.storage.config import LogConfig
 from logd.storage.holes import missing_file
 from logd.storage.log_context import LogContext, summarize
@@ -38,6 +39,8 @@ class Moment(NamedTuple):
     now_ms: int
     brake: str = ""
     trusted_since_ms: int = 0
+    #: How far new stamps are ahead of `now_ms`, which errs on the early side.
+    margin_ms: int = 0
 
 
 class DeletedSegment(NamedTuple):
@@ -133,11 +136,15 @@ def retention_time_ms(segment: Segment, retention_ms: int, moment: Moment) -> in
     """Return the time that a segment's age is counted from; see the module's text."""
     append_ms = segment.last_append_ms
     stamp_ms = segment.max_timestamp
-    if stamp_ms < 0 or not segment.first_append_ms - retention_ms <= stamp_ms <= append_ms:
+    is_plausible = segment.first_append_ms - retention_ms <= stamp_ms <= append_ms
+    # A leader of release 0.3.0 or older stamps days in the past after its machine was off.
+    outran_clock = append_ms + SKEW_MS_MAX < stamp_ms <= moment.now_ms + SKEW_MS_MAX
+    if stamp_ms < 0 or not (is_plausible or outran_clock):
         stamp_ms = append_ms
     if moment.trusted_since_ms and append_ms - moment.now_ms > _BEHIND_MS_MAX:
         # Written while the clock was ahead; it has been set back since, no later than then.
-        return moment.trusted_since_ms
+        has_come = segment.max_timestamp <= moment.now_ms + SKEW_MS_MAX
+        stamp_ms = segment.max_timestamp if has_come else 0
     return max(stamp_ms, moment.trusted_since_ms)
 
 

@@ -11,7 +11,7 @@ from logd_wire.batch import LENGTH_PREFIX_BYTES, STAMP, STAMP_BYTES
 from logd_wire.checksum import crc32c
 from logd_wire.timestamps import with_append_time
 
-from logd.storage.clock_guard import SKEW_MS_MAX
+from logd.model.clocks import SKEW_MS_MAX
 from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle

@@ -194,7 +194,7 @@ class IdentifyRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
 
 class IdentifyResponse(_message.Message):
-    __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version", "last_term", "end_index")
+    __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version", "last_term", "end_index", "clock")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -202,6 +202,7 @@ class IdentifyResponse(_message.Message):
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     LAST_TERM_FIELD_NUMBER: _ClassVar[int]
     END_INDEX_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_FIELD_NUMBER: _ClassVar[int]
     identity: PeerSender
     term: int
     leader_id: int
@@ -209,7 +210,38 @@ class IdentifyResponse(_message.Message):
     metadata_version: int
     last_term: int
     end_index: int
-    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ..., metadata_version: _Optional[int] = ..., last_term: _Optional[int] = ..., end_index: _Optional[int] = ...) -> None: ...
+    clock: NodeClock
+    def __init__(self, identity: _Optional[_Union[PeerSender, _Mapping]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_address: _Optional[str] = ..., metadata_version: _Optional[int] = ..., last_term: _Optional[int] = ..., end_index: _Optional[int] = ..., clock: _Optional[_Union[NodeClock, _Mapping]] = ...) -> None: ...
+
+class NodeClock(_message.Message):
+    __slots__ = ("standing", "wall_ms", "steady_ms", "led_ms", "trusted_since_ms", "braked", "braked_for_ms", "apart_ms", "steps", "stepped_ms", "resumed_ms", "downtime_ms", "is_downtime_doubted")
+    STANDING_FIELD_NUMBER: _ClassVar[int]
+    WALL_MS_FIELD_NUMBER: _ClassVar[int]
+    STEADY_MS_FIELD_NUMBER: _ClassVar[int]
+    LED_MS_FIELD_NUMBER: _ClassVar[int]
+    TRUSTED_SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+    BRAKED_FIELD_NUMBER: _ClassVar[int]
+    BRAKED_FOR_MS_FIELD_NUMBER: _ClassVar[int]
+    APART_MS_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    STEPPED_MS_FIELD_NUMBER: _ClassVar[int]
+    RESUMED_MS_FIELD_NUMBER: _ClassVar[int]
+    DOWNTIME_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_DOWNTIME_DOUBTED_FIELD_NUMBER: _ClassVar[int]
+    standing: int
+    wall_ms: int
+    steady_ms: int
+    led_ms: int
+    trusted_since_ms: int
+    braked: bool
+    braked_for_ms: int
+    apart_ms: int
+    steps: int
+    stepped_ms: int
+    resumed_ms: int
+    downtime_ms: int
+    is_downtime_doubted: bool
+    def __init__(self, standing: _Optional[int] = ..., wall_ms: _Optional[int] = ..., steady_ms: _Optional[int] = ..., led_ms: _Optional[int] = ..., trusted_since_ms: _Optional[int] = ..., braked: bool = ..., braked_for_ms: _Optional[int] = ..., apart_ms: _Optional[int] = ..., steps: _Optional[int] = ..., stepped_ms: _Optional[int] = ..., resumed_ms: _Optional[int] = ..., downtime_ms: _Optional[int] = ..., is_downtime_doubted: bool = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
     __slots__ = ("sender", "command")
@@ -228,7 +260,7 @@ class SubmitResponse(_message.Message):
     def __init__(self, reply: _Optional[_Union[Reply, _Mapping]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes", "vitals")
+    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes", "vitals", "clock")
     SENDER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -237,6 +269,7 @@ class HeartbeatRequest(_message.Message):
     KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     KAFKA_NODES_FIELD_NUMBER: _ClassVar[int]
     VITALS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
     node_id: int
     incarnation_id: bytes
@@ -245,7 +278,8 @@ class HeartbeatRequest(_message.Message):
     kafka_address: str
     kafka_nodes: _containers.RepeatedScalarFieldContainer[int]
     vitals: NodeVitals
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ..., vitals: _Optional[_Union[NodeVitals, _Mapping]] = ...) -> None: ...
+    clock: NodeClock
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ..., vitals: _Optional[_Union[NodeVitals, _Mapping]] = ..., clock: _Optional[_Union[NodeClock, _Mapping]] = ...) -> None: ...
 
 class ProbeDelay(_message.Message):
     __slots__ = ("usual_ms", "high_ms")
@@ -282,12 +316,14 @@ class NodeVitals(_message.Message):
     def __init__(self, disk: _Optional[_Union[ProbeDelay, _Mapping]] = ..., loop: _Optional[_Union[ProbeDelay, _Mapping]] = ..., links: _Optional[_Iterable[_Union[ProbedLink, _Mapping]]] = ..., stalled_ms: _Optional[int] = ..., is_full: bool = ..., cpu_percent: _Optional[int] = ..., knows_eviction: bool = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("fenced", "behind_ms")
+    __slots__ = ("fenced", "behind_ms", "clock")
     FENCED_FIELD_NUMBER: _ClassVar[int]
     BEHIND_MS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_FIELD_NUMBER: _ClassVar[int]
     fenced: bool
     behind_ms: int
-    def __init__(self, fenced: bool = ..., behind_ms: _Optional[int] = ...) -> None: ...
+    clock: NodeClock
+    def __init__(self, fenced: bool = ..., behind_ms: _Optional[int] = ..., clock: _Optional[_Union[NodeClock, _Mapping]] = ...) -> None: ...
 
 class SnapshotChunkRequest(_message.Message):
     __slots__ = ("sender", "term", "snapshot", "position", "size_bytes", "data")

@@ -33,6 +33,7 @@ from logd.consensus.messages import (
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.rpc.peers import range_codec, status_codec, transaction_codec, values
 from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
+from logd.rpc.peers.clock_codec import decode_clock, encode_clock
 from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
 from logd.rpc.peers.vitals_codec import decode_vitals, encode_vitals
 from logd.runtime.peers import (
@@ -347,6 +348,7 @@ def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]
                 kafka_address=call.kafka_address,
                 kafka_nodes=call.kafka_nodes,
                 vitals=encode_vitals(call.vitals) if call.vitals else None,
+                clock=encode_clock(call.clock),
             )
         case SnapshotChunk():
             return SNAPSHOT_CHUNK, pb.SnapshotChunkRequest(
@@ -393,6 +395,7 @@ def decode_call(request: CallRequest) -> PeerCall:
                 values.address(request.kafka_address, what="kafka_address"),
                 tuple(map(values.node_id, request.kafka_nodes)),
                 decode_vitals(request.vitals) if request.HasField("vitals") else None,
+                decode_clock(request),
             )
         case pb.SnapshotChunkRequest():
             return _chunk(request)
@@ -438,11 +441,14 @@ def encode_answer(answer: PeerAnswer) -> CallResponse:
                 last_term=answer.log_end.term,
                 end_index=answer.log_end.index,
                 metadata_version=answer.metadata_version,
+                clock=encode_clock(answer.clock),
             )
         case Submitted():
             return pb.SubmitResponse(reply=encode_reply(answer.reply), index=answer.index)
         case NodeHeartbeatAnswer():
-            return pb.HeartbeatResponse(fenced=answer.fenced, behind_ms=answer.behind_ms)
+            return pb.HeartbeatResponse(
+                fenced=answer.fenced, behind_ms=answer.behind_ms, clock=encode_clock(answer.clock)
+            )
         case ChunkTaken():
             return pb.SnapshotChunkResponse(position=answer.position)
         case MarkersWritten() | PartitionsAdded() | TransactionOutcomes():
@@ -470,12 +476,13 @@ def decode_answer(response: ProtoMessage) -> PeerAnswer:
                     values.term(response.last_term), values.index("end_index", response.end_index)
                 ),
                 values.number("metadata_version", response.metadata_version),
+                decode_clock(response),
             )
         case pb.SubmitResponse():
             reply = decode_reply(response.reply)
             return Submitted(reply, values.index("index", response.index))
         case pb.HeartbeatResponse():
-            return NodeHeartbeatAnswer(response.fenced, response.behind_ms)
+            return NodeHeartbeatAnswer(response.fenced, response.behind_ms, decode_clock(response))
         case pb.SnapshotChunkResponse():
             return ChunkTaken(values.number("position", response.position))
         case (

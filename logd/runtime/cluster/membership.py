@@ -43,6 +43,7 @@ from logd.runtime.cluster.relocation import relocation_of, stored_addresses
 from logd.runtime.cluster.rollback import RollbackCheck
 from logd.runtime.cluster.session_keeper import SessionKeeper
 from logd.runtime.cluster.store_opening import EmptiedStoreError, open_store
+from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import Identified, PeerIdentity
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -84,6 +85,7 @@ class Membership:
         formation: Formation | None,
         founding: Callable[[ClusterId], FormCluster],
         waiting: Waiting,
+        timekeeper: Timekeeper,
         ports: Ports,
         spawn: Spawn,
         on_fatal: Callable[[BaseException], None],
@@ -136,7 +138,7 @@ class Membership:
             transport=ports.transport,
             address_of=self.addresses.of,
         )
-        self._make_sessions(writer)
+        self._make_sessions(writer, timekeeper)
         self.bounds = self._make_bounds()
 
     def _make_bounds(self) -> LogBounds:
@@ -169,7 +171,7 @@ class Membership:
             ),
         )
 
-    def _make_sessions(self, writer: Writer) -> None:
+    def _make_sessions(self, writer: Writer, timekeeper: Timekeeper) -> None:
         config, ports = self._config, self._ports
         timing = SessionTiming(
             heartbeat_ms=config.node.heartbeat_ms,
@@ -222,6 +224,7 @@ class Membership:
             transport=ports.transport,
             leader_address=self._leader_address,
             clock=ports.clock,
+            timekeeper=timekeeper,
             spawn=self._spawn,
         )
 

@@ -16,7 +16,7 @@ A node that nobody here knows of is let through: its registration may be on the 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Protocol, assert_never
 
 from logd_wire.errors import (
@@ -37,9 +37,11 @@ from logd.consensus.messages import (
 )
 from logd.metadata import ClusterImage, RegisterNode
 from logd.model.access import Denial
+from logd.model.clocks import ClockReading
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, NodeId, Term, format_id
 from logd.runtime.addresses import AddressBook
 from logd.runtime.cluster.incarnations import Incarnations
+from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
@@ -116,6 +118,8 @@ class PeerService:
         self._left = False
         #: Answers the repairs of other replicas, also while this node is starting.
         self.ranges: Callable[[ReadRange], Awaitable[PeerAnswer]] | None = None
+        #: Set before the node says who it is.
+        self.timekeeper: Timekeeper | None = None
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
         self._queues: QueuesHere | None = None
         self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
@@ -170,7 +174,7 @@ class PeerService:
 
     async def on_call(self, sender: PeerIdentity, call: PeerCall) -> PeerAnswer:
         if isinstance(call, Identify):
-            return self._identified()
+            return replace(self._identified(), clock=self._clock())
         member = await self._admit(sender)
         match call:
             case Submit():
@@ -178,9 +182,7 @@ class PeerService:
                 return await member.metadata.decide(call.command)
             case NodeHeartbeat():
                 _check_directory(sender, member)
-                return await member.controller.confirmed_heartbeat(
-                    call, timeout_ms=HEARTBEAT_TIMEOUT_MS
-                )
+                return await self._heartbeat(call, member)
             case SnapshotChunk():
                 return await member.consensus.take_chunk(call)
             case _:
@@ -232,6 +234,15 @@ class PeerService:
         if self.ranges is None:
             raise self._not_yet("is starting")
         return await self.ranges(call)
+
+    async def _heartbeat(self, call: NodeHeartbeat, member: Member) -> PeerAnswer:
+        if self.timekeeper is not None:
+            self.timekeeper.hear(call.node_id, call.clock)
+        answer = await member.controller.confirmed_heartbeat(call, timeout_ms=HEARTBEAT_TIMEOUT_MS)
+        return replace(answer, clock=self._clock())
+
+    def _clock(self) -> ClockReading | None:
+        return self.timekeeper.reading() if self.timekeeper else None
 
     def _identified(self) -> Identified:
         if (identity := self._identity) is None:

@@ -16,6 +16,7 @@ from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 from logd.metadata import METADATA_VERSION, ClusterImage, NodeSession, SessionTiming
 from logd.model.ids import NodeId
 from logd.model.vitals import Vitals
+from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -45,6 +46,7 @@ class SessionKeeper:
         transport: PeerTransport | None,
         leader_address: Callable[[], str],
         clock: Clock,
+        timekeeper: Timekeeper,
         spawn: Spawn,
     ) -> None:
         self._node_id = node_id
@@ -58,6 +60,7 @@ class SessionKeeper:
         self._transport = transport
         self._leader_address = leader_address
         self._clock = clock
+        self._timekeeper = timekeeper
         self._spawn = spawn
         self._session = NodeSession(timing, clock.monotonic_ms())
         self._news = Signal()
@@ -139,10 +142,12 @@ class SessionKeeper:
             self._kafka_address,
             tuple(node.node_id for node in self._image().nodes.values() if node.kafka_address),
             self._vitals(),
+            self._timekeeper.reading(),
         )
         number = self._session.begin_heartbeat(now_ms)
         if self._consensus.leads and self._consensus.is_sole_voter:
             # Nobody else can lead: what it says is so at once.
+            self._timekeeper.lead(len(self._image().nodes))
             try:
                 self._session.on_answer(number, self._controller.heartbeat(call).fenced, now_ms)
             except LogdError as error:
@@ -174,11 +179,15 @@ class SessionKeeper:
         """What the controller says, here or at `address`."""
         timeout_ms = self._timing.session_ms
         if self._consensus.leads:
-            return await self._controller.confirmed_heartbeat(call, timeout_ms=timeout_ms)
+            own = await self._controller.confirmed_heartbeat(call, timeout_ms=timeout_ms)
+            self._timekeeper.lead(len(self._image().nodes))
+            return own
         if not address or self._transport is None:
             raise NotLeaderError("no controller is known", code=ErrorCode.NOT_CONTROLLER)
+        asked_ms = self._clock.boot_time().ms
         answer = await self._transport.call(address, call, timeout_ms=timeout_ms)
         assert isinstance(answer, NodeHeartbeatAnswer), "the transport matches answers to calls"
+        self._timekeeper.follow(answer.clock, self._clock.boot_time().ms - asked_ms)
         return answer
 
     def _refused(self, error: LogdError) -> None:

@@ -207,8 +207,9 @@ class DeadLetterMover:
         self, move: Moving, source: QueueRef, target: QueueRef, some: Records
     ) -> bytes:
         reason, topology = self._state.pending_dead_letters.reason, self._relay.image().topology
+        at_ms = move.at_ms + self._state.schedules.calendar_offset_ms
         letters = [
-            dead_letter(source, target, record, reason(offset), move.at_ms, topology=topology)
+            dead_letter(source, target, record, reason(offset), at_ms, topology=topology)
             async for offset, record in Pacer(self._relay.clock, MOVED_AT_ONCE).each(some.items())
             if record
         ]

@@ -247,7 +247,8 @@ class Forwarder:
         failures, has_warned = 0, False
         while not self._dispatcher.closed:
             try:
-                if batch := _batch(step, [made[offset] for offset in target.offsets]):
+                at_ms = step.at_ms + self._state.schedules.calendar_offset_ms
+                if batch := _batch(step, at_ms, [made[offset] for offset in target.offsets]):
                     call = Append(target.queue_id, batch, True, target.partition, metadata_index)
                     await self._relay.channel_to(target.queue_id, target.partition).ask(call)
             except (FencedError, OutOfOrderSequenceError):
@@ -298,9 +299,9 @@ def _ready(made: _Made) -> _Made:
     return ready
 
 
-def _batch(step: Forwarding, made: Sequence[_Outgoing | None]) -> bytes:
+def _batch(step: Forwarding, at_ms: int, made: Sequence[_Outgoing | None]) -> bytes:
     records = [
-        each.record._replace(offset=index, timestamp=step.at_ms)
+        each.record._replace(offset=index, timestamp=at_ms)
         for index, each in enumerate(filter(None, made))
     ]
     if not records:

@@ -37,12 +37,13 @@ from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.peers import AskQueues, QueuesTold, ask_node
 from logd.runtime.ports import Ports
+from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.disk_driver import ClockNow
 from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Count, Done, Follow, Purge, RelaySource
+from logd.runtime.steady_clock import SteadyClock
 
 #: How long `wait_propagated` waits for each node.
 PROPAGATION_TIMEOUT_MS: Final = 1_000
@@ -62,7 +63,7 @@ class Messages:
         metadata: MetadataDriver,
         new_producer: NewProducer,
         ports: Ports,
-        steady: ClockNow,
+        steady: SteadyClock,
     ) -> None:
         self._local = local
         self._own_id = config.node.id
@@ -233,7 +234,7 @@ class Messages:
                 in_memory[queue_id] = MemoryQueue(
                     config,
                     self.memory,
-                    self._steady,
+                    QueueClock(self._steady),
                     scheduler=self._local.queues.scheduler,
                     decoder=self._arrivals,
                     encoder=self._encoder,

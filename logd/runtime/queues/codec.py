@@ -16,7 +16,7 @@ from logd_wire.limits import KIB
 
 from logd.model.machines import InconsistentLogError
 from logd.queues.columns import Piece
-from logd.queues.steps import Step, Turn
+from logd.queues.steps import ClockMark, Step, Turn
 from logd.runtime.by_type import OneOf, Schema, snake_case_names
 from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
 
@@ -50,11 +50,13 @@ def _fields(value: Any) -> dict[str, Any]:
     return fields
 
 
-def encode_turn(turn: Turn, now_ms: int) -> bytes:
+def encode_turn(turn: Turn, now_ms: int, clock: ClockMark | None = None) -> bytes:
     steps = [{_STEP_NAMES[type(step)]: _fields(step)} for step in turn.steps]
     message = queue_record_pb2.QueueTurn(
         number=turn.number, seen_end=turn.seen_end, checkpoint=turn.checkpoint, steps=steps
     )
+    if any(clock := clock or turn.clock):
+        message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms = clock
     return _control(QUEUE_TURN, message.SerializeToString(), now_ms)
 
 
@@ -75,7 +77,8 @@ def decode_turn(batches: Buffer, position: int = 0) -> Turn | None:
         raise InconsistentLogError(f"a turn cannot be decoded: {error}") from error
     if len(steps) < len(message.steps):
         raise InconsistentLogError(f"turn {message.number} has a step of a later release")
-    return Turn(message.number, message.seen_end, message.checkpoint, steps)
+    clock = ClockMark(message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms)
+    return Turn(message.number, message.seen_end, message.checkpoint, steps, clock)
 
 
 def encode_checkpoint(

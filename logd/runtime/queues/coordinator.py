@@ -78,7 +78,7 @@ class QueueCoordinator:
         self._drivers: Drivers[QueueDriver] = Drivers(
             "queues", context.clock, spawn, self._may_rest
         )
-        self._calendar_offset_ms = 0
+        self._clock_setting = 0, 0
         self._stopped = self._is_behind = self._is_following = False
         self._load_listeners: list[LoadListener] = []
         self._intake = Intake(context.clock, spawn)
@@ -95,9 +95,9 @@ class QueueCoordinator:
 
     def _may_rest(self) -> bool:
         """A resting queue would not notice that the node is fenced, or that its clock was set."""
-        before_ms = self._calendar_offset_ms
-        self._calendar_offset_ms = self._context.steady.calendar_offset_ms()
-        return self._context.serving() and before_ms == self._calendar_offset_ms
+        before, steady = self._clock_setting, self._context.steady
+        self._clock_setting = steady.calendar_offset_ms(), steady.guard.state.steps
+        return self._context.serving() and before == self._clock_setting
 
     def start(self) -> None:
         self._drivers.start()

@@ -37,6 +37,7 @@ from logd.queues.steps import Turn
 from logd.queues.wide_set import WideSet
 from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.queues import loading
+from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.codec import encode_checkpoint, encode_turn
 from logd.runtime.queues.delivery import JobReader
 from logd.runtime.queues.dispatcher import Dispatcher
@@ -141,6 +142,8 @@ class QueueDriver(Leadership[Dispatcher]):
         self._image = image
         self._scheduler = scheduler
         self._led_ms = context.steady.wall_ms()
+        self.clock = QueueClock(context.steady)
+        self._clock_steps = self.clock.mark().steps
         self._watch = watch
         self._on_loaded = on_loaded
         self.reader = JobReader(partition, context.disk)
@@ -196,20 +199,22 @@ class QueueDriver(Leadership[Dispatcher]):
             self.partition.detach(self)
 
     async def _load(self, end_offset: int) -> Dispatcher | None:
-        partition, steady = self.partition, self._context.steady
+        partition, steady, clock = self.partition, self._context.steady, self.clock
         began_ns = self._context.clock.monotonic_ns()
         try:
-            state, age_ms = await self._context.disk.read(
-                partial(loading.restore_with_age, partition.view, end_offset, steady.wall_ms())
+            state, age_ms, mark = await self._context.disk.read(
+                partial(loading.restore_for_leader, partition.view, end_offset, steady.wall_ms())
             )
             if not await self._read(partial(loading.replay, state), state.seen_end, end_offset):
                 return None
             queue = Queue(self.config, state)
-            state.schedules.follow_calendar(steady.calendar_offset_ms())
+            if mark is not None:
+                clock.resume(mark, is_restored=state.frozen)
+            self._follow_calendar(queue)
             early = self._early = list[_Written]()
             written_end = partition.view.written_end_offset
             catch_up = partial(
-                loading.catch_up, queue, steady.wall_ms(), context=self._flow_context
+                loading.catch_up, queue, clock.arrival_ms, context=self._flow_context
             )
             if not await self._read(catch_up, state.seen_end, written_end):
                 return None
@@ -219,13 +224,12 @@ class QueueDriver(Leadership[Dispatcher]):
             self._early = None
         for written in early:
             self._arrive(queue, *written)
-        queue.lead(steady.monotonic_ms(), steady.wall_ms())
+        queue.lead(clock.monotonic_ms(), clock.wall_ms())
         # The age counts across leaders: each of them may lead for less than the interval.
         age_ms = max(min(age_ms, self._checkpoint_interval_ms() - _CHECKPOINT_GRACE_MS), 0)
         self._since = _SinceCheckpoint(steady.monotonic_ms() - age_ms)
-        self._open = Dispatcher(
-            queue, self, steady, self.stir, self._led_ms, scheduler=self._scheduler
-        )
+        led_ms = min(self._led_ms - clock.lag_ms, clock.wall_ms())
+        self._open = Dispatcher(queue, self, clock, self.stir, led_ms, scheduler=self._scheduler)
         self._watch.loaded(partition, queue, self._context.clock.monotonic_ns() - began_ns)
         self._on_loaded(partition, self._open)
         self._open.wake()
@@ -292,9 +296,9 @@ class QueueDriver(Leadership[Dispatcher]):
         options = options or stored_options(batch, queue.config, self._flow_context)
         if options.roles and self._follow_calendar(queue) and self._machine is not None:
             self._machine.wake()
-        wall_ms = self._context.steady.wall_ms()
+        wall_ms = self.clock.wall_ms()
         if options.dues:
-            options.align_delays(wall_ms + self._context.steady.calendar_offset_ms())
+            options.align_delays(wall_ms + self.clock.calendar_offset_ms())
         queue.arrive(appended.base_offset, options, wall_ms)
 
     def _on_unloaded(self) -> None:
@@ -341,7 +345,7 @@ class QueueDriver(Leadership[Dispatcher]):
             dispatcher.committed()
 
         for turn in turns:
-            batch = encode_turn(turn, clock.wall_ms())
+            batch = encode_turn(turn, clock.wall_ms(), self.clock.mark())
             self._turn_batches.append(batch)
             self._append_then(dispatcher, QUEUE_TURN, batch, committed)
 
@@ -408,10 +412,14 @@ class QueueDriver(Leadership[Dispatcher]):
 
     def _follow_calendar(self, queue: Queue) -> bool:
         """Whether the wall clock was set since the queue has heard of it."""
-        schedules, offset_ms = queue.state.schedules, self._context.steady.calendar_offset_ms()
-        before_ms = schedules.calendar_offset_ms
+        schedules, offset_ms = queue.state.schedules, self.clock.calendar_offset_ms()
+        before = schedules.calendar_offset_ms, self._clock_steps
         schedules.follow_calendar(offset_ms)
-        return before_ms != offset_ms
+        queue.doubted, self._clock_steps = self.clock.doubted(), self.clock.mark().steps
+        if before[1] != self._clock_steps:
+            # A corrected downtime takes the calendar back without a change of the offset.
+            schedules.doubt_future_ticks(self.clock.wall_ms())
+        return before != (offset_ms, self._clock_steps)
 
     def _notice_deleted_queues(self, dispatcher: Dispatcher) -> None:
         """Every change of the metadata causes a tick."""

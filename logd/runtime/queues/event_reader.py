@@ -124,7 +124,9 @@ class EventReader:
         # Below it, the cleaner has left only some turns.
         whole_from = max(view.start_offset, partition.log.cleaning.state.first_dirty)
         since_ms = since_ms and max(since_ms - self._state.schedules.calendar_offset_ms, 0)
-        find = partial(event_scan.cursor_at, view, min(whole_from, end), end, since_ms)
+        find = partial(
+            event_scan.cursor_at, view, min(whole_from, end), end, since_ms, self._driver.clock
+        )
         return await self._disk.read(find)
 
     async def _scan(self, cursor: EventCursor, limit: int, now: EventCursor | None) -> EventPage:

@@ -13,6 +13,7 @@ from logd_wire.limits import KIB, MIB
 
 from logd.queues.events import QUEUE, Event, EventCursor, events_in
 from logd.queues.steps import Turn
+from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.codec import decode_turn
 from logd.runtime.queues.inspection import PAGE_BYTES
 from logd.runtime.queues.link import UNREADABLE
@@ -56,11 +57,12 @@ def foreign_cursor() -> OffsetOutOfRangeError:
     )
 
 
-def cursor_at(view: LogView, start: int, end: int, since_ms: int) -> EventCursor:
+def cursor_at(view: LogView, start: int, end: int, since_ms: int, clock: QueueClock) -> EventCursor:
     """A cursor shortly before the first event of that time or later; 0: the oldest."""
+    appended_ms = clock.earliest_append_ms(since_ms)
 
     def may_follow(offset: int) -> bool:
-        return not 0 <= view.append_time_at(offset) < since_ms
+        return not 0 <= view.append_time_at(offset) < appended_ms
 
     skipped = bisect_left(range(start, end), True, key=may_follow) if since_ms else 0
     return EventCursor(start + skipped, 0, 0, since_ms)
@@ -109,7 +111,8 @@ class EventScan:
                 raise passed_by_retention(cursor.offset)
             if turn and self._is_next(header.base_offset, turn, cursor):
                 here = cursor._replace(offset=header.base_offset)
-                for event, behind in events_in(turn, header.max_timestamp, here):
+                turn_ms = header.max_timestamp - turn.clock.lag_ms
+                for event, behind in events_in(turn, turn_ms, here):
                     found.append(FoundEvent(event, behind))
                     if len(found) == limit:
                         return found, behind

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -94,6 +95,8 @@ class Inspection:
         """The ends of one kind by minute, if the queue counts them."""
         state = self._state
         found = state.done_minutes if which is JobState.DONE else state.failed_minutes
+        if found.opened_ms and (offset_ms := state.schedules.calendar_offset_ms):
+            found = replace(found, opened_ms=found.opened_ms + offset_ms)
         return found if state.minutes_kept else None
 
     async def oldest_waiting_ms(self) -> int:
@@ -101,7 +104,8 @@ class Inspection:
         if oldest is None:
             return 0
         added_ms = await self._disk.read(partial(_added_ms, self._partition.view, oldest))
-        return max(self._dispatcher.clock.wall_ms() - added_ms, 0) if added_ms > 0 else 0
+        clock = self._driver.clock
+        return max(clock.wall_ms() + clock.lag_ms - added_ms, 0) if added_ms > 0 else 0
 
     async def page(
         self, which: JobState, cursor: Cursor | None, limit: int, skip: int = 0

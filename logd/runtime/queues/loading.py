@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader, iter_headers
 from logd_wire.errors import DataLossError
@@ -16,7 +16,7 @@ from logd.queues.columns import Piece
 from logd.queues.offsets import OffsetSet
 from logd.queues.queue import Queue
 from logd.queues.state import State
-from logd.queues.steps import Paused, Turn
+from logd.queues.steps import ClockMark, Paused, Turn
 from logd.runtime.queues.codec import decode_checkpoint, decode_turn
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
@@ -36,6 +36,11 @@ def _batches(view: LogView, offset: int, end: int) -> Iterator[tuple[bytes, int,
 
 def last_checkpoint(view: LogView, end_offset: int) -> int:
     """Where the last turn below `end_offset` points to; 0: nowhere."""
+    turn = last_turn(view, end_offset)
+    return turn.checkpoint if turn else 0
+
+
+def last_turn(view: LogView, end_offset: int) -> Turn | None:
     span = 16
     while end_offset > view.start_offset:
         start = max(end_offset - span, view.start_offset)
@@ -45,9 +50,9 @@ def last_checkpoint(view: LogView, end_offset: int) -> int:
             if header.is_control:
                 found = decode_turn(data, position) or found
         if found is not None:
-            return found.checkpoint
+            return found
         span *= 2
-    return 0
+    return None
 
 
 def _pieces(view: LogView, offset: int, end_offset: int) -> Iterator[Piece]:
@@ -80,8 +85,12 @@ def restore(view: LogView, end_offset: int) -> State:
 
     If an operator has given that one up as lost, an earlier one serves, or the start of the log.
     """
+    return _restore(view, end_offset, last_turn(view, end_offset))
+
+
+def _restore(view: LogView, end_offset: int, last: Turn | None) -> State:
     state = State()
-    state.checkpoint = last_checkpoint(view, end_offset)
+    state.checkpoint = last.checkpoint if last else 0
     while offset := state.checkpoint:
         try:
             checkpoint.restore(state, _pieces(view, offset, end_offset))
@@ -95,12 +104,23 @@ def restore(view: LogView, end_offset: int) -> State:
     return state
 
 
-def restore_with_age(view: LogView, end_offset: int, wall_ms: int) -> tuple[State, int]:
-    """`restore`, and the age in ms of the checkpoint, or of a log without one; 0: unknown."""
-    state = restore(view, end_offset)
+class Restored(NamedTuple):
+    """What a new leader begins with."""
+
+    state: State
+    #: Of the checkpoint, or of a log without one; 0: unknown.
+    age_ms: int
+    #: None: the log has no turn.
+    clock: ClockMark | None
+
+
+def restore_for_leader(view: LogView, end_offset: int, wall_ms: int) -> Restored:
+    last = last_turn(view, end_offset)
+    state = _restore(view, end_offset, last)
     offset = max(state.checkpoint, view.start_offset)
     appended_ms = view.append_time_at(offset) if offset < end_offset else -1
-    return state, wall_ms - appended_ms if appended_ms > 0 else 0
+    age_ms = wall_ms - appended_ms if appended_ms > 0 else 0
+    return Restored(state, age_ms, last.clock if last else None)
 
 
 def read_turns(
@@ -127,16 +147,25 @@ def replay(state: State, view: LogView, offset: int, end_offset: int) -> int:
 
 def freezing_turn(view: LogView, end_offset: int) -> Turn | None:
     """The turn that pauses and freezes a restored queue; None if the log has that already."""
-    state = restore(view, end_offset)
+    last = last_turn(view, end_offset)
+    state = _restore(view, end_offset, last)
     offset = state.seen_end
     while offset < end_offset:
         offset = replay(state, view, offset, end_offset)
-    step = Paused(paused=True, frozen=True)
-    return None if state.frozen else Turn(state.turn + 1, state.seen_end, state.checkpoint, (step,))
+    if state.frozen:
+        return None
+    step, clock = Paused(paused=True, frozen=True), last.clock if last else ClockMark()
+    return Turn(state.turn + 1, state.seen_end, state.checkpoint, (step,), clock)
 
 
 def catch_up(
-    queue: Queue, wall_ms: int, view: LogView, offset: int, end_offset: int, *, context: FlowContext
+    queue: Queue,
+    arrival_ms: Callable[[int], int],
+    view: LogView,
+    offset: int,
+    end_offset: int,
+    *,
+    context: FlowContext,
 ) -> int:
     """Let the records of one read arrive that no turn knows; returns where to go on."""
     data, offset = view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=end_offset)
@@ -146,7 +175,5 @@ def catch_up(
             continue
         options = stored_options(data[position : position + header.size], queue.config, context)
         appended_ms = view.append_time_at(header.base_offset)
-        queue.arrive(
-            header.base_offset, options, min(appended_ms, wall_ms) if appended_ms > 0 else wall_ms
-        )
+        queue.arrive(header.base_offset, options, arrival_ms(appended_ms))
     return offset

@@ -152,7 +152,7 @@ def configure(partition: Partition, config: LogConfig) -> None:
 def retain(partition: Partition, moment: Moment, limit_offset: int) -> list[DeletedSegment]:
     """On the writer: roll, remove, unlink what was removed long enough ago. What there is no room
     for on a full disk is done later: whatever goes meanwhile makes some."""
-    now_ms, brake, trusted_since_ms = moment
+    now_ms, brake, trusted_since_ms, _ = moment
     with contextlib.suppress(StorageFullError):
         partition.log.maybe_roll(now_ms)
     removed: list[DeletedSegment] = []

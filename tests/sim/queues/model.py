@@ -23,11 +23,14 @@ from logd.model.queue_config import parse_queue_config
 from logd.queues import decisions, jobs, key_search, offsets, wide_set
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
+from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.queues import coordinator, driver, link
 from logd.runtime.queues.codec import decode_turn
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.disk_operations import reply_to
+from logd.runtime.steady_clock import SteadyClock
+from logd.storage import MemoryFiles
 from logd.testing.clock import SimClock
 from logd.testing.loop import VirtualLoop
 from logd.testing.rng import SimRng
@@ -101,8 +104,6 @@ class World:
         self.rng = rng = SimRng(f"queues/{seed}")
         self.loop = VirtualLoop()
         self.clock = SimClock(self.loop)
-        # It is the node's steady clock too, and nobody sets it.
-        self.clock.calendar_offset_ms = lambda: 0
         self.trace = Trace(self.loop.time, sink=sink)
         self.sometimes = Sometimes(STATES, ())
         self.problems = []
@@ -123,7 +124,8 @@ class World:
                 is_restoring=False, uses_append_time=False, queue=config, retention_ms=-1
             ),
         )
-        context = LeaderContext("queue", lambda: True, log, self.clock, self.clock)
+        steady = SteadyClock(CalendarClock(self.clock), MemoryFiles())
+        context = LeaderContext("queue", lambda: True, log, self.clock, steady)
         is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
         level = CONTROLS_VERSION if is_old else driver.COMPACT_CHECKPOINTS_VERSION
         image = SimpleNamespace(topics={log.id.topic_id}, topic_ids={log.topic}, level=level)

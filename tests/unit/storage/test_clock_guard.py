@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import random
+import struct
 
 import pytest
 
+from logd.model.clocks import HOUR_MS, SKEW_MS_MAX, ClockState
 from logd.storage import ClockGuard, MemoryFiles, load_clock, store_clock
-from logd.storage.clock_guard import DOWN_MS_MAX, HOUR_MS, SETTLE_MS, SKEW_MS_MAX, SavedClock
+from logd.storage.clock_guard import DOWN_MS_MAX, PLAUSIBLE_MS_MAX, SETTLE_MS, SavedClock
+from logd.storage.sidecar import read_sidecar
 
 NOW = 1_767_225_600_000
 TEN_YEARS_MS = 3650 * 24 * HOUR_MS
@@ -30,6 +33,7 @@ class Machine:
             boot_id=self.boot_id,
             saved=load_clock(self.files),
         )
+        self.guard.resume(self.wall_ms(), self.boot_ms)
 
     def wall_ms(self) -> int:
         return self.boot_ms + self.offset
@@ -44,7 +48,7 @@ class Machine:
             ms -= step
 
     def restart(self, *, down_ms: int = 0, boot: bool = False) -> None:
-        store_clock(self.files, self.guard.saved())
+        store_clock(self.files, self.guard.saved)
         self.true_ms += down_ms
         self.boot_ms += down_ms
         if boot:
@@ -53,7 +57,7 @@ class Machine:
         self.start()
 
     def is_braked(self) -> bool:
-        return self.guard.braked
+        return self.guard.state.braked
 
     def steady(self) -> int:
         return self.guard.steady_ms(self.boot_ms)
@@ -63,7 +67,7 @@ def test_without_jumps_all_clocks_are_the_same() -> None:
     machine = Machine()
     machine.run(48 * HOUR_MS)
     assert machine.steady() == machine.guard.now_ms() == machine.wall_ms()
-    assert not machine.is_braked() and machine.guard.trusted_since_ms == 0
+    assert not machine.is_braked() and machine.guard.state.trusted_since_ms == 0
 
 
 @pytest.mark.parametrize(
@@ -76,12 +80,12 @@ def test_a_jump_brakes_until_the_clock_comes_back(jump_ms: int) -> None:
     machine.offset += jump_ms
     machine.run(HOUR_MS)
     assert machine.is_braked()
-    assert machine.guard.apart_ms == jump_ms
+    assert machine.guard.state.apart_ms == jump_ms
     assert machine.steady() == before + HOUR_MS, "append times go on as if nothing had happened"
     machine.offset -= jump_ms
     machine.run(MINUTE_MS)
     assert not machine.is_braked()
-    assert machine.guard.trusted_since_ms == 0
+    assert machine.guard.state.trusted_since_ms == 0
     assert machine.guard.now_ms() == machine.wall_ms()
 
 
@@ -92,10 +96,10 @@ def test_a_clock_that_stays_is_believed_and_nothing_is_older_than_that(jump_ms: 
     machine.offset += jump_ms
     machine.run(1, every=1)
     machine.run(SETTLE_MS - 1)
-    assert machine.is_braked() and machine.guard.settles_in_ms() == 1
+    assert machine.is_braked() and machine.guard.state.braked_for_ms == SETTLE_MS - 1
     machine.run(1, every=1)
     assert not machine.is_braked()
-    assert machine.steady() == machine.wall_ms() == machine.guard.trusted_since_ms
+    assert machine.steady() == machine.wall_ms() == machine.guard.state.trusted_since_ms
 
 
 def test_another_jump_begins_the_day_anew() -> None:
@@ -141,7 +145,7 @@ def test_small_steps_that_add_up_are_no_way_around() -> None:
     for _ in range(3000):
         machine.offset += rng.choice((50 * MINUTE_MS, 0, 30 * MINUTE_MS, -10 * MINUTE_MS))
         machine.run(3 * HOUR_MS, every=HOUR_MS)
-        counted_from = max(born, machine.guard.trusted_since_ms)
+        counted_from = max(born, machine.guard.state.trusted_since_ms)
         age = machine.guard.now_ms() - counted_from
         assert machine.is_braked() or age <= machine.true_ms - NOW
 
@@ -155,7 +159,7 @@ def test_a_restart_of_the_process_changes_nothing() -> None:
     machine.offset += TEN_YEARS_MS
     machine.restart(down_ms=MINUTE_MS)
     assert machine.is_braked()
-    assert machine.guard.apart_ms == TEN_YEARS_MS
+    assert machine.guard.state.apart_ms == TEN_YEARS_MS
     machine.run(SETTLE_MS // 2)
     machine.restart()
     machine.run(SETTLE_MS // 2)
@@ -167,7 +171,8 @@ def test_a_restart_of_the_process_changes_nothing() -> None:
     [
         (0, 0, False),
         (DOWN_MS_MAX, 0, False),
-        (DOWN_MS_MAX + 1, 0, True),
+        (DOWN_MS_MAX + 1, 0, False),
+        (PLAUSIBLE_MS_MAX + 1, 0, True),
         (MINUTE_MS, TEN_YEARS_MS, True),
         (MINUTE_MS, -TEN_YEARS_MS, True),
         (HOUR_MS, -HOUR_MS - 1, False),
@@ -184,6 +189,8 @@ def test_after_a_boot(down_ms: int, jump_ms: int, braked: bool) -> None:
     assert machine.steady() >= saved, "not even a boot takes it back"
     if not braked:
         assert abs(machine.steady() - machine.wall_ms()) <= SKEW_MS_MAX
+        ages_from = machine.steady() if down_ms > DOWN_MS_MAX else 0
+        assert machine.guard.state.trusted_since_ms == ages_from
 
 
 def test_a_machine_whose_clock_is_set_only_after_the_boot() -> None:
@@ -203,7 +210,7 @@ def test_a_machine_whose_clock_is_set_only_after_the_boot() -> None:
 def test_the_file_survives_and_damage_is_seen() -> None:
     files = MemoryFiles()
     assert load_clock(files) is None
-    state = SavedClock("6a2f-" * 7, 1, 2, 3, 4, True, 5, -6)
+    state = SavedClock("6a2f-" * 7, 1, ClockState(2, 3, 4, True, 5, -6, 7, -8, 9, 10, True))
     store_clock(files, state)
     assert load_clock(files) == state
     file = files.open("clock")
@@ -211,10 +218,18 @@ def test_the_file_survives_and_damage_is_seen() -> None:
     assert load_clock(files) is None
 
 
+def test_a_clock_that_was_never_set_has_the_file_of_earlier_releases() -> None:
+    files, saved = MemoryFiles(), SavedClock("a", 1, ClockState(2, 3, 4, True, 5, -6))
+    store_clock(files, saved)
+    payload = read_sidecar(files, "clock", b"logd-ck\0", identity=None, base_offset=0, covered=0)
+    assert payload == struct.pack(">36sqqqqBqq", b"a", 1, 2, 3, 4, 1, 5, -6)
+    assert load_clock(files) == saved
+
+
 def test_a_full_disk_keeps_the_file_before() -> None:
     files = MemoryFiles()
-    store_clock(files, SavedClock("a", 1, 2, 3, 4, False, 0, 0))
+    store_clock(files, SavedClock("a", 1, ClockState(2)))
     files.capacity = files.capacity - files.free_bytes()
-    store_clock(files, SavedClock("a", 9, 9, 9, 9, False, 0, 0))
+    store_clock(files, SavedClock("a", 9, ClockState(9)))
     loaded = load_clock(files)
     assert loaded is not None and loaded.boot_ms == 1

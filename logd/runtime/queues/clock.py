@@ -1,0 +1,63 @@
+"""The time of one queue. Its log holds deadlines, which a step of the clock would bring closer."""
+
+from __future__ import annotations
+
+from logd.queues.steps import ClockMark
+from logd.runtime.steady_clock import SteadyClock
+
+
+class QueueClock:
+    """The steady clock without the steps that it has made in a queue's life, as a `ClockNow`."""
+
+    def __init__(self, steady: SteadyClock) -> None:
+        self._steady, self._guard = steady, steady.guard
+        self.monotonic_ms = steady.monotonic_ms
+        self._boot_time = steady.calendar.boot_time
+        #: The part of the steady clock's steps that came before this queue.
+        self._before_ms = self._guard.state.stepped_ms
+
+    def resume(self, mark: ClockMark, *, is_restored: bool) -> None:
+        """Go on from the queue's last turn."""
+        state = self._guard.state
+        # The steps of another cluster's clock, or of a lost one, say nothing about this one's.
+        is_foreign = is_restored or state.steps < mark.steps
+        self._before_ms = (state.stepped_ms if is_foreign else mark.stepped_ms) - mark.lag_ms
+
+    def mark(self) -> ClockMark:
+        state = self._guard.saved.state
+        return ClockMark(state.stepped_ms - self._before_ms, state.steps, state.stepped_ms)
+
+    @property
+    def lag_ms(self) -> int:
+        """How far it is behind the append times."""
+        return self._guard.saved.state.stepped_ms - self._before_ms
+
+    def wall_ms(self) -> int:
+        _, since_ms, state = self._guard.saved
+        steady_ms = state.steady_ms + self._boot_time().ms - since_ms
+        return steady_ms - state.stepped_ms + self._before_ms
+
+    def arrival_ms(self, appended_ms: int) -> int:
+        """When a record with this append time came, at the latest. Any thread."""
+        if appended_ms <= 0:
+            return self.wall_ms()
+        appended_ms = max(appended_ms, self._guard.state.trusted_since_ms)
+        return min(appended_ms - self.lag_ms, self.wall_ms())
+
+    def earliest_append_ms(self, at_ms: int) -> int:
+        """A lower bound for the append time of what happened at this time. Any thread."""
+        appended_ms = at_ms + self.lag_ms
+        is_after_steps = appended_ms >= self._guard.state.trusted_since_ms > 0
+        return appended_ms - self._guard.state.led_ms if is_after_steps else min(at_ms, appended_ms)
+
+    def calendar_offset_ms(self) -> int:
+        """How far the calendar is ahead of it."""
+        return self._steady.calendar_offset_ms() + self.lag_ms
+
+    def doubted(self) -> range:
+        """The times that have passed only if a single wall clock is right."""
+        state = self._guard.state
+        if not state.is_downtime_doubted:
+            return range(0)
+        end_ms = state.resumed_ms - self.lag_ms
+        return range(end_ms - state.downtime_ms, end_ms)
