@@ -106,6 +106,10 @@ def read_mib_s(files: RealFiles, name: str, end: int, bytes_max: int) -> float:
 def recover_mib_s(files: RealFiles, name: str, durable_end: int) -> float:
     """Opening after an unclean stop; `durable_end` 0: everything is copied as well."""
     scanned = 0
+    # The digest that a clean stop leaves of the last segment would serve as a recovery point.
+    last = max(entry.name for entry in files.list_dir(name) if entry.name.endswith(".log"))
+    if files.exists(digest := f"{name}/{last.removesuffix('.log')}.digest"):
+        files.unlink(digest)
 
     def recover() -> None:
         nonlocal scanned

@@ -113,6 +113,7 @@ def look(folder: Path, config: LogConfig, end: int, batch_bytes: int) -> dict[st
 
 def recover(folder: Path, config: LogConfig, end: int) -> tuple[float, int]:
     """Open the log as after a crash that left nothing but the segments believed."""
+    max((folder / "log").glob("*.digest")).unlink()
     begun = time.monotonic()
     log = PartitionLog.open(
         RealFiles(folder), "log", config, durable_end=end, clean=False, now_ms=START_MS + end
