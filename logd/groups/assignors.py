@@ -12,17 +12,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
-from heapq import heapify, heapreplace
-from typing import Final
+from itertools import chain
+from types import MappingProxyType
+from typing import Final, NamedTuple
 
+from logd.groups.levelling import Holdings, Levelling, Loads, Mask, each_in, first_in
+from logd.groups.reconcile import NOTHING
 from logd.groups.records import Partitions
-from logd.groups.subscriptions import Topics, TopicView
+from logd.groups.subscriptions import Topics
 from logd.model.ids import TopicPartitionId
 
 
-@dataclass(frozen=True, slots=True)
-class Subscriber:
+class Subscriber(NamedTuple):
     """A member as assignors see it."""
 
     #: Names; those that do not exist are passed over.
@@ -37,173 +38,149 @@ Subscribers = Mapping[str, Subscriber]
 #: Who holds a partition, or was to have it.
 Held = Mapping[TopicPartitionId, str]
 Targets = dict[str, Partitions]
-_Given = dict[str, dict[TopicPartitionId, str]]
+#: The targets so far. They count before `Held`.
+Earlier = Mapping[str, Partitions]
+_NO_TARGETS: Final[Earlier] = MappingProxyType({})
 
 
-def range_(members: Subscribers, topics: Topics, held: Held) -> Targets:
-    """Runs of neighbouring partitions; see the module. `held` does not count."""
-    given: dict[str, set[TopicPartitionId]] = {member_id: set() for member_id in members}
-    for name, readers in _readers(members, topics).items():
-        ordered = sorted(readers, key=lambda each: (members[each].instance_id or each, each))
-        view = topics[name]
-        share, more = divmod(view.partitions, len(ordered))
+def range_(
+    members: Subscribers, topics: Topics, held: Held, earlier: Earlier = _NO_TARGETS
+) -> Targets:
+    """Runs of neighbouring partitions; see the module. `held` and `earlier` do not count."""
+    ids = sorted(members, key=lambda each: (members[each].instance_id or each, each))
+    given: list[list[TopicPartitionId]] = [[] for _ in ids]
+    for name, readers in _readers(map(members.__getitem__, ids), topics).items():
+        partitions = topics[name].ids
+        share, more = divmod(len(partitions), readers.bit_count())
         start = 0
-        for index, member_id in enumerate(ordered):
+        for index, member in zip(range(len(partitions)), each_in(readers), strict=False):
             end = start + share + (index < more)
-            run = (TopicPartitionId(view.topic_id, number) for number in range(start, end))
-            given[member_id].update(run)
+            given[member] += partitions[start:end]
             start = end
-    return {member_id: frozenset(partitions) for member_id, partitions in given.items()}
+    return dict(zip(ids, map(frozenset, given), strict=True))
 
 
-def uniform(members: Subscribers, topics: Topics, held: Held) -> Targets:
+def uniform(
+    members: Subscribers, topics: Topics, held: Held, earlier: Earlier = _NO_TARGETS
+) -> Targets:
     """As many for each as for any other, and few moves; see the module."""
-    readers = _readers(members, topics)
-    given: _Given = {member_id: {} for member_id in members}
-    loose: list[tuple[TopicPartitionId, str]] = []
-    for name in sorted(readers, key=lambda each: (len(readers[each]), each)):
-        view = topics[name]
-        for number in range(view.partitions):
-            partition = TopicPartitionId(view.topic_id, number)
-            holder = held.get(partition)
-            if holder is not None and holder in members and name in members[holder].topics:
-                given[holder][partition] = name
+    return _Uniform(members, topics).assign(held, earlier)
+
+
+def _readers(members: Iterable[Subscriber], topics: Topics) -> dict[str, Mask]:
+    """Who reads each topic that has partitions. Equal subscriptions are looked at once."""
+    alike: dict[frozenset[str], Mask] = {}
+    for number, member in enumerate(members):
+        alike[member.topics] = alike.get(member.topics, 0) | 1 << number
+    found = dict.fromkeys(sorted(frozenset[str]().union(*alike)), 0)
+    for names, readers in alike.items():
+        for name in names:
+            found[name] |= readers
+    return {name: found[name] for name in found if name in topics and topics[name].partitions}
+
+
+class _Uniform:
+    """One run of `uniform`. It handles a target that stays as a whole, without a loop over it."""
+
+    def __init__(self, members: Subscribers, topics: Topics) -> None:
+        self._ids = sorted(members)
+        self._members = [members[each] for each in self._ids]
+        readers = _readers(self._members, topics)
+        # Topics with few readers come first, because they leave the least choice.
+        names = sorted(readers, key=lambda name: readers[name].bit_count())
+        self._views = {topics[name].topic_id: topics[name] for name in names}
+        self._readers = {topics[name].topic_id: readers[name] for name in names}
+        self._ranks = {topic_id: rank for rank, topic_id in enumerate(self._views)}
+        #: By member: what it had and may keep, and what it gets that was nobody's.
+        self._kept: list[Partitions] = []
+        self._given: dict[int, list[TopicPartitionId]] = {}
+
+    def assign(self, held: Held, earlier: Earlier) -> Targets:
+        loose = self._keep_held(self._keep_targets(earlier), held)
+        loads = Loads(map(len, self._kept))
+        for partition in self._give_in_racks(loose, loads):
+            self._give(partition, loads.lowest(self._readers[partition.topic_id])[1], loads)
+        levelled = Levelling(loads, self._holdings_of).run()
+        targets = dict(zip(self._ids, self._kept, strict=True))
+        for member, given in self._given.items():
+            targets[self._ids[member]] = self._kept[member].union(given)
+        for member, holdings in levelled.items():
+            targets[self._ids[member]] = frozenset(chain.from_iterable(holdings.values()))
+        return targets
+
+    def _keep_targets(self, earlier: Earlier) -> list[TopicPartitionId]:
+        """Let members keep what they still read of their targets; returns the other partitions."""
+        readers = self._readers
+        loose = set(chain.from_iterable(view.ids for view in self._views.values()))
+        reading_all: Mask = -1
+        for each_topic in readers.values():
+            reading_all &= each_topic
+        for member, member_id in enumerate(self._ids):
+            kept, bit = earlier.get(member_id, NOTHING), 1 << member
+            if not kept <= loose:
+                kept &= loose
+            if not reading_all & bit:
+                kept = frozenset([each for each in kept if readers[each.topic_id] & bit])
+            loose -= kept
+            self._kept.append(kept)
+        return sorted(loose, key=lambda each: self._ranks[each.topic_id] << 32 | each.partition)
+
+    def _keep_held(self, loose: list[TopicPartitionId], held: Held) -> list[TopicPartitionId]:
+        """Leave partitions with the readers that hold them; returns the others."""
+        numbers = {member_id: number for number, member_id in enumerate(self._ids)}
+        kept: dict[int, list[TopicPartitionId]] = {}
+        left = []
+        for partition in loose:
+            holder = numbers.get(held.get(partition, ""))
+            if holder is not None and self._readers[partition.topic_id] >> holder & 1:
+                kept.setdefault(holder, []).append(partition)
             else:
-                loose.append((partition, name))
-    _give_out(loose, given, members, topics, readers)
-    _Levelling(given, readers, held).run()
-    return {member_id: frozenset(partitions) for member_id, partitions in given.items()}
+                left.append(partition)
+        for member, partitions in kept.items():
+            self._kept[member] = self._kept[member].union(partitions)
+        return left
 
+    def _give_in_racks(self, loose: list[TopicPartitionId], loads: Loads) -> list[TopicPartitionId]:
+        """Give partitions to readers in their racks, up to an even share; returns the others."""
+        in_rack: dict[str, Mask] = {}
+        for number, member in enumerate(self._members):
+            if member.rack:
+                in_rack[member.rack] = in_rack.get(member.rack, 0) | 1 << number
+        if not in_rack:
+            return loose
+        share = (sum(loads.of) + len(loose)) // len(self._members)
+        left = []
+        for partition in loose:
+            topic_id, number = partition
+            racks, near = self._views[topic_id].racks, 0
+            for rack in racks[number] if number < len(racks) else ():
+                near |= in_rack.get(rack, 0)
+            near &= self._readers[topic_id]
+            load, takers = loads.lowest(near) if near else (share, 0)
+            if load < share:
+                self._give(partition, takers, loads)
+            else:
+                left.append(partition)
+        return left
 
-def _readers(members: Subscribers, topics: Topics) -> dict[str, tuple[str, ...]]:
-    """Return topic -> who reads it, by id; topics that have readers and partitions only."""
-    found: dict[str, list[str]] = {}
-    for member_id in sorted(members):
-        for name in members[member_id].topics:
-            if name in topics:
-                found.setdefault(name, []).append(member_id)
-    return {name: tuple(readers) for name, readers in found.items() if topics[name].partitions}
+    def _give(self, partition: TopicPartitionId, takers: Mask, loads: Loads) -> None:
+        taker = first_in(takers)
+        self._given.setdefault(taker, []).append(partition)
+        loads.add(taker, 1)
 
-
-class _Fewest:
-    """The member with the fewest partitions among some; it may only get more meanwhile."""
-
-    def __init__(self, member_ids: Iterable[str], given: _Given) -> None:
-        self._given = given
-        self._heap = [(len(given[member_id]), member_id) for member_id in member_ids]
-        heapify(self._heap)
-
-    def find(self) -> tuple[int, str] | None:
-        while self._heap:
-            load, member_id = self._heap[0]
-            now = len(self._given[member_id])
-            if now == load:
-                return load, member_id
-            heapreplace(self._heap, (now, member_id))
-        return None
-
-
-def _give_out(
-    loose: list[tuple[TopicPartitionId, str]],
-    given: _Given,
-    members: Subscribers,
-    topics: Topics,
-    readers: Mapping[str, tuple[str, ...]],
-) -> None:
-    """Give every loose partition to the reader with the fewest; first to those in its racks."""
-    fewest: dict[tuple[tuple[str, ...], str], _Fewest] = {}
-
-    def least(name: str, rack: str) -> tuple[int, str] | None:
-        key = readers[name], rack
-        if key not in fewest:
-            among = (each for each in key[0] if not rack or members[each].rack == rack)
-            fewest[key] = _Fewest(among, given)
-        return fewest[key].find()
-
-    total = sum(topics[name].partitions for name in readers)
-    share = total // len(members) if members else 0
-    left: list[tuple[TopicPartitionId, str]] = []
-    for partition, name in loose:
-        racks = _racks_of(topics[name], partition.partition)
-        near = [found for rack in sorted(racks) if (found := least(name, rack)) is not None]
-        if near and min(near)[0] < share:
-            given[min(near)[1]][partition] = name
-        else:
-            left.append((partition, name))
-    for partition, name in left:
-        found = least(name, "")
-        assert found is not None
-        given[found[1]][partition] = name
-
-
-def _racks_of(view: TopicView, partition: int) -> frozenset[str]:
-    return view.racks[partition] - {""} if partition < len(view.racks) else frozenset()
-
-
-class _Levelling:
-    """Moves partitions, along chains of readers where need be, while that makes loads more even.
-
-    A member gives one to a reader of the topic, which gives one of another topic to the next, until
-    one gets it that had at least two fewer than the first. When there is no such chain the loads
-    are as even as subscriptions allow.
-    """
-
-    def __init__(self, given: _Given, readers: Mapping[str, tuple[str, ...]], held: Held) -> None:
-        self._given = given
-        self._readers = readers
-        self._held = held
-        #: Whoever leads to nobody with two fewer. They lead to each other only, so no chain from
-        #: outside changes that.
-        self._stuck: set[str] = set()
-
-    def run(self) -> None:
-        loads = Counter({each: len(partitions) for each, partitions in self._given.items()})
-        while loads and max(loads.values()) - min(loads.values()) > 1:
-            free = [each for each in loads if each not in self._stuck]
-            if not free:
-                return
-            donor = max(free, key=lambda each: (loads[each], each))
-            chain = self._chain_from(donor, loads)
-            if chain:
-                for giver, name, taker in chain:
-                    self._move(giver, name, taker)
-                loads[donor] -= 1
-                loads[chain[-1][2]] += 1
-
-    def _chain_from(self, donor: str, loads: Mapping[str, int]) -> list[tuple[str, str, str]]:
-        """The moves from the donor to whom it leads with the fewest; none: they are all stuck."""
-        came: dict[str, tuple[str, str]] = {donor: ("", "")}
-        asked: set[str] = set()
-        queue = [donor]
-        for giver in queue:
-            for name in sorted(set(self._given[giver].values()) - asked):
-                asked.add(name)
-                fresh = [each for each in self._readers[name] if each not in came]
-                fresh = [each for each in fresh if each not in self._stuck]
-                came.update((each, (giver, name)) for each in fresh)
-                queue.extend(fresh)
-        last = min(queue, key=lambda each: (loads[each], each))
-        if loads[last] > loads[donor] - 2:
-            self._stuck.update(queue)
-            return []
-        chain = []
-        while last != donor:
-            giver, name = came[last]
-            chain.append((giver, name, last))
-            last = giver
-        return chain[::-1]
-
-    def _move(self, giver: str, name: str, taker: str) -> None:
-        movable = [each for each, of in self._given[giver].items() if of == name]
-        # One that does not come from the giver, or belonged to the taker, moves for nothing.
-        best = max(movable, key=lambda each: (self._held.get(each) != giver, each))
-        del self._given[giver][best]
-        self._given[taker][best] = name
+    def _holdings_of(self, member: int) -> Holdings:
+        """What the member has just been given comes last, because it moves for nothing."""
+        ranks = self._ranks
+        kept = sorted(self._kept[member], key=lambda at: at.partition - (ranks[at.topic_id] << 32))
+        holdings: Holdings = {}
+        for partition in chain(kept, self._given.get(member, ())):
+            holdings.setdefault(self._readers[partition.topic_id], []).append(partition)
+        return holdings
 
 
 UNIFORM: Final = "uniform"
 RANGE: Final = "range"
-ASSIGNORS: Final[Mapping[str, Callable[[Subscribers, Topics, Held], Targets]]] = {
+ASSIGNORS: Final[Mapping[str, Callable[[Subscribers, Topics, Held, Earlier], Targets]]] = {
     UNIFORM: uniform,
     RANGE: range_,
 }

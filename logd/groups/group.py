@@ -5,6 +5,7 @@ from __future__ import annotations
 from logd_wire.words import counted
 
 from logd.groups.assignors import UNIFORM
+from logd.groups.reconcile import NOTHING
 from logd.groups.records import (
     ClassicKey,
     CurrentKey,
@@ -37,6 +38,7 @@ class Group:
         "current",
         "empty_since_ms",
         "epoch",
+        "freed",
         "group_id",
         "highest_epoch",
         "instances",
@@ -60,6 +62,8 @@ class Group:
         self.current: dict[str, CurrentMember] = {}
         #: Who may hold a partition, or has not given it up.
         self.owners: dict[TopicPartitionId, str] = {}
+        #: What the last step of a member has given up.
+        self.freed = NOTHING
         #: Instance id -> member id.
         self.instances: dict[str, str] = {}
 
@@ -88,7 +92,7 @@ class Group:
         twin.kept = dict(self.kept)
         twin.targets = dict(self.targets)
         twin.current = dict(self.current)
-        twin.owners = dict(self.owners)
+        twin.owners = self.owners.copy()
         twin.instances = dict(self.instances)
         return twin
 
@@ -127,8 +131,11 @@ class Group:
 
     def _hold(self, record: CurrentMember) -> None:
         member_id = record.member_id
-        self._release(member_id)
-        for partition in record.assigned | record.revoking:
+        before, held = _held(self.current.get(member_id)), _held(record)
+        self.freed = before - held
+        for partition in self.freed:
+            del self.owners[partition]
+        for partition in held - before:
             owner = self.owners.setdefault(partition, member_id)
             if owner != member_id:
                 raise InconsistentLogError(
@@ -139,10 +146,11 @@ class Group:
         self.highest_epoch = max(self.highest_epoch, record.epoch, record.previous_epoch)
 
     def _release(self, member_id: str) -> None:
-        before = self.current.pop(member_id, None)
-        if before is not None:
-            for partition in before.assigned | before.revoking:
-                del self.owners[partition]
+        for partition in _held(self.current.pop(member_id, None)):
+            del self.owners[partition]
+        if not self.current:
+            # An emptied dict keeps its size, and a group without members stays for a week.
+            self.owners, self.freed = {}, NOTHING
 
     def _forget(self, record: Forgotten) -> None:
         match record.key:
@@ -159,3 +167,7 @@ class Group:
                 self._release(member_id)
             case OffsetKey() | ClassicKey() | PendingKey():
                 raise TypeError(f"{record.key} is not a key of this kind of group")
+
+
+def _held(member: CurrentMember | None) -> Partitions:
+    return NOTHING if member is None else member.assigned | member.revoking

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import islice
 
 from logd_wire.errors import (
@@ -17,13 +17,8 @@ from logd.groups.classic.handler import ClassicHandler
 from logd.groups.descriptions import classic_described, classic_owners, described, listed
 from logd.groups.group import Group
 from logd.groups.heartbeat_handler import HeartbeatHandler
-from logd.groups.membership import (
-    Draft,
-    remove,
-    retarget,
-    targets_of,
-)
-from logd.groups.offsets import Committer, Ends, Offsets, Outcomes
+from logd.groups.offset_table import Offsets
+from logd.groups.offsets import Committer, Ends, Outcomes
 from logd.groups.pending import PendingOffsets
 from logd.groups.reconcile import NOTHING, advanced
 from logd.groups.records import (
@@ -41,6 +36,7 @@ from logd.groups.records import (
     OffsetKey,
     OffsetPending,
     PendingKey,
+    TargetEpoch,
     TargetEpochKey,
     pending_key,
 )
@@ -58,8 +54,9 @@ from logd.groups.requests import (
 )
 from logd.groups.settings import FIRST_EXPIRY_MS, GroupSettings
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
+from logd.groups.upkeep import PROMPT_TOMBSTONES, Upkeep
 from logd.groups.watches import Watches
-from logd.model.ids import TopicPartitionId
+from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.names import check_group_id
 from logd.model.transactions import Marker
 
@@ -93,10 +90,9 @@ class Groups:
         )
         #: Groups without members whose log does not say since when.
         self._emptied: set[str] = set()
-        #: Groups whose targets may not fit the topics.
-        self._affected: set[str] = set()
-        #: Whether there may be offsets of topics that are gone.
-        self._offsets_of_gone = True
+        self._upkeep = Upkeep(self._subscriptions, self._groups, self._offsets, self._watches)
+        #: Whether there may be pending offsets of topics that are gone.
+        self._pending_of_deleted = True
         self._expiry_ms: int | None = None
         #: What members hold, while the log is being replayed; None: it was, to its end.
         self._newest: dict[CurrentKey, CurrentMember] | None = {}
@@ -141,6 +137,11 @@ class Groups:
         group_id = group.group_id
         if isinstance(record, Forgotten) and isinstance(record.key, MemberKey):
             self._watches.end(group_id, record.key.member_id)
+            self._subscriptions.forget(group_id, record.key.member_id)
+        elif isinstance(record, MemberKept):
+            self._subscriptions.keep(record)
+        elif isinstance(record, TargetEpoch):
+            self._upkeep.logged(group_id)
         if isinstance(record, MemberKept | GroupEpoch) or not group.kept:
             if not group.kept and group.epoch and group.empty_since_ms < 0:
                 self._emptied.add(group_id)
@@ -164,52 +165,37 @@ class Groups:
 
     def restrict(self, may_read: MayRead) -> None:
         """Limit what patterns find. The next `topics_changed` moves the partitions."""
-        if self._subscriptions.restrict(may_read):
-            for group_id, group in self._groups.items():
-                if any(member.pattern for member in group.kept.values()):
-                    self._affected.add(group_id)
+        self._upkeep.note(self._subscriptions.restrict(may_read))
 
-    def topics_changed(self, topics: Topics, now_ms: int) -> Decision[None]:
+    def topics_changed(
+        self, topics: Topics, now_ms: int, changed: Collection[str] | None = None
+    ) -> Decision[None]:
         """The topics are these, of all the cluster. Nobody is answered before this was called once,
         with metadata no older than those that made this node the coordinator: what is not in them
         is taken for deleted. The first call also completes what an earlier coordinator left half
-        done. A decision that did not come into the log is made again by the next call."""
-        known, subscriptions = self._subscriptions.known, self._subscriptions
-        changed = subscriptions.changed(topics)
-        self._affected.update(self._reading(changed) if known else self._groups)
-        subscriptions.change(topics)
-        self._affected.update(self._reading(changed))
-        records: list[GroupRecord] = []
-        if changed or self._offsets_of_gone:
-            records.extend(self._committer.gone())
-            self._offsets_of_gone = bool(records)
-        for group_id in sorted(self._affected):
-            group = self._groups.get(group_id)
-            if group is None:
-                self._affected.discard(group_id)
-            elif group.kept and group_id in self.classic.groups:
-                # A change of protocol was cut short, and the classic record counts.
-                draft = Draft(group)
-                remove(draft, group.kept, subscriptions)
-                records.extend(draft.records)
-            elif group.target_epoch != group.epoch or self._targets_differ(group):
-                draft = Draft(group)
-                retarget(draft, subscriptions)
-                self._watches.owing_in(draft.group, now_ms)
-                records.extend(draft.records)
-            else:
-                self._affected.discard(group_id)
-        return Decision(tuple(records), None)
+        done. A decision that did not come into the log is made again by the next call.
 
-    def _reading(self, changed: frozenset[str]) -> Iterator[str]:
-        """Groups with a member that reads one of these topics."""
-        of = self._subscriptions.of
-        for group_id, group in self._groups.items():
-            if changed and not all(changed.isdisjoint(of(each)) for each in group.kept.values()):
-                yield group_id
-
-    def _targets_differ(self, group: Group) -> bool:
-        return targets_of(group, self._subscriptions) != group.targets
+        A caller that never alters `topics` may name those that have `changed` since its last call.
+        What is too much for one short decision follows in ticks.
+        """
+        subscriptions, upkeep = self._subscriptions, self._upkeep
+        known, before = subscriptions.known, subscriptions.topics
+        if changed is None:
+            topics, changed = dict(topics), subscriptions.changed(topics)
+        affected = subscriptions.change(topics, changed if known else topics)
+        earlier = (before[name].topic_id for name in changed if name in before)
+        deleted = sorted(
+            filter(subscriptions.is_deleted, earlier if known else self._offsets.topic_ids())
+        )
+        upkeep.note(affected, deleted)
+        records: list[GroupRecord] = [*upkeep.tombstones(PROMPT_TOMBSTONES)]
+        if deleted or self._pending_of_deleted:
+            pending = list(self._committer.pending_of_deleted())
+            self._pending_of_deleted = bool(pending)
+            records += pending
+        if not known:
+            records += upkeep.complete(self.classic.groups, now_ms)
+        return Decision((*records, *upkeep.retarget_few(now_ms)), None)
 
     # --- members ---------------------------------------------------------------------------------
 
@@ -262,11 +248,11 @@ class Groups:
     ) -> Decision[None]:
         """Forget offsets of topics that no member reads; raises GroupNotEmptyError."""
         self.check_exists(group_id)
-        stored = self._offsets.of(group_id)
+        stored = set(self._offsets.partitions(group_id))
         asked = sorted(set(partitions))
         group = self._groups.get(group_id)
         members = () if group is None else group.kept.values()
-        read = frozenset[str]().union(*(self._subscriptions.of(member) for member in members))
+        read = frozenset[str]().union(*set(map(self._subscriptions.of, members)))
         read |= self.classic.reads(group_id, frozenset(self._subscriptions.topics))
         for partition in asked:
             if self._subscriptions.name_of(partition.topic_id) in read:
@@ -295,7 +281,7 @@ class Groups:
                 hint="wait for its end; `logd transaction list --open` shows the open ones",
             )
         keys: list[OffsetKey | GroupKey | TargetEpochKey]
-        keys = [OffsetKey(group_id, *each) for each in sorted(self._offsets.of(group_id))]
+        keys = [OffsetKey(group_id, *each) for each in self._offsets.partitions(group_id)]
         if group is not None:
             keys += [TargetEpochKey(group_id), GroupKey(group_id)]
         return Decision(tuple(Forgotten(key) for key in keys), None)
@@ -304,7 +290,7 @@ class Groups:
         """Raises GroupNotFoundError."""
         if group_id in self.classic.groups or group_id in self.pending:
             return
-        if group_id not in self._groups and not self._offsets.of(group_id):
+        if group_id not in self._groups and group_id not in self._offsets:
             raise GroupNotFoundError(
                 f"there is no group {group_id!r} that has members or committed offsets",
                 hint="see `logd group list`",
@@ -337,20 +323,34 @@ class Groups:
 
     def stored_offset(self, group_id: str, partition: TopicPartitionId) -> int:
         """The committed offset; negative: there is none."""
-        stored = self._offsets.of(group_id).get(partition)
-        return -1 if stored is None else stored.offset
+        return self._offsets.offset(group_id, partition)
 
-    def stored_offsets(self, group_id: str) -> tuple[OffsetCommitted, ...]:
-        """All offsets of a group, unsorted, with the negative ones of Kafka's clients."""
-        return tuple(self._offsets.of(group_id).values())
+    def stored_offsets(self, group_id: str) -> Iterable[tuple[TopicId, int, int]]:
+        """The topic, partition number and offset of all that a group has, to be read once. They are
+        unsorted, and include the negative ones of Kafka's clients."""
+        is_deleted = self._subscriptions.is_deleted
+        return (each for each in self._offsets.snapshot(group_id) if not is_deleted(each[0]))
 
-    def waiting(self, group_id: str) -> tuple[str, ...]:
+    def offsets_version(self, group_id: str) -> object:
+        """An object that stays the same until the group's offsets change; None: it has none."""
+        return self._offsets.version(group_id)
+
+    def heirs(self, group_id: str) -> list[str]:
+        """Members that shall hold something that the group's last step has given up."""
+        group = self._groups[group_id]
+        if not (freed := group.freed):
+            return []
+        return [each for each, target in group.targets.items() if not freed.isdisjoint(target)]
+
+    def waiting(self, group_id: str, among: Iterable[str] | None = None) -> tuple[str, ...]:
         """Members that a heartbeat would tell something new."""
         group = self._groups.get(group_id)
         if group is None:
             return ()
         found = []
-        for member_id, current in group.current.items():
+        for member_id in group.current if among is None else among:
+            if (current := group.current.get(member_id)) is None:
+                continue
             target = group.targets.get(member_id, NOTHING)
             step = advanced(current, target, group.owners, owned=None, epoch=0)
             if step is not None and current.epoch != LEAVING_STATIC:
@@ -364,20 +364,17 @@ class Groups:
         older than `trusted_since_ms`: before that the wall clock is not to be believed."""
         if not self._subscriptions.known:
             return Decision((), None)
-        records: list[GroupRecord] = []
-        for group_id, member_ids in self._watches.due(self._groups, now_ms).items():
-            draft = Draft(self._groups[group_id])
-            remove(draft, member_ids, self._subscriptions)
-            self._watches.owing_in(draft.group, now_ms)
-            records.extend(draft.records)
-        for group_id in sorted(self._emptied):
+        most = self._settings.forgotten_max
+        records = self._upkeep.tick(now_ms)
+        records += (tombstones := self._upkeep.tombstones(most))
+        for group_id in sorted(self._emptied)[:most]:
             group = self._groups[group_id]
             records.append(GroupEpoch(group_id, group.epoch, group.assignor, wall_ms))
-        if self._expiry_ms is not None and now_ms >= self._expiry_ms:
+        if self._expiry_ms is not None and now_ms >= self._expiry_ms and not tombstones:
             expired = self._expired(wall_ms, trusted_since_ms)
-            forgotten = tuple(islice(expired, self._settings.forgotten_max))
+            forgotten = tuple(islice(expired, most))
             records.extend(forgotten)
-            all_seen = len(forgotten) < self._settings.forgotten_max
+            all_seen = len(forgotten) < most
             self._expiry_ms = now_ms + (self._settings.expiry_interval_ms if all_seen else 0)
         # Last, so that a group that ends here does not look long empty to the lines above.
         records.extend(self.classic.tick(now_ms))
@@ -392,7 +389,7 @@ class Groups:
             long_empty = 0 <= group.empty_since_ms <= wall_ms - retention_ms
             long_empty = long_empty and since_ms <= wall_ms - retention_ms
             long_empty = long_empty and group_id not in self.pending
-            if long_empty and not self._offsets.of(group_id):
+            if long_empty and group_id not in self._offsets:
                 yield Forgotten(TargetEpochKey(group_id))
                 yield Forgotten(GroupKey(group_id))
 
@@ -400,7 +397,7 @@ class Groups:
         """When to tick next; None: nothing is due ever."""
         if not self._subscriptions.known:
             return None
-        if self._emptied:
+        if self._emptied or self._upkeep.is_due:
             return 0
         earliest_ms = self._watches.next_deadline_ms()
         for each in (self._expiry_ms, self.classic.deadline_ms):

@@ -110,12 +110,14 @@ def retarget(
         _forget(draft, member_id)
     targets = targets_of(group, subscriptions)
     for member_id in sorted(targets):
-        if targets[member_id] != group.targets.get(member_id):
-            draft.add(TargetMember(group.group_id, member_id, targets[member_id]))
+        target, before = targets[member_id], group.targets.get(member_id)
+        if target is not before and target != before:
+            draft.add(TargetMember(group.group_id, member_id, target))
     draft.add(TargetEpoch(group.group_id, epoch))
-    for member_id in sorted(group.current):
+    absent = (each.member_id for each in group.current.values() if each.epoch == LEAVING_STATIC)
+    for member_id in sorted(absent):
         current, target = group.current[member_id], group.targets.get(member_id, NOTHING)
-        if current.epoch == LEAVING_STATIC and not current.assigned <= target:
+        if not current.assigned <= target:
             draft.add(gone_for_now(current, target))
 
 
@@ -126,10 +128,7 @@ def targets_of(group: Group, subscriptions: Subscriptions) -> Targets:
         member.member_id: Subscriber(subscriptions.of(member), member.instance_id, member.rack)
         for member in group.kept.values()
     }
-    held = dict(group.owners)
-    for member_id, partitions in group.targets.items():
-        held.update(dict.fromkeys(partitions, member_id))
-    return ASSIGNORS[group.assignor](members, subscriptions.topics, held)
+    return ASSIGNORS[group.assignor](members, subscriptions.topics, group.owners, group.targets)
 
 
 def _forget(draft: Draft, member_id: str) -> None:

@@ -21,12 +21,12 @@ from logd.groups.classic.groups import ClassicGroups
 from logd.groups.classic.handler import classic_member
 from logd.groups.classic.requests import Sender
 from logd.groups.group import Group
+from logd.groups.offset_table import Offsets
 from logd.groups.pending import PendingOffsets
 from logd.groups.records import (
     Forgotten,
     GroupRecord,
     OffsetCommitted,
-    OffsetKey,
     OffsetPending,
     pending_key,
 )
@@ -40,32 +40,6 @@ from logd.model.ids import TopicPartitionId, format_id
 Ends = Mapping[TopicPartitionId, int]
 Outcomes = tuple[LogdError | None, ...]
 _NO_ENDS: Final[Ends] = {}
-_NO_OFFSETS: Final[Mapping[TopicPartitionId, OffsetCommitted]] = {}
-
-
-class Offsets:
-    """The newest committed offset of each group and partition."""
-
-    def __init__(self) -> None:
-        self._groups: dict[str, dict[TopicPartitionId, OffsetCommitted]] = {}
-
-    def apply(self, record: OffsetCommitted) -> None:
-        of_group = self._groups.setdefault(record.group_id, {})
-        of_group[TopicPartitionId(record.topic_id, record.partition)] = record
-
-    def forget(self, key: OffsetKey) -> None:
-        of_group = self._groups.get(key.group_id)
-        if of_group is not None:
-            of_group.pop(TopicPartitionId(key.topic_id, key.partition), None)
-            if not of_group:
-                del self._groups[key.group_id]
-
-    def of(self, group_id: str) -> Mapping[TopicPartitionId, OffsetCommitted]:
-        return self._groups.get(group_id, _NO_OFFSETS)
-
-    def group_ids(self) -> tuple[str, ...]:
-        """Groups that have committed something."""
-        return tuple(self._groups)
 
 
 def check_member(group: Group | None, member_id: str, member_epoch: int) -> None:
@@ -99,14 +73,12 @@ def _is_from_classic(group: Group, request: Commit) -> bool:
     return group.is_classic(request.member_id) or group.is_classic(holder)
 
 
-def _is_late(request: Commit, stored: OffsetCommitted | None) -> bool:
-    """Whether this is an older commit than the one that is stored, or the same again."""
+def _is_late(request: Commit, member_epoch: int, sequence: int) -> bool:
+    """Whether this is an older commit than the one with that epoch and sequence, or the same."""
     return (
-        stored is not None
-        and request.member_id != ""
-        and request.sequence > 0
-        and stored.member_epoch == request.member_epoch
-        and request.sequence <= stored.sequence
+        request.member_id != ""
+        and member_epoch == request.member_epoch
+        and 0 < request.sequence <= sequence
     )
 
 
@@ -144,10 +116,11 @@ class Committer:
         records: list[GroupRecord] = []
         outcomes: list[LogdError | None] = []
         for asked in request.offsets:
-            refusal = self._refusal(group, request, asked, ends)
+            partition = TopicPartitionId(asked.topic_id, asked.partition)
+            refusal = self._refusal(group, request, asked, partition, ends)
             outcomes.append(refusal)
             if refusal is None:
-                records += self._records(request, asked, wall_ms)
+                records += self._records(request, asked, partition, wall_ms)
         return Decision(tuple(records), tuple(outcomes))
 
     def restore(self, request: Commit, wall_ms: int) -> Decision[None]:
@@ -159,18 +132,23 @@ class Committer:
         records = tuple(self._record(request, each, wall_ms) for each in request.offsets)
         return Decision(records, None)
 
-    def _records(self, request: Commit, asked: OffsetToCommit, wall_ms: int) -> list[GroupRecord]:
-        partition = TopicPartitionId(asked.topic_id, asked.partition)
-        if _is_late(request, self._offsets.of(request.group_id).get(partition)):
+    def _records(
+        self, request: Commit, asked: OffsetToCommit, partition: TopicPartitionId, wall_ms: int
+    ) -> list[GroupRecord]:
+        if _is_late(request, *self._offsets.writer(request.group_id, partition)):
             return []
         offset = self._record(request, asked, wall_ms)
         pending = self._pending.at(request.group_id, partition)
+        if request.transaction is None and not pending:
+            return [offset]
+        is_newer = {
+            pending_key(each): _is_late(request, each.offset.member_epoch, each.offset.sequence)
+            for each in pending
+        }
         if request.transaction is None:
-            older = (each for each in pending if not _is_late(request, each.offset))
-            return [offset, *(Forgotten(pending_key(each)) for each in older)]
+            return [offset, *(Forgotten(key) for key in is_newer if not is_newer[key])]
         record = OffsetPending(offset, request.transaction.producer_id, request.transaction.epoch)
-        own = (each.offset for each in pending if pending_key(each) == pending_key(record))
-        return [] if _is_late(request, next(own, None)) else [record]
+        return [] if is_newer and is_newer.get(pending_key(record)) else [record]
 
     def fetch(self, group: Group | None, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """The offsets of these partitions that have one, by topic and partition."""
@@ -179,13 +157,11 @@ class Committer:
         is_classic |= group is not None and group.is_classic(request.member_id)
         if request.member_id and not is_classic:
             check_member(group, request.member_id, request.member_epoch)
-        stored = self._offsets.of(request.group_id)
-        if not request.as_given:
-            stored = {key: each for key, each in stored.items() if each.offset >= 0}
-        if request.partitions is None:
-            return tuple(stored[partition] for partition in sorted(stored))
-        asked = sorted(set(request.partitions))
-        return tuple(stored[partition] for partition in asked if partition in stored)
+        group_id, named = request.group_id, request.partitions
+        asked = self._offsets.partitions(group_id) if named is None else sorted(set(named))
+        is_deleted = self._subscriptions.is_deleted
+        stored = (self._offsets.get(group_id, at) for at in asked if not is_deleted(at.topic_id))
+        return tuple(each for each in stored if each and (request.as_given or each.offset >= 0))
 
     def fetch_stable(
         self, group: Group | None, request: FetchOffsets, matters: Callable[[OffsetCommitted], bool]
@@ -260,13 +236,13 @@ class Committer:
         A Kafka client's last commit may cross a heartbeat, and is not retried. It counts for the
         current epoch if the member holds its partitions and no later epoch has committed them.
         """
-        epoch, stored = request.member_epoch, self._offsets.of(request.group_id)
+        epoch = request.member_epoch
         current = None if group is None else group.current.get(request.member_id)
         if not request.as_given or group is None or current is None or epoch >= current.epoch:
             return epoch
         for each in request.offsets:
             partition = TopicPartitionId(each.topic_id, each.partition)
-            is_outdated = partition in stored and stored[partition].member_epoch > epoch
+            is_outdated = self._offsets.writer(request.group_id, partition)[0] > epoch
             pending = self._pending.at(request.group_id, partition)
             is_outdated |= any(other.offset.member_epoch > epoch for other in pending)
             if is_outdated or group.owners.get(partition) != request.member_id:
@@ -274,26 +250,30 @@ class Committer:
         return current.epoch
 
     def _refusal(
-        self, group: Group | None, request: Commit, asked: OffsetToCommit, ends: Ends
+        self,
+        group: Group | None,
+        request: Commit,
+        asked: OffsetToCommit,
+        partition: TopicPartitionId,
+        ends: Ends,
     ) -> LogdError | None:
-        partition = TopicPartitionId(asked.topic_id, asked.partition)
         view = self._subscriptions.view_of(asked.topic_id)
         if view is None:
             return UnknownTopicError(
                 f"there is no topic {format_id(asked.topic_id)}",
                 hint="it was deleted, and what was committed in it went with it",
             )
-        where = f"{self._subscriptions.name_of(asked.topic_id)}[{asked.partition}]"
+        name = self._subscriptions.name_of(asked.topic_id)
         if not 0 <= asked.partition < view.partitions:
             return UnknownTopicError(
-                f"there is no partition {where}",
+                f"there is no partition {name}[{asked.partition}]",
                 hint=f"the topic has {view.partitions}, from 0 on",
                 code=ErrorCode.UNKNOWN_PARTITION,
             )
         end = ends.get(partition)
         if (asked.offset < 0 and not request.as_given) or (end is not None and asked.offset > end):
             return OffsetOutOfRangeError(
-                f"offset {asked.offset} of {where} cannot be committed",
+                f"offset {asked.offset} of {name}[{asked.partition}] cannot be committed",
                 hint="the next offset to read lies between 0 and the end of the log"
                 + ("" if end is None else f", {end}"),
             )
@@ -339,17 +319,12 @@ class Committer:
         if group is not None and (group.kept or (group.epoch and group.empty_since_ms < 0)):
             return
         empty_since_ms = max(since_ms, -1 if group is None else group.empty_since_ms)
-        retention_ms = self._settings.offsets_retention_ms
-        for stored in self._offsets.of(group_id).values():
-            if max(stored.commit_ms, empty_since_ms) + retention_ms <= wall_ms:
-                yield Forgotten(OffsetKey(group_id, stored.topic_id, stored.partition))
+        limit_ms = wall_ms - self._settings.offsets_retention_ms
+        if empty_since_ms <= limit_ms:
+            yield from map(Forgotten, self._offsets.committed_by(group_id, limit_ms))
 
-    def gone(self) -> Iterator[Forgotten]:
-        """The offsets of topics that are no more."""
-        for group_id in self._offsets.group_ids():
-            for stored in self._offsets.of(group_id).values():
-                if self._subscriptions.name_of(stored.topic_id) is None:
-                    yield Forgotten(OffsetKey(group_id, stored.topic_id, stored.partition))
+    def pending_of_deleted(self) -> Iterator[Forgotten]:
+        """The pending offsets of topics that are no more."""
         for group_id in self._pending.group_ids():
             for pending in self._pending.of(group_id):
                 if self._subscriptions.name_of(pending.offset.topic_id) is None:

@@ -6,7 +6,7 @@ milliseconds throughout.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from heapq import heappop, heappush
 from typing import Final
 
@@ -136,6 +136,12 @@ class Watches:
             elif deadline_ms == watch.session_due_ms:
                 self._look_again(member, watch, watch.heard_ms + member.session_timeout_ms)
         return {group_id: sorted(member_ids) for group_id, member_ids in found.items()}
+
+    def put_back(self, group: Group, member_ids: Iterable[str], now_ms: int) -> None:
+        """Let the next call of `due` look at these members again."""
+        for member_id in member_ids:
+            watch = self._watches[group.group_id, member_id]
+            self._look_again(group.kept[member_id], watch, now_ms)
 
     def _is_over(self, watch: Watch, group: Group, member: MemberKept, now_ms: int) -> bool:
         if watch.heard_ms + member.session_timeout_ms <= now_ms:

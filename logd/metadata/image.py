@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain, compress
@@ -44,6 +44,8 @@ from logd.model.vhost_access import VirtualHost
 DELETIONS_KEPT: Final = 4_096
 #: As many of other requests.
 REQUESTS_KEPT: Final = 4_096
+#: A follower that is more images behind compares all topics.
+_EDITS_KEPT: Final = 64
 #: A node as the cluster knows it: its latest registration, fenced or not.
 NodeImage = NodeRegistered
 
@@ -189,6 +191,9 @@ class ClusterImage:
         default_factory=lambda: MappingProxyType({})
     )
     schemas: SchemaImage = field(default_factory=SchemaImage)
+    #: The topics that each of the last replays has touched, newest first. A list's identity stands
+    #: for the state after it. An image that was made in another way has none.
+    _edits: tuple[list[TopicId], ...] = field(default=(), init=False, repr=False, compare=False)
 
     @property
     def last_node_epoch(self) -> int:
@@ -221,16 +226,21 @@ class ClusterImage:
             and self.cluster_id == other.cluster_id
         )
 
-    def has_same_partitions(self, other: ClusterImage) -> bool:
-        """Whether at most the configuration of topics differs between the two. False is said
-        also of some equal ones that do not come of each other."""
-        if self.topics is other.topics:
-            return True
-        # Replay leaves alone what does not change.
-        return self.topic_ids is other.topic_ids and all(
-            other.topics[topic_id].partitions is topic.partitions
-            for topic_id, topic in self.topics.items()
-        )
+    def descend_from(self, parent: ClusterImage, touched: Iterable[TopicId]) -> None:
+        """Note, of a new image, that only these topics may differ from those of `parent`."""
+        edits = parent._edits
+        if self.topics is not parent.topics:
+            edits = (list(touched), *edits[: _EDITS_KEPT - 1])
+        object.__setattr__(self, "_edits", edits)
+
+    def topics_touched_since(self, before: ClusterImage) -> Iterable[TopicId]:
+        """At least the topics that came, changed or went since another image, each once."""
+        if self.topics is before.topics:
+            return ()
+        for age, edit in enumerate(self._edits if before._edits else ()):
+            if edit is before._edits[0]:
+                return dict.fromkeys(chain.from_iterable(reversed(self._edits[:age])))
+        return dict.fromkeys(chain(self.topics, before.topics))
 
     def voter(self, node_id: NodeId) -> VoterImage | None:
         """The node as a voter; None when it does not vote."""

@@ -70,7 +70,9 @@ def replay(image: ClusterImage, records: Iterable[MetadataRecord]) -> ClusterIma
     draft = _Draft(image)
     for record in records:
         draft.apply(record)
-    return draft.freeze()
+    after = draft.freeze()
+    after.descend_from(image, draft.touched)
+    return after
 
 
 class _Draft:
@@ -99,6 +101,8 @@ class _Draft:
         #: New states of partitions by number, until something asks for their topic: one entry may
         #: change thousands of one topic.
         self._changed: dict[TopicId, dict[int, PartitionImage]] = {}
+        #: What `_topic` was asked for, which every change of a topic does.
+        self.touched: dict[TopicId, None] = {}
 
     def freeze(self) -> ClusterImage:
         for topic_id in tuple(self._changed):
@@ -278,6 +282,7 @@ class _Draft:
         topic = self._topics.now.get(topic_id)
         if topic is None:
             raise InconsistentLogError(f"there is no topic {format_id(topic_id)}")
+        self.touched[topic_id] = None
         changed = self._changed.pop(topic_id, None)
         if changed is not None:
             topic = self._topics.own[topic_id] = topic.with_states(changed)

@@ -118,7 +118,13 @@ def _check_free(image: ClusterImage, command: CreateTopic) -> None:
             f"topic name {name!a} is reserved for the system itself", hint="choose another"
         )
     key = collision_key(name)
-    for other in (*INTERNAL_TOPICS, *image.topic_ids):
+    if "." not in name and "_" not in name:
+        return
+    others = (*INTERNAL_TOPICS, *image.topic_ids)
+    # One search in a text is much quicker than a call for each topic.
+    if f" {key} " not in collision_key(f" {' '.join(others)} "):
+        return
+    for other in others:
         if collision_key(other) == key:
             # The caller may lack the right to see the other topic.
             shown = "another" if image.access.mode is Mode.ENFORCED else f"the existing {other}"

@@ -29,6 +29,8 @@ from logd.groups.settings import GroupSettings
 
 #: Memory that a member takes beyond its bytes.
 _SEAT_BYTES: Final = 1_024
+#: After a failover, the sessions of all abandoned groups end at once. The rest wait for a tick.
+_TICKED_GROUPS_MAX: Final = 500
 
 
 class ClassicGroups:
@@ -144,7 +146,8 @@ class ClassicGroups:
 
     def tick(self, now_ms: int) -> list[GroupRecord]:
         records: list[GroupRecord] = []
-        for group_id in [each for each, due_ms in self._deadlines.items() if due_ms <= now_ms]:
+        due = [each for each, due_ms in self._deadlines.items() if due_ms <= now_ms]
+        for group_id in due[:_TICKED_GROUPS_MAX]:
             self.groups[group_id].tick(now_ms)
             records += self._settle(self.groups[group_id])
         self.deadline_ms = min(self._deadlines.values(), default=None)

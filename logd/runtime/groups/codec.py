@@ -9,6 +9,7 @@ the one that was.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar, assert_never
 
@@ -103,6 +104,8 @@ class EncodedRecord(NamedTuple):
 
 def _encode_key(key: RecordKey) -> bytes:
     match key:
+        case OffsetKey():
+            return _offset_key(_OFFSET, key)
         case GroupKey():
             return _key_bytes(_EPOCH, key.group_id)
         case MemberKey():
@@ -115,19 +118,21 @@ def _encode_key(key: RecordKey) -> bytes:
             return _key_bytes(_CURRENT, key.group_id, key.member_id)
         case ClassicKey():
             return _key_bytes(_CLASSIC, key.group_id)
-        case OffsetKey():
-            return _key_bytes(_OFFSET, key.group_id, "", key.topic_id, key.partition)
         case PendingKey():
             numbers = ((b"\x30", key.producer_id), (b"\x38", key.producer_epoch))
             producer = b"".join(tag + varint(each % 2**64) for tag, each in numbers if each)
-            return _key_bytes(_PENDING, key.group_id, "", key.topic_id, key.partition) + producer
+            return _offset_key(_PENDING, key) + producer
         case _:
             assert_never(key)
 
 
-def _key_bytes(
-    kind: int, group_id: str, member_id: str = "", topic_id: bytes = b"", partition: int = 0
-) -> bytes:
+def _offset_key(kind: int, of: OffsetKey | PendingKey | OffsetCommitted) -> bytes:
+    start = _key_bytes(kind, of.group_id, "", of.topic_id)
+    return start + b"\x28" + varint(of.partition % 2**64) if of.partition else start
+
+
+@lru_cache(maxsize=16)  # The many offsets of a commit differ only in their partitions.
+def _key_bytes(kind: int, group_id: str, member_id: str = "", topic_id: bytes = b"") -> bytes:
     """A `GroupLogKey` with its fields in order and defaults left out.
 
     Compaction compares these bytes, and protobuf does not promise the same ones in every version.
@@ -140,8 +145,6 @@ def _key_bytes(
     ):
         if field:
             parts += (tag, varint(len(field)), field)
-    if partition:
-        parts += (b"\x28", varint(partition % 2**64))
     return b"".join(parts)
 
 
@@ -172,9 +175,12 @@ def _key_from(message: pb.GroupLogKey) -> RecordKey:
 
 def encode_group_record(record: GroupRecord) -> EncodedRecord:
     """Return the bytes of a record; equal records have equal bytes."""
-    key = _encode_key(key_of(record))
     if isinstance(record, Forgotten):
-        return EncodedRecord(key, None)
+        return EncodedRecord(_encode_key(record.key), None)
+    if isinstance(record, OffsetCommitted):
+        key = _offset_key(_OFFSET, record)
+    else:
+        key = _encode_key(key_of(record))
     return EncodedRecord(key, _value_of(record).SerializeToString(deterministic=True))
 
 
@@ -190,6 +196,10 @@ def _value_of(
 ) -> pb.GroupLogRecord:
     message = pb.GroupLogRecord()
     match record:
+        case OffsetCommitted():
+            _fill_offset(message.offset, record)
+        case OffsetPending():
+            _fill_offset(message.pending, record.offset)
         case GroupEpoch():
             message.epoch.epoch = record.epoch
             message.epoch.assignor = record.assignor
@@ -209,10 +219,6 @@ def _value_of(
             message.current.revoking.extend(_grouped(record.revoking))
         case ClassicKept():
             message.classic.CopyFrom(_classic_message(record))
-        case OffsetCommitted():
-            message.offset.CopyFrom(_offset_message(record))
-        case OffsetPending():
-            message.pending.CopyFrom(_offset_message(record.offset))
         case _:
             assert_never(record)
     is_mixed = isinstance(record, MemberKept) and record.protocols
@@ -331,16 +337,14 @@ def _current(group_id: str, member_id: str, message: pb.GroupCurrentSet) -> Curr
     )
 
 
-def _offset_message(committed: OffsetCommitted) -> pb.GroupOffsetCommitted:
-    return pb.GroupOffsetCommitted(
-        offset=committed.offset,
-        leader_epoch=committed.leader_epoch,
-        metadata=committed.metadata,
-        commit_ms=committed.commit_ms,
-        topic=committed.topic,
-        member_epoch=committed.member_epoch,
-        sequence=committed.sequence,
-    )
+def _fill_offset(message: pb.GroupOffsetCommitted, committed: OffsetCommitted) -> None:
+    message.offset = committed.offset
+    message.leader_epoch = committed.leader_epoch
+    message.metadata = committed.metadata
+    message.commit_ms = committed.commit_ms
+    message.topic = committed.topic
+    message.member_epoch = committed.member_epoch
+    message.sequence = committed.sequence
 
 
 def _offset(key: pb.GroupLogKey, message: pb.GroupOffsetCommitted) -> OffsetCommitted:
@@ -406,10 +410,11 @@ def _classic(group_id: str, kept: pb.GroupClassicKept) -> ClassicKept:
 
 def _grouped(partitions: Partitions) -> list[pb.GroupPartitions]:
     numbers: dict[TopicId, list[int]] = {}
-    for topic_id, number in sorted(partitions):
+    for topic_id, number in partitions:
         numbers.setdefault(topic_id, []).append(number)
     return [
-        pb.GroupPartitions(topic_id=topic_id, partitions=each) for topic_id, each in numbers.items()
+        pb.GroupPartitions(topic_id=topic_id, partitions=sorted(numbers[topic_id]))
+        for topic_id in sorted(numbers)
     ]
 
 

@@ -33,7 +33,6 @@ from logd.groups import (
     Outcomes,
     StableOffsets,
     Topics,
-    TopicView,
 )
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
@@ -41,7 +40,7 @@ from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
 from logd.metadata.restore import is_restoring
 from logd.model.access import Mode
-from logd.model.ids import NodeId, TopicPartitionId
+from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Transactional
@@ -50,6 +49,7 @@ from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.losses import Losses
 from logd.runtime.groups.patterns import compile_pattern
+from logd.runtime.groups.topic_views import TopicViews
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
@@ -69,6 +69,8 @@ PARTITIONS: Final = 16
 #: How long a commit waits for news of a topic that this node does not know, and for a leader that
 #: says whether an offset may be committed.
 COMMIT_TIMEOUT_MS: Final = 500
+#: A larger commit is parsed in one step of the loop, and decided in another.
+_OFFSETS_IN_ONE_STEP: Final = 1_000
 _MISSING_NAMES_MAX: Final = 10_000
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
@@ -136,14 +138,16 @@ class GroupCoordinator:
             clock=clock,
             steady=steady,
         )
-        self._drivers: Drivers[GroupDriver] = Drivers("groups", clock, spawn)
+        self._drivers: Drivers[GroupDriver] = Drivers(
+            "groups", clock, spawn, is_due=GroupDriver.is_due
+        )
         self._coordinators = Coordinators(_TOPIC, self._drivers, config, metadata, rng)
-        self._topics: Topics = {}
+        self._topics = TopicViews()
         #: Names that `topics_with` has awaited in vain since the topics last changed.
         self._missing: set[str] = set()
         self._seen = ClusterImage()
-        #: Whether a topic is being restored: a change of its settings will give it partitions.
-        self._awaits_restore = False
+        #: A new object when the rights change, which makes machines look up their patterns again.
+        self._may_read: MayRead = None
         self._topics_changed = Signal()
         self._losses = Losses(lambda: metadata.image, bounds.own_start, clock)
         self.watch = GroupWatch(
@@ -167,27 +171,25 @@ class GroupCoordinator:
         """This node has begun to lead a partition; those of other topics are nothing to it."""
         if partition.topic == GROUP_TOPIC:
             self._drivers.add(
-                GroupDriver(partition, self._context, lambda: self._topics, self._may_read)
+                GroupDriver(
+                    partition, self._context, lambda: self._topics.by_name, lambda: self._may_read
+                )
             )
 
-    def _may_read(self) -> MayRead:
-        image = self._metadata.image
-        return image.may_read if image.access.mode is Mode.ENFORCED else None
+    def _allows(self, principal: str, topic: str) -> bool:
+        return self._seen.may_read(principal, topic)
 
     def follow(self, image: ClusterImage) -> None:
         """The metadata changed."""
         before, self._seen = self._seen, image
         same_rights = before.access is image.access
-        is_same = same_rights and before.nodes is image.nodes and image.has_same_partitions(before)
-        if is_same and not self._awaits_restore:
-            return
-        topics = _topics_of(image)
-        self._awaits_restore = not all(view.partitions for view in topics.values())
-        if topics != self._topics or not same_rights:
-            self._topics = topics
+        if not same_rights:
+            self._may_read = partial(self._allows) if image.access.mode is Mode.ENFORCED else None
+        changed = self._topics.follow(before, image)
+        if changed or not same_rights:
             self._missing.clear()
             for driver in self._drivers.running.values():
-                driver.topics_changed()
+                driver.topics_changed(changed)
             self._topics_changed.set()
 
     # --- who coordinates ---------------------------------------------------------------------
@@ -253,13 +255,13 @@ class GroupCoordinator:
         A missing name is awaited only once, because heartbeats queue behind a member's commits.
         """
         deadline_ms = self._clock.monotonic_ms() + COMMIT_TIMEOUT_MS
-        while unknown := {name for name in names if name not in self._topics} - self._missing:
+        while unknown := set(names).difference(self._topics.by_name) - self._missing:
             if self._clock.monotonic_ms() >= deadline_ms:
                 if len(self._missing) + len(unknown) <= _MISSING_NAMES_MAX:
                     self._missing |= unknown
                 break
             await wait_until(self._topics_changed.next, deadline_ms, self._clock)
-        return self._topics
+        return self._topics.by_name
 
     async def commit_as_given(self, request: Commit, admit: Admit) -> Outcomes:
         """Store offsets unchecked. Outside a transaction nothing is awaited before the append, so
@@ -287,6 +289,8 @@ class GroupCoordinator:
         driver = self._coordinators.driver_of(request.group_id)
         await self.hear_of(request.offsets)
         ends = await self._ends(request.offsets)
+        if len(request.offsets) > _OFFSETS_IN_ONE_STEP:
+            await self._clock.sleep_ms(0)
         await _admitted(driver, request, admit)
 
         def commit(groups: Groups, _now_ms: int, wall_ms: int) -> Decision[Outcomes]:
@@ -429,22 +433,3 @@ async def _admitted(driver: GroupDriver, request: Commit, admit: Admit) -> None:
     """The caller must await nothing between this and its decision: a marker could come between."""
     if request.transaction is not None:
         await admit(driver.partition.id, *request.transaction)
-
-
-def _topics_of(image: ClusterImage) -> Topics:
-    """A topic that is being restored keeps its offsets, and has no partitions to assign."""
-    racks = {node.node_id: node.rack for node in image.nodes.values() if node.rack}
-    return {
-        topic.name: TopicView(topic.topic_id, 0)
-        if topic.restore_source
-        else TopicView(
-            topic.topic_id,
-            len(topic.partitions),
-            tuple(_racks_of(state, racks) for state in topic.partitions) if racks else (),
-        )
-        for topic in image.topics.values()
-    }
-
-
-def _racks_of(state: PartitionImage, racks: Mapping[NodeId, str]) -> frozenset[str]:
-    return frozenset(racks[node] for node in state.replicas if node in racks)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -103,16 +103,28 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
                 return found
             await wait_until(news, deadline_ms, clock)
 
-    def topics_changed(self) -> None:
-        """Topics came, went or grew, their replicas moved, or rights changed."""
-        self._topics_due = True
-        self.tick(self._context.clock.monotonic_ms())
+    def topics_changed(self, names: Collection[str]) -> None:
+        """These topics came, went or grew, or their replicas moved; or rights changed."""
+        if self._machine is None:
+            return
+        if self._context.serving():
+            self._tell_topics(self._machine, names, self._context.clock.monotonic_ms())
+        else:
+            self._unload("this node is out of service", is_news=False)
+
+    def is_due(self, now_ms: int) -> bool:
+        """Whether a tick would give the machine work."""
+        deadline_ms = None if self._machine is None else self._machine.next_deadline_ms()
+        return deadline_ms is not None and deadline_ms <= now_ms
 
     def _on_tick(self, machine: Groups, now_ms: int) -> None:
         if self._topics_due:
-            machine.restrict(self._may_read())
-            self._topics_due = False
-            self._volunteer(machine, lambda: machine.topics_changed(self._topics(), now_ms))
+            self._tell_topics(machine, self._topics(), now_ms)
+
+    def _tell_topics(self, machine: Groups, changed: Collection[str], now_ms: int) -> None:
+        machine.restrict(self._may_read())
+        self._topics_due = False
+        self._volunteer(machine, lambda: machine.topics_changed(self._topics(), now_ms, changed))
 
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         self._parked.look(machine, records)

@@ -9,7 +9,7 @@ from itertools import count
 
 from logd_wire.errors import LogdError
 
-from logd.groups import Groups, OffsetCommitted
+from logd.groups import Groups
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
@@ -54,14 +54,14 @@ def positions_of_many(
 
 
 def _positions(
-    stored: Iterable[OffsetCommitted], owners: Iterable[tuple[TopicPartitionId, str]]
+    stored: Iterable[tuple[TopicId, int, int]], owners: Iterable[tuple[TopicPartitionId, str]]
 ) -> Pausing[list[Position]]:
     #: Member id and offset, by topic and number. Numbers sort much faster than pairs.
     topics: defaultdict[TopicId, dict[int, tuple[str, int]]] = defaultdict(dict)
     done = count(1)
-    for each in stored:
-        if each.offset >= 0:
-            topics[each.topic_id][each.partition] = "", each.offset
+    for topic_id, number, offset in stored:
+        if offset >= 0:
+            topics[topic_id][number] = "", offset
         yield from pause_if_due(done)
     for (topic_id, number), member_id in owners:
         _, offset = topics[topic_id].get(number, ("", -1))

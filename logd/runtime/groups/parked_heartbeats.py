@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from logd.groups import (
     CurrentMember,
@@ -56,11 +56,16 @@ class ParkedHeartbeats:
             for member_id in list(of_group):
                 self.release(group_id, member_id)
 
-    def look(self, machine: Groups, records: Iterable[GroupRecord]) -> None:
+    def look(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         """Records were replayed: release those for whom there is something new."""
+        if not self._parked:
+            return
+        # A rebalance has a step or two for each member, so these must not look at all the others.
+        is_step = len(records) == 1 and isinstance(records[0], CurrentMember)
         for group_id in dict.fromkeys(map(_moved_group, records)):
             if group_id in self._parked:
-                for member_id in machine.waiting(group_id):
+                among = machine.heirs(group_id) if is_step else self._parked[group_id]
+                for member_id in machine.waiting(group_id, among):
                     self.release(group_id, member_id)
 
 

@@ -23,12 +23,20 @@ _TICKS_AT_ONCE: Final = 64
 class Drivers(Generic[D]):
     """Runs drivers, and ticks those that do not rest. `start` comes first.
 
-    `name` is that of their tasks. No driver rests while `may_rest` says no.
+    `name` is that of their tasks. No driver rests while `may_rest` says no. The tick of one that
+    `is_due` at a time may be long, and begins a new step of the loop.
     """
 
     def __init__(
-        self, name: str, clock: Clock, spawn: Spawn, may_rest: Callable[[], bool] = lambda: True
+        self,
+        name: str,
+        clock: Clock,
+        spawn: Spawn,
+        may_rest: Callable[[], bool] = lambda: True,
+        *,
+        is_due: Callable[[D, int], bool] = lambda _driver, _now_ms: False,
     ) -> None:
+        self._is_due = is_due
         self._may_rest = may_rest
         self._name = name
         self._clock = clock
@@ -80,15 +88,14 @@ class Drivers(Generic[D]):
             if self._all_are_stirred or now_ms > late_ms or not self._may_rest():
                 self._all_are_stirred = False
                 self._awake.update(dict.fromkeys(self.running))
-            keys = list(self._awake)
-            for start in range(0, len(keys), _TICKS_AT_ONCE):
-                if start:
-                    await self._clock.sleep_ms(0)
-                self._tick(keys[start : start + _TICKS_AT_ONCE], self._clock.monotonic_ms())
+            await self._tick(list(self._awake), now_ms)
 
-    def _tick(self, keys: list[tuple[str, int]], now_ms: int) -> None:
-        for key in keys:
+    async def _tick(self, keys: list[tuple[str, int]], now_ms: int) -> None:
+        for done, key in enumerate(keys):
             driver = self.running.get(key)
+            if done and (done % _TICKS_AT_ONCE == 0 or (driver and self._is_due(driver, now_ms))):
+                await self._clock.sleep_ms(0)
+                driver, now_ms = self.running.get(key), self._clock.monotonic_ms()
             if driver is not None:
                 driver.tick(now_ms)
             if driver is None or driver.rests:

@@ -449,7 +449,7 @@ async def test_everything_that_moves_partitions_is_news() -> None:
         (CurrentMember("h", "m", 1, 0, MemberState.STABLE, frozenset(), frozenset()), False),
     ):
         parked = ParkedHeartbeats()
-        told: Any = SimpleNamespace(waiting=lambda _group: ("m",))
+        told: Any = SimpleNamespace(waiting=lambda *_: ("m",), heirs=lambda _group: ["m"])
         released, other = parked.park("g", "m"), parked.park("g", "n")
         parked.look(told, [record])
         assert released.done() is news and not other.done()
