@@ -7,14 +7,16 @@ commit, so the coordinator remembers the gap for a while. It does so only in mem
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from array import array
+from bisect import bisect_left
+from collections.abc import Callable, Iterable
 from dataclasses import replace
-from itertools import takewhile
-from typing import Final, NamedTuple
+from itertools import islice, takewhile
+from typing import Any, Final, NamedTuple
 
 from logd.groups import Commit, Groups, Outcomes
 from logd.metadata import ClusterImage
-from logd.model.ids import TopicPartitionId
+from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.names import TRANSACTION_TOPIC_ID
 from logd.model.queue_config import is_queue
 from logd.runtime.groups.lag import Lag
@@ -23,17 +25,42 @@ from logd.runtime.ports import Clock
 _logger = logging.getLogger("logd.groups")
 
 REMEMBERED_MS: Final = 3_600_000
+_FORGOTTEN_AT_ONCE: Final = 20_000
 
 _Key = tuple[str, TopicPartitionId]
 
 
-class _Seen(NamedTuple):
-    """A measurement of one committed offset."""
+class _Seen:
+    """For the last measured offsets of a group in one topic: how many offsets behind each hold no
+    record, such as markers. The rows are in one array, because a node may have millions."""
+
+    __slots__ = ("_numbers", "_rows", "at_ms")
+
+    def __init__(self) -> None:
+        self.at_ms = 0
+        self._numbers = array("i")
+        #: The offset and the count, for each of `_numbers`.
+        self._rows = array("q")
+
+    def put(self, number: int, offset: int, skipped: int) -> None:
+        at = bisect_left(self._numbers, number)
+        if at == len(self._numbers) or self._numbers[at] != number:
+            self._numbers.insert(at, number)
+            self._rows.insert(2 * at, skipped)
+            self._rows.insert(2 * at, offset)
+        else:
+            self._rows[2 * at], self._rows[2 * at + 1] = offset, skipped
+
+    def skipped(self, number: int, offset: int) -> int | None:
+        at = bisect_left(self._numbers, number)
+        is_known = at < len(self._numbers) and self._numbers[at] == number
+        return self._rows[2 * at + 1] if is_known and self._rows[2 * at] == offset else None
+
+
+class _Start(NamedTuple):
+    """The start of a partition, and when its leader last told it."""
 
     offset: int
-    #: The offsets behind it that hold no record, such as markers; None: they were gone already.
-    skipped: int | None
-    start_offset: int
     at_ms: int
 
 
@@ -59,8 +86,9 @@ class Losses:
         self._image = image
         self._own_start = own_start
         self._clock = clock
-        #: Both have their oldest entry first.
-        self._seen: dict[_Key, _Seen] = {}
+        #: All have their oldest entry first.
+        self._seen: dict[tuple[str, TopicId], _Seen] = {}
+        self._starts: dict[TopicPartitionId, _Start] = {}
         self._passed: dict[_Key, _Passed] = {}
 
     def counted(self, group_id: str, lag: Lag) -> Lag:
@@ -71,11 +99,33 @@ class Losses:
         lost, _ = self._passed.get(key, (0, 0))
         if bounds is not None:
             start = bounds.start_offset
-            skipped = bounds.skipped if offset >= start else self._skipped(key, offset)
-            self._seen.pop(key, None)
-            self._seen[key] = _Seen(offset, skipped, start, self._clock.monotonic_ms())
-            lost += self._gap(key, offset, start)
+            topic_id, number = partition = lag.position.partition
+            self.note_start(partition, start)
+            seen = self._renewed(group_id, topic_id)
+            if offset >= start:
+                seen.put(number, offset, bounds.skipped)
+            else:
+                lost += self._gap(key, offset, start)
         return replace(lag, lost=lost) if lost else lag
+
+    def note_start(self, partition: TopicPartitionId, start: int) -> None:
+        self._starts.pop(partition, None)
+        self._starts[partition] = _Start(start, self._clock.monotonic_ms())
+
+    def keep(self, group_id: str, topic_ids: Iterable[TopicId]) -> None:
+        """The group's measurements in these topics still hold."""
+        for topic_id in topic_ids:
+            self._renewed(group_id, topic_id)
+
+    def _renewed(self, group_id: str, topic_id: TopicId) -> _Seen:
+        key = group_id, topic_id
+        seen = self._seen[key] = self._seen.pop(key) if key in self._seen else _Seen()
+        seen.at_ms = self._clock.monotonic_ms()
+        return seen
+
+    def groups_that_passed(self) -> set[str]:
+        """Those whose members have passed over lost records lately."""
+        return {group_id for group_id, _ in self._passed}
 
     def committing(self, groups: Groups, commit: Commit, outcomes: Outcomes) -> None:
         """Look at a commit that is decided, and not yet applied. A seek accepts a loss."""
@@ -88,8 +138,8 @@ class Losses:
             if before < 0 or not (commit.member_id or commit.transaction):
                 self._passed.pop(key, None)
                 continue
-            seen = self._seen.get(key)
-            start = max(self._own_start(partition), seen.start_offset if seen else 0)
+            told, _ = self._starts.get(partition, (0, 0))
+            start = max(self._own_start(partition), told)
             if before < start <= each.offset and (lost := self._gap(key, before, start)):
                 self._note_passed(key, lost, start)
 
@@ -109,11 +159,13 @@ class Losses:
     def forget_old(self) -> None:
         limit_ms = self._clock.monotonic_ms() - REMEMBERED_MS
         _forget_before(self._seen, limit_ms)
+        _forget_before(self._starts, limit_ms)
         _forget_before(self._passed, limit_ms)
 
     def _skipped(self, key: _Key, offset: int) -> int | None:
-        seen = self._seen.get(key)
-        return seen.skipped if seen is not None and seen.offset == offset else None
+        group_id, (topic_id, number) = key
+        seen = self._seen.get((group_id, topic_id))
+        return None if seen is None else seen.skipped(number, offset)
 
     def _gap(self, key: _Key, offset: int, start: int) -> int:
         topics = self._image().topics
@@ -126,6 +178,9 @@ class Losses:
         return 0 if may_be_marker or is_queue(topic.config) else start - offset
 
 
-def _forget_before(entries: dict[_Key, _Seen] | dict[_Key, _Passed], limit_ms: int) -> None:
-    for key in list(takewhile(lambda key: entries[key].at_ms < limit_ms, entries)):
+def _forget_before(
+    entries: dict[Any, _Seen] | dict[Any, _Start] | dict[Any, _Passed], limit_ms: int
+) -> None:
+    old = takewhile(lambda key: entries[key].at_ms < limit_ms, entries)
+    for key in list(islice(old, _FORGOTTEN_AT_ONCE)):
         del entries[key]

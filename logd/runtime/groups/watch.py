@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice, repeat
+from itertools import chain, islice
 from typing import Final
 
 from logd.groups import GroupListing, Groups
@@ -12,11 +12,12 @@ from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
 from logd.observe.meters import OTHERS
 from logd.runtime.groups.driver import GroupDriver
-from logd.runtime.groups.lag import Lag, Position, lags, positions, queries
+from logd.runtime.groups.lag_round import LagRound, LagTables
+from logd.runtime.groups.lag_table import LagTable
 from logd.runtime.groups.losses import Losses
-from logd.runtime.pacing import Pacer, Pausing, paced, slices
+from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import QUERIES_MAX, LogBounds
+from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.steady_clock import SteadyClock
 
 #: How often leaders are asked.
@@ -75,6 +76,7 @@ class GroupWatch:
         self._image = image
         self._clock = clock
         self._steady = steady
+        self._tables: LagTables = {}
         self._lags: tuple[LagGauges, ...] = ()
 
     def _machines(self) -> list[Groups]:
@@ -111,34 +113,18 @@ class GroupWatch:
                 rest_ms = _REST_FACTOR * (self._clock.monotonic_ms() - began_ms)
 
     async def look(self) -> None:
-        """One round. It measures every group, because an alert must see those without series."""
-        found: list[tuple[str, Position]] = []
-        active: set[str] = set()
+        """One round. It covers every group, because an alert must see those without series."""
+        groups: dict[str, tuple[Groups, GroupListing]] = {}
         pacer = Pacer(self._clock)
-        listed = ((machine, each) for machine in self._machines() for each in machine.listing())
-        for machine, each in listed:
-            of_group = await paced(self._clock, positions(machine, each.group_id))
-            found += zip(repeat(each.group_id), of_group)
-            if each.members:
-                active.add(each.group_id)
-            await pacer.count(1 + len(of_group))
-        by_group: dict[str, list[LagGauges]] = {}
-        for some in slices(found, QUERIES_MAX):
-            async for (group_id, _), lag in pacer.each(
-                zip(some, await self._lags_of(some), strict=True)
-            ):
-                # Topics that were deleted meanwhile have no name, so their series would look alike.
-                if topic := self._image().topics.get(lag.position.partition.topic_id):
-                    gauges = _gauges(group_id, topic.name, self._losses.counted(group_id, lag))
-                    by_group.setdefault(group_id, []).append(gauges)
-        self._lags = await self._within_cap(by_group, active)
-
-    async def _lags_of(self, found: Sequence[tuple[str, Position]]) -> list[Lag]:
-        asked = [position for _, position in found]
-        return lags(asked, await self._bounds.of(queries(asked)), self._steady.wall_ms())
+        for machine in self._machines():
+            async for each in pacer.each(machine.listing()):
+                groups[each.group_id] = machine, each
+        measuring = LagRound(self._bounds, self._losses, self._image, self._clock)
+        self._tables = await measuring.run(groups, self._tables)
+        self._lags = await self._within_cap([each for _, each in groups.values()], self._tables)
 
     async def _within_cap(
-        self, by_group: Mapping[str, list[LagGauges]], active: set[str]
+        self, listed: Sequence[GroupListing], tables: LagTables
     ) -> tuple[LagGauges, ...]:
         """Series by partition while there is room, then one for each group, then one for the rest.
 
@@ -146,26 +132,31 @@ class GroupWatch:
         """
         pacer = Pacer(self._clock)
         ranks: list[list[LagGauges]] = [[], [], [], []]
-        async for group_id, parts in pacer.each(by_group.items()):
-            whole = _summary(group_id, parts)
-            is_behind = whole.records > 0 or whole.lost > 0
-            ranks[(0 if is_behind else 2) + (group_id not in active)].append(whole)
+        wall_ms = self._steady.wall_ms()
+        async for each in pacer.each(listed):
+            if (table := tables[each.group_id]).partitions:
+                whole = LagGauges(each.group_id, OTHERS, OTHERS, *table.total(wall_ms))
+                is_behind = whole.records > 0 or whole.lost > 0
+                ranks[(0 if is_behind else 2) + (not each.members)].append(whole)
+                await pacer.count(len(table.partitions) // ITEMS_AT_ONCE)
         detailed: list[LagGauges] = []
         summaries: list[LagGauges] = []
         async for whole in pacer.each(chain(*ranks)):
-            parts = by_group[whole.group_id]
-            if len(detailed) + len(parts) <= self._series_max:
-                detailed += parts
+            table = tables[whole.group_id]
+            if len(detailed) + len(table.partitions) <= self._series_max:
+                detailed += self._series(whole.group_id, table, wall_ms)
             else:
                 summaries.append(whole)
         if rest := summaries[self._series_max :]:
             summaries[self._series_max :] = [_summary(OTHERS, rest)]
         return (*detailed, *summaries)
 
-
-def _gauges(group_id: str, topic: str, lag: Lag) -> LagGauges:
-    partition = str(lag.position.partition.partition)
-    return LagGauges(group_id, topic, partition, lag.records, lag.lag_ms, lag.lost)
+    def _series(self, group_id: str, table: LagTable, wall_ms: int) -> Iterator[LagGauges]:
+        topics = self._image().topics
+        for row, (topic_id, number) in enumerate(table.partitions):
+            # Topics that were deleted meanwhile have no name, so their series would look alike.
+            if topic := topics.get(topic_id):
+                yield LagGauges(group_id, topic.name, str(number), *table.row(row, wall_ms))
 
 
 def _summary(group_id: str, parts: Sequence[LagGauges]) -> LagGauges:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_right
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from functools import partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -15,7 +17,7 @@ from logd_wire.isolation import AbortedBatches
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
-from logd.runtime.pacing import Pacer
+from logd.runtime.pacing import Pacer, slices
 from logd.runtime.peers import (
     AskBounds,
     Bounds,
@@ -33,6 +35,8 @@ from logd.storage import LogView, PartitionLog
 QUERIES_MAX: Final = 1_000
 #: Few, because the parts of a long request are answered side by side.
 _ANSWERED_AT_ONCE: Final = 25
+#: Offsets whose measurements a leader keeps, in about 500 bytes each.
+_REMEMBERED_MAX: Final = 20_000
 #: How long a node may take that leads partitions.
 TIMEOUT_MS: Final = 2_000
 
@@ -45,6 +49,35 @@ class _Asked(NamedTuple):
 
     node_id: NodeId
     queries: tuple[BoundsQuery, ...]
+
+
+class _Reading(NamedTuple):
+    """An offset whose answer is in the log, with the partition as it was at the question."""
+
+    partition: Partition
+    leader_epoch: int
+    log: PartitionLog
+    view: LogView
+    offset: int
+    end: int
+    #: Records from here on may still be aborted.
+    stable_end: int
+
+    def basis(self, skipped: int) -> tuple[int, ...]:
+        """What the answer depends on. Compaction changes the size of a segment."""
+        first, segments = self.offset + skipped, self.view.segments
+        at = bisect_right(segments, first, key=attrgetter("base_offset")) - 1
+        if at < 0 or first >= self.stable_end or self.partition.config.queue is not None:
+            return self.leader_epoch, self.end, self.stable_end, self.view.size_bytes
+        return self.leader_epoch, segments[at].base_offset, segments[at].size
+
+
+class _Measured(NamedTuple):
+    """The answer to a `_Reading`, which holds as long as its basis is the same."""
+
+    appended_ms: int
+    skipped: int
+    basis: tuple[int, ...]
 
 
 class LogBounds:
@@ -71,6 +104,8 @@ class LogBounds:
         self._transport = transport
         self._address_of = address_of
         self._tails: WeakKeyDictionary[PartitionLog, Tail] = WeakKeyDictionary()
+        #: By partition and offset, the least recently used first.
+        self._measured: OrderedDict[tuple[TopicPartitionId, int], _Measured] = OrderedDict()
 
     def own_end(self, partition: TopicPartitionId) -> int:
         """The end of this node's own copy, led here or not; -1: it has none."""
@@ -136,34 +171,71 @@ class LogBounds:
     async def here(self, queries: Sequence[BoundsQuery]) -> tuple[BoundsAnswer, ...]:
         """Answers of this node alone, in the order of the queries."""
         pacer = Pacer(self._clock, _ANSWERED_AT_ONCE)
-        return tuple([await self._here(query) async for query in pacer.each(queries)])
+        places = [(query.partition, query.offset) for query in queries]
+        answers: dict[tuple[TopicPartitionId, int], BoundsAnswer] = {}
+        # In the order of the logs, so that neighbours find their segment's index loaded.
+        for some in slices(sorted(set(places)), _ANSWERED_AT_ONCE):
+            unread = {}
+            for place in some:
+                if isinstance(found := self._look_up(*place), _Reading):
+                    unread[place] = found
+                else:
+                    answers[place] = found
+            if unread:
+                answers.update(zip(unread, await self._read(list(unread.values())), strict=True))
+            await pacer.count(len(some))
+        return tuple(map(answers.__getitem__, places))
 
-    async def _here(self, query: BoundsQuery) -> BoundsAnswer:
+    def _look_up(self, key: TopicPartitionId, offset: int) -> BoundsAnswer | _Reading:
         try:
-            partition = self._find(query.partition)
+            partition = self._find(key)
             partition.check_latest()
-            view, end = partition.view, partition.high_watermark
-            appended_ms, skipped = -1, 0
-            if 0 <= query.offset < end:
-                offset = max(query.offset, view.start_offset)
-                if partition.config.queue is not None:
-                    return await self._of_queue(partition.log, view, offset, end)
-                first, appended_ms = await self._disk.read(
-                    partial(_first_unread, view, offset, end)
-                )
-                skipped = first - offset
-            return Bounds(view.start_offset, end, appended_ms, skipped)
         except LogdError as error:
             return error
+        view, end = partition.view, partition.high_watermark
+        if not 0 <= offset < end:
+            return Bounds(view.start_offset, end)
+        offset, stable_end = max(offset, view.start_offset), partition.readable_end(True)
+        reading = _Reading(
+            partition, partition.leader_epoch, partition.log, view, offset, end, stable_end
+        )
+        known = self._measured.get((key, offset))
+        if known is None or view.damage or known.basis != reading.basis(known.skipped):
+            return reading
+        self._measured.move_to_end((key, offset))
+        return Bounds(view.start_offset, end, known.appended_ms, known.skipped)
 
-    async def _of_queue(self, log: PartitionLog, view: LogView, offset: int, end: int) -> Bounds:
-        """Decisions are no lag."""
-        read = self._disk.read
-        tail = await read(partial(find_tail, view, end, self._tails.get(log, Tail())))
-        self._tails[log] = tail
-        first, jobs = await read(partial(count_unread, view, offset, tail.jobs_end))
-        appended_ms = await read(partial(_append_time, view, first, end)) if jobs else -1
+    async def _read(self, readings: list[_Reading]) -> list[BoundsAnswer]:
+        """Measure in one call on a reader thread, and remember the answers."""
+        tails = {each.log: self._tails[each.log] for each in readings if each.log in self._tails}
+        try:
+            answers = await self._disk.read(lambda: [_measure(each, tails) for each in readings])
+        except LogdError as error:
+            return [error] * len(readings)
+        self._tails.update(tails)
+        for reading, answer in zip(readings, answers, strict=True):
+            if isinstance(answer, Bounds):
+                self._measured[reading.partition.id, reading.offset] = _Measured(
+                    answer.append_time_ms, answer.skipped, reading.basis(answer.skipped)
+                )
+        while len(self._measured) > _REMEMBERED_MAX:
+            self._measured.popitem(last=False)
+        return answers
+
+
+def _measure(reading: _Reading, tails: dict[PartitionLog, Tail]) -> BoundsAnswer:
+    """A queue's decisions are no lag. `tails` gets what is learned of them."""
+    view, offset, end, log = reading.view, reading.offset, reading.end, reading.log
+    try:
+        if reading.partition.config.queue is None:
+            first, appended_ms = _first_unread(view, offset, end)
+            return Bounds(view.start_offset, end, appended_ms, skipped=first - offset)
+        tails[log] = find_tail(view, end, tails.get(log, Tail()))
+        first, jobs = count_unread(view, offset, tails[log].jobs_end)
+        appended_ms = _append_time(view, first, end) if jobs else -1
         return Bounds(view.start_offset, end, appended_ms, skipped=end - offset - jobs)
+    except LogdError as error:
+        return error
 
 
 def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:

@@ -31,6 +31,9 @@ class ManyGroups:
         self.looked_at.append(group_id)
         return []
 
+    def offsets_version(self, _group_id: str) -> None:
+        return None
+
     def owners(self, _group_id: str) -> list[tuple[TopicPartitionId, str]]:
         return [(PARTITION, "member")]
 
@@ -45,7 +48,11 @@ def watch_of(groups: ManyGroups, topics: dict[TopicId, Any]) -> GroupWatch:
         groups.pauses.append(len(groups.looked_at))
 
     rest: Any = SimpleNamespace(
-        of=bounds_of, wall_ms=lambda: 0, sleep_ms=sleep_ms, counted=lambda _group, lag: lag
+        of=bounds_of,
+        wall_ms=lambda: 0,
+        sleep_ms=sleep_ms,
+        counted=lambda _group, lag: lag,
+        groups_that_passed=set,
     )
     drivers: Any = {0: SimpleNamespace(machine=groups)}
     metrics: Any = SimpleNamespace(partitions_max=3, per_partition=True)
