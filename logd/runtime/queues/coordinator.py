@@ -37,11 +37,11 @@ from logd.runtime.queues.roles import (
     Admit,
     admit_terms,
     check_forwarded,
+    check_produced,
     check_schedules,
     forwarded_roles,
     has_many_schedules,
     level_of,
-    produced_roles,
 )
 from logd.runtime.queues.state_budget import UNLIMITED, StateBudget, expected_bytes
 from logd.runtime.queues.turns import TurnScheduler
@@ -287,7 +287,7 @@ class QueueCoordinator:
             admit({}, level_of(records))
             return check_schedules(records, options, context, self._context.clock.wall_ms)
         else:
-            options.roles = produced_roles(records, context, admit)
+            return check_produced(records, options, context, admit)
         return ()
 
     async def _add_duplicates(

@@ -15,6 +15,8 @@ Word = TypeVar("Word", bound=str)
 #: What a node adds to the headers of a record that it forwards, at most.
 _ADDED_BYTES: Final = 300
 _ADDED_HEADERS: Final = 2
+#: So many records of flows are checked in one step of the loop.
+CHECKED_AT_ONCE: Final = 256
 
 
 class Fields:
@@ -29,6 +31,10 @@ class Fields:
 
     def get(self, name: str) -> bytes:
         return self.values.get(name) or b""
+
+    def pause(self) -> tuple[None, ...]:
+        """What a `Pausing` yields from at each record of a batch."""
+        return () if (self.index + 1) % CHECKED_AT_ONCE else (None,)
 
     def refusal(self, problem: str, hint: str) -> InvalidRecordError:
         error = InvalidRecordError(f"record {self.index} of the batch {problem}", hint=hint)

@@ -25,6 +25,7 @@ from logd.queues.dependencies import OPEN_POLICIES
 from logd.queues.flows import POLICIES
 from logd.queues.forwards import DISCARDED, DUPLICATE, REFUSED, RETRIED, PendingForward
 from logd.queues.steps import Member, Notice, Outcome
+from logd.runtime.pacing import Pausing
 from logd.runtime.queues.fields import Fields, digest, digits
 from logd.runtime.queues.options import ID_BYTES_MAX
 
@@ -148,13 +149,14 @@ class _Slot(NamedTuple):
     depth: int
 
 
-def roles_of_flow(records: Sequence[Fields], context: FlowContext) -> list[Role]:
+def roles_of_flow(records: Sequence[Fields], context: FlowContext) -> Pausing[list[Role]]:
     """The roles of a root and of the records behind it. Raises InvalidRecordError."""
     root = records[0]
     _check_size(records)
     expected: dict[Address, _Slot | None] = {}
     policies = [bytearray() for _ in records]
     for fields, own in zip(records, policies, strict=True):
+        yield from fields.pause()
         if fields is root:
             job_id = root.required(job_headers.ID, ID_BYTES_MAX)
             address, depth = Address(context.topic, context.partition, job_id), 1

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from logd_wire import Buffer, iter_records, job_headers
@@ -12,8 +12,9 @@ from logd_wire.errors import InvalidRecordError
 from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
+from logd.runtime.pacing import Pausing, unpaced
 from logd.runtime.queues import chains, flows
-from logd.runtime.queues.fields import Fields
+from logd.runtime.queues.fields import CHECKED_AT_ONCE, Fields
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
 from logd.runtime.queues.options import CONTROL_HEADERS, options_of
@@ -53,21 +54,55 @@ Admit = Callable[[Mapping[str, Demand], int], None]
 def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[int, Role]:
     """Check a producer's batch. Raises LogdError."""
     records = _fields(batch)
-    for fields in records:
-        _check_produced(fields)
-    roles = dict(_roles(records, context))
-    demands: dict[str, Demand] = {}
-    for fields in (records[at] for at, role in roles.items() if isinstance(role, Outbound)):
-        queue, partition, _ = flows.destination_of(fields)
-        most = demands.get(queue, Demand())
-        size = size_of(fields.record)
-        joins = most.joins or job_headers.JOIN in fields
-        demands[queue] = Demand(
-            max(most.partition, partition), max(most.record_bytes, size), joins=joins
-        )
+    roles = unpaced(_produced_roles(records, context))
+    demands = _demands(records[at] for at, role in roles.items() if isinstance(role, Outbound))
     if (level := level_of(batch)) > FLOWS_VERSION or roles:
         admit(demands, level)
     return roles
+
+
+def check_produced(
+    batch: Buffer, options: Options, context: FlowContext, admit: Admit
+) -> Iterable[None]:
+    """Give `options` the roles of a producer's batch; returns the steps of that which are left.
+
+    A large batch of flows is admitted first, because only a refusal at once lets its connection
+    wait for metadata. Raises LogdError, and so do the steps.
+    """
+    records = _fields(batch) if options.size > CHECKED_AT_ONCE else []
+    if not (demands := _demands(each for each in records if job_headers.TO in each.values)):
+        options.roles = produced_roles(batch, context, admit)
+        return ()
+    is_plain = all(CONTROL_HEADERS.isdisjoint(each.values) for each in records)
+    admit(demands, FLOWS_VERSION if is_plain else CONTROLS_VERSION)
+
+    def steps() -> Iterator[None]:
+        options.roles = yield from _produced_roles(records, context)
+
+    return steps()
+
+
+def _produced_roles(records: list[Fields], context: FlowContext) -> Pausing[dict[int, Role]]:
+    for fields in records:
+        _check_produced(fields)
+    return (yield from _roles(records, context))
+
+
+def _demands(children: Iterable[Fields]) -> dict[str, Demand]:
+    by_place: dict[tuple[bytes | None, ...], list[Fields]] = {}
+    for fields in children:
+        place = fields.values.get(job_headers.TO), fields.values.get(job_headers.PARTITION)
+        by_place.setdefault(place, []).append(fields)
+    demands: dict[str, Demand] = {}
+    for same in by_place.values():
+        queue, partition, _ = flows.destination_of(same[0])
+        most = demands.get(queue, Demand())
+        size = max(size_of(each.record) for each in same)
+        joins = most.joins or any(job_headers.JOIN in each.values for each in same)
+        demands[queue] = Demand(
+            max(most.partition, partition), max(most.record_bytes, size), joins=joins
+        )
+    return demands
 
 
 def admit_terms(options: Options, queue: str, admit: Admit | None) -> None:
@@ -132,7 +167,7 @@ def check_forwarded(batch: Buffer, options: Options, context: FlowContext) -> It
 
 def forwarded_roles(batch: Buffer, context: FlowContext) -> dict[int, Role]:
     """For a batch that a node has made or checked. Raises InvalidRecordError."""
-    return dict(_roles(_fields(batch), context))
+    return unpaced(_roles(_fields(batch), context))
 
 
 def stored_options(batch: Buffer, config: QueueConfig, context: FlowContext) -> Options:
@@ -153,28 +188,31 @@ def _fields(batch: Buffer) -> list[Fields]:
     return [Fields(record, index) for index, record in enumerate(iter_records(batch))]
 
 
-def _roles(records: list[Fields], context: FlowContext) -> Iterator[tuple[int, Role]]:
-    start = 0
+def _roles(records: list[Fields], context: FlowContext) -> Pausing[dict[int, Role]]:
+    start, roles = 0, dict[int, Role]()
     if records and chains.is_link(records[0]):
-        yield from enumerate(chains.roles_of_chain(records))
-        return
+        return dict(enumerate(chains.roles_of_chain(records)))
     while start < len(records):
         first, end = records[start], start + 1
         if job_headers.CHILDREN in first and job_headers.FROM not in first:
             while end < len(records) and job_headers.TO in records[end]:
                 end += 1
-            _check_flow(records[start:end])
-            yield from enumerate(flows.roles_of_flow(records[start:end], context), start)
+            yield from _check_flow(records[start:end])
+            found = yield from flows.roles_of_flow(records[start:end], context)
+            roles.update(enumerate(found, start))
         elif role := _single(first, context):
-            yield start, role
+            roles[start] = role
+        yield from first.pause()
         start = end
+    return roles
 
 
-def _check_flow(records: list[Fields]) -> None:
+def _check_flow(records: list[Fields]) -> Pausing[None]:
     root = records[0]
     if job_headers.TO in root or job_headers.PARENT in root:
         raise _stray(root)
     for fields in records:
+        yield from fields.pause()
         own = "adoption" if job_headers.ADOPTER in root else "job"
         fields.word(job_headers.KIND, [own] if fields is root else ["child", "job"])
         _check_untimed(fields)
