@@ -9,7 +9,7 @@ that is still in memory, and keeps nothing that is not.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
@@ -43,6 +43,7 @@ from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
 from logd.observe import ApiMeter
 from logd.runtime.callbacks import CallbackQueue
+from logd.runtime.pacing import slices
 from logd.runtime.ports import Clock
 from logd.runtime.queues.options import may_be_marked
 from logd.runtime.records.outcomes import ProduceOutcome
@@ -51,6 +52,8 @@ from logd.runtime.records.outcomes import ProduceOutcome
 TOPICS_REMEMBERED_MAX: Final = 10_000
 #: A larger write is not queued, so that its checksums count towards the share of its connection.
 _QUEUED_BYTES_MAX: Final = 32 * KIB
+#: More batches than this reach the broker over several iterations of the loop.
+BATCHES_AT_ONCE: Final = 512
 
 
 @dataclass(slots=True, eq=False)
@@ -101,6 +104,7 @@ class Writer:
         self._admit = partial(admit_roles, broker, access, caller)
         #: The cluster level that the first deferred batch needs.
         self._lacking_level = 0
+        self._clock = clock
         self._now_ns = clock.monotonic_ns
         self._writes = writes
         #: The caller has named a queue, or a topic that this node did not know.
@@ -124,17 +128,19 @@ class Writer:
             await self._budget.acquire(1)
             self._budget.release(1)
 
-    async def write(self, batches: Iterable[Batch]) -> None:
+    async def write(self, batches: Sequence[Batch]) -> None:
         """Queue the batches in their order. Waits for the budget, not for the results."""
         if rest := self.start(batches):
             await rest
 
-    def start(self, batches: Iterable[Batch]) -> Rest | None:
+    def start(self, batches: Sequence[Batch]) -> Rest | None:
         """As `write`, for a callback: it does what needs no wait, which is usually all.
 
         Small writes of all connections reach the broker back to back, in the next iteration of
         the loop, which keeps the broker's code in the CPU's caches.
         """
+        if len(batches) > BATCHES_AT_ONCE:
+            return self._write_in_slices(batches)
         self._follow_rights()
         accepted, total = [], 0
         for batch in batches:
@@ -150,6 +156,11 @@ class Writer:
             return self._write_deferred(deferred) if deferred else None
         self._writes.add(partial(self._hand_over, accepted), eager=True)
         return None
+
+    async def _write_in_slices(self, batches: Sequence[Batch]) -> None:
+        for some in slices(batches, BATCHES_AT_ONCE):
+            await self.write(some)
+            await self._clock.sleep_ms(0)
 
     async def _write_in_budget(self, accepted: list[Batch]) -> None:
         accepted = await self._wait_for_budget(accepted)
