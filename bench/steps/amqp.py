@@ -23,15 +23,19 @@ async def _memory_queue(link: Any, name: object) -> None:
 async def consumers(rig: Rig, count: int) -> None:
     """Two on each channel of one connection. Each gets a message, and acknowledges none."""
     link, channels = await rig.amqp(), count // 2 - 1
-    await link.declare("q")
+    # One queue takes fewer consumers than a connection.
+    for queue in "ab":
+        await link.declare(queue)
     rig.phase("consume")
     for channel in range(2, channels + 1):
         await link.call("channel.open", "", channel=channel)
     for n in range(count):
-        await link.call("basic.consume", "q", b"%d" % n, *[False] * 4, {}, channel=1 + n % channels)
+        await link.call(
+            "basic.consume", "ab"[n % 2], b"%d" % n, *[False] * 4, {}, channel=1 + n % channels
+        )
     rig.phase("deliver")
-    link.write(publishing("q") * count)
-    for _ in range(count):
+    link.write((publishing("a") + publishing("b")) * (count // 2))
+    for _ in range(count // 2 * 2):
         await link.expect("basic.deliver")
     rig.phase("close")
 

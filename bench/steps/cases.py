@@ -19,6 +19,7 @@ class Case(NamedTuple):
 
 CASES: Final = {
     "batch": Case(records.batch_records, 100_000, "records of one batch"),
+    "batch-of-jobs": Case(records.batch_jobs, 100_000, "jobs with ids in one batch"),
     "headers": Case(records.record_headers, 100, "headers of a record"),
     "partitions": Case(records.partitions, 10_000, "partitions of a topic"),
     "segments": Case(

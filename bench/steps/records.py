@@ -10,9 +10,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from logd_client import aio
-from logd_wire import BatchBuilder, Compression
+from logd_wire import BatchBuilder, Compression, job_headers
 
+from bench.runs import RunError
 from bench.steps.rig import PATIENCE_MS, Rig, ask, expect, share, until
+from logd.node.limits import TOPICS_MAX
 from logd.runtime.transactions.coordinator import partition_of
 from tests.support.kafka import fetching, producing
 
@@ -95,6 +97,10 @@ async def batch_records(rig: Rig, count: int) -> None:
     await _checked_batch(rig, [[]] * count)
 
 
+async def batch_jobs(rig: Rig, count: int) -> None:
+    await _checked_batch(rig, [[(job_headers.ID, b"%d" % n)] for n in range(count)])
+
+
 async def record_headers(rig: Rig, count: int) -> None:
     await _checked_batch(rig, [[(f"h{n}", b"1") for n in range(count)]] * 1_000)
 
@@ -133,10 +139,8 @@ async def fetch(rig: Rig, count: int) -> None:
             await ask(link, "Fetch", 12, session_id=session, session_epoch=1)
 
 
-async def elements(rig: Rig, count: int) -> None:
-    """Requests full of things that do not exist. Their answers are too long for the codec."""
-    await rig.topic("t")
-    link = await rig.kafka(await rig.coordinator("g"))
+def _requests(count: int) -> dict[tuple[str, int], dict[str, Any]]:
+    """Each names so many things that do not exist."""
     names, numbers = [f"n{n}" for n in range(count)], list(range(count - 1))
     topics = [{"name": "t", "partitions": [{"partition_index": n} for n in numbers]}]
     epochs = [{"topic": "t", "partitions": [{"partition": n} for n in numbers]}]
@@ -144,28 +148,37 @@ async def elements(rig: Rig, count: int) -> None:
     plain = [{"topic": "t", "partitions": numbers}]
     named = [{"name": each} for each in names]
     resources = [{"resource_name": each, "resource_type": 2} for each in names]
-    requests: list[tuple[str, int, dict[str, Any]]] = [
-        ("Metadata", 9, {"topics": named, "allow_auto_topic_creation": False}),
-        ("FindCoordinator", 4, {"coordinator_keys": names}),
-        ("ListOffsets", 7, {"topics": topics}),
-        ("OffsetForLeaderEpoch", 4, {"topics": epochs}),
-        ("OffsetCommit", 8, {"group_id": "g", "topics": topics}),
-        ("OffsetFetch", 7, {"group_id": "g", "topics": indexes}),
-        ("OffsetDelete", 0, {"group_id": "g", "topics": topics}),
-        ("DescribeGroups", 5, {"groups": names}),
-        ("ConsumerGroupDescribe", 0, {"group_ids": names}),
-        ("DeleteGroups", 2, {"groups_names": names}),
-        ("LeaveGroup", 4, {"group_id": "g", "members": [{"member_id": it} for it in names]}),
-        ("DescribeConfigs", 4, {"resources": resources}),
-        ("DeleteRecords", 2, {"topics": topics}),
-        ("DescribeLogDirs", 4, {"topics": plain}),
-        ("ElectLeaders", 2, {"topic_partitions": plain}),
-        ("ListPartitionReassignments", 0, {"topics": indexes}),
-    ]
-    for api, version, fields in requests:
+    return {
+        ("Metadata", 9): {"topics": named, "allow_auto_topic_creation": False},
+        ("FindCoordinator", 4): {"coordinator_keys": names},
+        ("ListOffsets", 7): {"topics": topics},
+        ("OffsetForLeaderEpoch", 4): {"topics": epochs},
+        ("OffsetCommit", 8): {"group_id": "g", "topics": topics},
+        ("OffsetFetch", 7): {"group_id": "g", "topics": indexes},
+        ("OffsetDelete", 0): {"group_id": "g", "topics": topics},
+        ("DescribeGroups", 5): {"groups": names},
+        ("ConsumerGroupDescribe", 0): {"group_ids": names},
+        ("DeleteGroups", 2): {"groups_names": names},
+        ("LeaveGroup", 4): {"group_id": "g", "members": [{"member_id": it} for it in names]},
+        ("DescribeConfigs", 4): {"resources": resources},
+        ("DeleteRecords", 2): {"topics": topics},
+        ("DescribeLogDirs", 4): {"topics": plain},
+        ("ElectLeaders", 2): {"topic_partitions": plain},
+        ("ListPartitionReassignments", 0): {"topics": indexes},
+    }
+
+
+async def elements(rig: Rig, count: int) -> None:
+    """Some requests take only a tenth of the limit, and close the connection beyond that."""
+    await rig.topic("t")
+    node = await rig.coordinator("g")
+    for (api, version), fields in _requests(count).items():
         rig.phase(api)
+        link = await rig.kafka(node)
         link.send(api, version, **fields)
-        await link.reader.readexactly(int.from_bytes(await link.reader.readexactly(4)))
+        # The answer may have too many elements for the codec.
+        if await link.is_closed() and count <= TOPICS_MAX:
+            raise RunError(f"{api} with {count} elements was not answered")
 
 
 async def connections(rig: Rig, count: int) -> None:
