@@ -118,6 +118,9 @@ class RealNode:
         """Change an environment setting for the next start."""
         self._settings[name] = value
 
+    def unset(self, name: str) -> None:
+        self._settings.pop(name, None)
+
     def with_kafka(self) -> Self:
         """Serve Kafka clients at `self.kafka` from the next start on."""
         self.kafka = f"{self.host}:{free_port()}"

@@ -9,7 +9,14 @@ from pathlib import Path
 from tests.support.nodes import ROOT, installed_environment
 
 #: The commit of each release, by the highest level that it reads.
-RELEASES = {6: "6619831", 10: "c319c8b", 13: "222c18d", 16: "abfa293d", 17: "20748db1"}
+RELEASES = {
+    6: "6619831",
+    10: "c319c8b",
+    13: "222c18d",
+    16: "abfa293d",
+    17: "20748db1",
+    18: "a6d76b1e",
+}
 
 
 def install_release(commit: str, folder: Path) -> Path:

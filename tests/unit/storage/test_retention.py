@@ -254,3 +254,16 @@ def test_deletion_needs_no_space() -> None:
     files.before = None
     files.capacity = 1 << 30
     assert reopen(files, durable_end=3).view.start_offset == 3
+
+
+def test_records_stay_that_an_older_leader_appended_by_a_clock_days_behind() -> None:
+    now_ms = 200 * HOUR_MS
+    log = log_with([(now_ms, HOUR_MS)], replace(ONE_EACH, retention_ms=HOUR_MS))
+    assert deleted(log, now_ms + HOUR_MS) == []
+    assert deleted(log, now_ms + HOUR_MS + 1) == [0]
+
+
+def test_records_that_a_clock_ahead_appended_are_not_as_old_as_an_earlier_step() -> None:
+    now_ms = 200 * HOUR_MS
+    log = log_with([(now_ms, 2 * now_ms)], replace(ONE_EACH, retention_ms=HOUR_MS))
+    assert not log.retention.expired(Moment(now_ms, trusted_since_ms=1), log.written_end)
