@@ -23,7 +23,7 @@ import resource
 import statistics
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -39,6 +39,7 @@ from logd.node.node import Node
 from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
 from logd.runtime.ports import Ports
 from logd.storage import LogConfig, Moment, PartitionLog, RealFiles, create_log
+from logd.storage.cleaner import CleaningPlan, CleaningResult, CleaningStep
 from logd.storage.cleaner.state import CleanState
 
 PARTITIONS = 1000
@@ -52,10 +53,16 @@ ROUND_S = 6.0
 
 
 @asynccontextmanager
-async def node_in(directory: Path, *, cleaning: bool = False) -> AsyncIterator[Node]:
+async def node_in(
+    directory: Path, *, cleaning: bool = False, settings: Mapping[str, str] | None = None
+) -> AsyncIterator[Node]:
     """A node without its edge; its cleaner works only where that is measured."""
     config, entries = load_node_config(
-        flags={"node.data_dir": str(directory), "retention.check.interval.ms": "2s"}
+        flags={
+            "node.data_dir": str(directory),
+            "retention.check.interval.ms": "2s",
+            **(settings or {}),
+        }
     )
     disks = [ThreadDisk("disk"), ThreadDisk("metadata")]
     ports = Ports(
@@ -141,6 +148,21 @@ class Pass(NamedTuple):
     peak_mib: float
 
 
+async def all_steps(directory: Path, log: PartitionLog, plan: CleaningPlan) -> CleaningResult:
+    """Run a pass in a child process, put each step in place, and return the last."""
+    worker, offset = ChildCleaning(directory, -1).begin(plan), 0
+    try:
+        while True:
+            result = await worker.step(CleaningStep(offset))
+            is_installed = log.cleaning.install(result)
+            assert is_installed, "nothing else changes the log"
+            if result.is_last:
+                return result
+            offset = result.rewritten_end
+    finally:
+        await worker.close()
+
+
 def one_pass(directory: Path, *, keys: int, records: int, map_bytes: int) -> Pass:
     """Fill a log and clean it once; CleaningError when not all keys fit."""
     files = RealFiles(directory)
@@ -150,7 +172,7 @@ def one_pass(directory: Path, *, keys: int, records: int, map_bytes: int) -> Pas
     assert plan is not None, "all of it is new"
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     begin = time.perf_counter()
-    result = asyncio.run(ChildCleaning(directory, -1).clean(plan))
+    result = asyncio.run(all_steps(directory, log, plan))
     seconds = time.perf_counter() - begin
     assert result.mapped_end == end, "one pass"
     after = resource.getrusage(resource.RUSAGE_CHILDREN)

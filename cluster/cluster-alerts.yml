@@ -72,6 +72,21 @@ groups:
         annotations:
           runbook: docs/operating/runbook.md#a-disk-is-full
           summary: "At the rate of the last hour, the disk is full within six hours."
+      - alert: LogdCompactionFallsBehind
+        expr: logd_cleaner_delay_seconds > 3 * 3600
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#compaction-falls-behind
+          summary: "A partition has been due for compaction for over three hours. See `logd topic describe TOPIC --cleanup`."
+      - alert: LogdCompactionFails
+        expr: logd_cleaner_failing_partitions > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#compaction-falls-behind
+          summary: "Partitions that cannot be compacted: {{ $value }}. The node's log names them and the cause."
       - alert: LogdDataAreDamaged
         expr: logd_damaged_partitions > 0
         labels:

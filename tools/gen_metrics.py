@@ -105,6 +105,8 @@ add up all clusters that a Prometheus scrapes. The annotation `runbook` names th
 | `LogdReplicasAreBehind` | warning | a replica is not in sync | 5m |
 | `LogdDiskIsNearlyFull` | critical | at most four times `disk.free_bytes_min` is free | |
 | `LogdDiskFillsUp` | warning | the last hour's growth fills the disk within six hours | 30m |
+| `LogdCompactionFallsBehind` | warning | a partition's compaction has been due for three hours | |
+| `LogdCompactionFails` | warning | a partition cannot be compacted | 15m |
 | `LogdDataAreDamaged` | critical | a replica has known damage | |
 | `LogdDamageWasRepaired` | warning | a node has repaired a damaged range | |
 | `LogdSyncsAreSlow` | warning | the 99th percentile of syncs is above 100 ms | 5m |

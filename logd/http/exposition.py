@@ -245,6 +245,12 @@ def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
     yield "logd_scrubbed_bytes_total", snapshot.scrubbed_bytes
     yield "logd_scrub_passes_total", snapshot.scrub_passes
     yield "logd_repaired_ranges_total", snapshot.repaired_ranges
+    yield "logd_cleaner_passes_total", snapshot.cleaner.passes
+    yield "logd_cleaner_io_bytes_total", snapshot.cleaner.io_bytes
+    yield "logd_cleaner_removed_bytes_total", snapshot.cleaner.removed_bytes
+    yield "logd_cleaner_backlog_bytes", snapshot.cleaner.backlog_bytes
+    yield "logd_cleaner_delay_seconds", snapshot.cleaner_delay_ms / 1000
+    yield "logd_cleaner_failing_partitions", snapshot.cleaner.failing
     for log, histogram in snapshot.syncs:
         yield "logd_fsync_duration_seconds", histogram, log
 

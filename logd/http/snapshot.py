@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from logd.node.gauges import Gauges
 from logd.observe import Histogram
+from logd.observe.meters import CleanerMeters
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +64,8 @@ class Snapshot:
     scrubbed_bytes: int = 0
     scrub_passes: int = 0
     repaired_ranges: int = 0
+    cleaner: CleanerMeters = field(default_factory=CleanerMeters)
+    cleaner_delay_ms: int = 0
     gauges: Gauges | None = None
     traffic: tuple[TrafficNumbers, ...] = ()
     requests: tuple[ApiNumbers, ...] = ()

@@ -177,6 +177,8 @@ class NodeWatch:
             scrubbed_bytes=self._node.meters.repair.scrubbed_bytes,
             scrub_passes=self._node.meters.repair.scrub_passes,
             repaired_ranges=self._node.meters.repair.repaired_ranges,
+            cleaner=replace(self._node.meters.cleaner),
+            cleaner_delay_ms=self._node.meters.cleaner.delay_ms(self._ports.clock.monotonic_ms()),
             traffic=_traffic(self._node.meters),
             requests=_requests(self._node.meters),
         )

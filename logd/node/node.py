@@ -49,7 +49,7 @@ from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.repair.log_repair import RepairContext
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.repair.scrubber import Scrubber
-from logd.runtime.replicas.cleaner import Cleaner, InlineCleaning
+from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.damage_reports import DamageReports
 from logd.runtime.replicas.isr_proposals import IsrProposals
 from logd.runtime.replicas.partitions import Partitions
@@ -159,15 +159,13 @@ class Node:
             find_needed=offsets_to_keep,
         )
         self._cleaner = Cleaner(
-            config=config.cleaner,
+            config=config,
             partitions=self._partitions,
             driver=self._driver,
             ledger=self._ledger,
-            disk=ports.disk,
-            clock=ports.clock,
             steady=self._steady,
-            rng=ports.rng,
-            cleaning=ports.cleaning or InlineCleaning(ports.files, ports.disk),
+            ports=ports,
+            meters=self.meters.cleaner,
         )
         self.joining = True
         formation = self._formation()

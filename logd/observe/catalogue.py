@@ -211,6 +211,18 @@ _PARTITIONS: Final = (
     ),
 )
 
+_CLEANER: Final = (
+    _counter("logd_cleaner_passes_total", "Compaction passes that have ended, also over queues."),
+    _counter("logd_cleaner_io_bytes_total", "Bytes that compaction has read and written."),
+    _counter("logd_cleaner_removed_bytes_total", "Bytes by which compaction has shortened logs."),
+    _gauge("logd_cleaner_backlog_bytes", "Dirty bytes of the partitions that are due for a pass."),
+    _gauge(
+        "logd_cleaner_delay_seconds",
+        "How long the oldest compaction that is due has been waiting or running.",
+    ),
+    _gauge("logd_cleaner_failing_partitions", "Partitions that are due and cannot be compacted."),
+)
+
 _RECOVERY: Final = (
     _gauge("logd_damaged_partitions", "Partitions on this node with known damage."),
     _counter("logd_repaired_ranges_total", "Damaged ranges that were repaired on this node."),
@@ -341,6 +353,7 @@ METRICS: Final[dict[str, Metric]] = {
         *_NODE,
         *_TRAFFIC,
         *_PARTITIONS,
+        *_CLEANER,
         *_RECOVERY,
         *_GROUPS,
         *_TRANSACTIONS,

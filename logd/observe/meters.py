@@ -9,6 +9,7 @@ tables of ours, never from a peer.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final
 
 from logd.observe.histogram import Histogram
@@ -137,6 +138,23 @@ class RepairMeters:
         self.repaired_ranges = 0
 
 
+@dataclass(slots=True)
+class CleanerMeters:
+    """What the cleaner has done, and what was left to do at its last look."""
+
+    passes: int = 0
+    io_bytes: int = 0
+    removed_bytes: int = 0
+    backlog_bytes: int = 0
+    #: The logs that are due, and whose last pass has failed.
+    failing: int = 0
+    #: Since when the log that has waited longest is due; monotonic clock.
+    due_since_ms: int | None = None
+
+    def delay_ms(self, now_ms: int) -> int:
+        return 0 if self.due_since_ms is None else now_ms - self.due_since_ms
+
+
 class Meters:
     """Everything that one node counts."""
 
@@ -144,3 +162,4 @@ class Meters:
         self.traffic = TrafficTable(topics_max)
         self.requests = RequestMeters()
         self.repair = RepairMeters()
+        self.cleaner = CleanerMeters()

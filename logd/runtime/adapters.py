@@ -26,6 +26,7 @@ from logd.platform.write_thread import HAS_WRITE_THREAD, WriteThread
 from logd.runtime.ports import BootTime, WriteJob
 from logd.runtime.write_list import WriteList
 from logd.storage import CleaningError, CleaningPlan, CleaningResult
+from logd.storage.cleaner import CleaningStep, NoRoomError
 from logd.storage.no_wait import WouldWait, without_waiting
 from logd.storage.real_files import RealFile
 
@@ -38,7 +39,7 @@ READ_THREADS = 4
 STAND_BACK_S = 0.003
 
 #: The cleaner's answer. Start-up hooks of Python may print before it, also without a newline.
-_ANSWER = re.compile(rb'\{"(?:result|refused)": .*\}\n')
+_ANSWER = re.compile(rb'\{"(?:result|refused|no_room)": .*\}\n')
 
 
 class SystemClock:
@@ -286,8 +287,7 @@ class ChildCleaning:
         worker = (sys.executable, "-P", "-m", "logd.storage.cleaner.worker")
         self._command = (*worker, str(root), str(bytes_per_second))
 
-    async def clean(self, plan: CleaningPlan) -> CleaningResult:
-        request = json.dumps(plan.to_plain()).encode() + b"\n"
+    def begin(self, plan: CleaningPlan) -> ChildWorker:
         # Not a subprocess of asyncio: uvloop forks, and runs Python in the copy of a process that
         # has many threads. Now and then that crashed.
         try:
@@ -296,33 +296,55 @@ class ChildCleaning:
             )
         except OSError as error:
             raise CleaningError(f"the cleaner's process cannot be started: {error}") from error
-        answered = asyncio.get_running_loop().run_in_executor(None, _answer_of, child, request)
-        try:
-            line = await shield(answered)
-        finally:
-            child.kill()
-            await shield(answered)
+        return ChildWorker(child, plan)
+
+
+class ChildWorker:
+    """Implements `CleaningWorker` over the pipes of a child process."""
+
+    def __init__(self, child: subprocess.Popen[bytes], plan: CleaningPlan) -> None:
+        self._child = child
+        self._unsent: CleaningPlan | None = plan
+        # Held by the thread that uses the pipes.
+        self._lock = threading.Lock()
+
+    async def step(self, step: CleaningStep) -> CleaningResult:
+        line = await asyncio.get_running_loop().run_in_executor(None, self._ask, step)
         if not line:
-            raise CleaningError(f"the cleaner's process ended with exit code {child.returncode}")
+            code = self._child.returncode
+            raise CleaningError(f"the cleaner's process ended with exit code {code}")
         try:
             answer = json.loads(line)
+            if "no_room" in answer:
+                raise NoRoomError(answer["no_room"])
             if "refused" in answer:
                 raise CleaningError(answer["refused"])
             return CleaningResult.from_plain(answer["result"])
         except (ValueError, LookupError, TypeError, AttributeError) as error:
             raise CleaningError(f"the cleaner's process answered {line[:80]!r}") from error
 
+    async def close(self) -> None:
+        self._child.kill()
+        await shield(asyncio.get_running_loop().run_in_executor(None, self._reap))
 
-def _answer_of(child: subprocess.Popen[bytes], request: bytes) -> bytes:
-    """The answer; empty if the child ends without one. On a thread, until the child is gone."""
-    assert child.stdin is not None and child.stdout is not None, "both are pipes"
-    with contextlib.suppress(BrokenPipeError), child:
-        child.stdin.write(request)
-        child.stdin.flush()
-        for line in child.stdout:
-            if found := _ANSWER.search(line):
-                return found[0]
-    return b""
+    def _ask(self, step: CleaningStep) -> bytes:
+        """The answer; empty if the child ends without one. On a thread."""
+        child, plan, self._unsent = self._child, self._unsent, None
+        assert child.stdin is not None and child.stdout is not None, "both are pipes"
+        requests: list[object] = [step] if plan is None else [plan.to_plain(), step]
+        with self._lock, contextlib.suppress(BrokenPipeError):
+            child.stdin.writelines(json.dumps(each).encode() + b"\n" for each in requests)
+            child.stdin.flush()
+            for line in child.stdout:
+                if found := _ANSWER.search(line):
+                    return found[0]
+        self._reap()
+        return b""
+
+    def _reap(self) -> None:
+        """Close the pipes, and wait for the child's end."""
+        with self._lock, contextlib.suppress(BrokenPipeError), self._child:
+            pass
 
 
 class SystemRng:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 
 from logd.runtime.peers import PeerTransport
 from logd.storage import CleaningPlan, CleaningResult, Files
+from logd.storage.cleaner import CleaningStep
 
 T = TypeVar("T")
 
@@ -106,8 +107,20 @@ class Disk(Protocol):
 class Cleaning(Protocol):
     """Runs passes of the cleaner where they do not hold the node's interpreter."""
 
-    async def clean(self, plan: CleaningPlan) -> CleaningResult:
-        """Run one pass; cancelled, it is stopped. CleaningError says why it is not possible."""
+    def begin(self, plan: CleaningPlan) -> CleaningWorker:
+        """Start the worker of one pass. CleaningError says why it is not possible."""
+        ...
+
+
+class CleaningWorker(Protocol):
+    """The place where one pass runs. It rests between its steps."""
+
+    async def step(self, step: CleaningStep) -> CleaningResult:
+        """Run one step. CleaningError says why it is not possible."""
+        ...
+
+    async def close(self) -> None:
+        """End the pass, also in a step that was cancelled."""
         ...
 
 

@@ -24,7 +24,6 @@ from logd.storage.cleaner import (
     CleaningResult,
     CleaningStatus,
     Verdict,
-    clean,
 )
 from logd.storage.clock_guard import ClockGuard, load_clock, store_clock
 from logd.storage.config import LogConfig
@@ -104,7 +103,6 @@ __all__ = [
     "append_copied",
     "begin_copied",
     "begins_epoch",
-    "clean",
     "create_log",
     "forget_partition",
     "is_no_space",

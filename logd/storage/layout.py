@@ -17,6 +17,8 @@ RECOVERY_POINT = "recovery-point" + COPY_SUFFIX
 TEMPORARY_SUFFIX = ".tmp"
 #: What a pass of the cleaner has written and nobody uses yet.
 CLEANED_SUFFIX = ".cleaned"
+#: How far an unfinished pass has come; `cleaner.progress` explains the suffix.
+CLEANING_PROGRESS = "progress" + CLEANED_SUFFIX
 #: A cleaned file that is about to take the place of segments.
 SWAP_SUFFIX = ".swap"
 _DIGITS = 20
@@ -63,7 +65,8 @@ def read_layout(entries: list[Entry]) -> Layout:
         elif entry.name.endswith(DELETED_SUFFIX):
             layout.deleted.append(entry.name)
         elif entry.name.endswith((COPY_SUFFIX, TEMPORARY_SUFFIX, CLEANED_SUFFIX)):
-            layout.leftovers.append(entry.name)
+            if entry.name != CLEANING_PROGRESS:
+                layout.leftovers.append(entry.name)
         elif (swap := _swap_in_name(entry.name)) is not None:
             layout.swaps[swap[0]] = swap[1]
     return layout

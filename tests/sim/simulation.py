@@ -251,10 +251,10 @@ class Simulation:
             await asyncio.sleep(0.005 + rng.random() * self.plan.restart_max)
 
     def _note_cleaning(self) -> None:
-        cleaner = self.process.node._cleaner
+        cleaner = self.process.node.meters.cleaner
         if cleaner.passes:
             self.sometimes("log compacted")
-        self.trace(f"cleaner {cleaner.passes} {cleaner.bytes_before} {cleaner.bytes_after}")
+        self.trace(f"cleaner {cleaner.passes} {cleaner.io_bytes} {cleaner.removed_bytes}")
 
     def _note_recovery(self) -> None:
         """Look at what the logs of a node that has just started had to be cured of."""

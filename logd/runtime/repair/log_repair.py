@@ -61,6 +61,8 @@ class LogRepair:
         self._disk = context.disk
         self._accept = accept
         self.given_up: list[Span] = []
+        #: Below it, the batches that the current rebuild has fetched are clean; None: it has none.
+        self._clean_end: int | None = None
 
     async def run(self) -> frozenset[Damage]:
         """Repair what can be repaired; return the damage that no source has a batch for."""
@@ -123,17 +125,25 @@ class LogRepair:
             raise StorageFullError(f"there is no room for a copy of {segment.path}")
         tag = self._context.rng.randbytes(4).hex()
         rebuild = await self._on_writer(partial(log.rebuild, segment, tag))
+        self._clean_end = None
         try:
             gaps = await self._fill(rebuild, prefer_fetched)
             await self._disk.sync(rebuild.finish)
             before = log.view.damage
-            if not await self._on_writer(partial(log.take_rebuilt, rebuild)):
+            if not await self._on_writer(partial(self._take, rebuild)):
                 raise self._changed()
         except (LogdError, OSError):
             await self._disk.sync(rebuild.close)
             raise
         self._report(before, gaps)
         await self._disk.sync(rebuild.close)
+
+    def _take(self, rebuild: SegmentRebuild) -> bool:
+        """On the writer, in one call: a step of the cleaner in between could undo the lowering."""
+        cleaning = self._log.cleaning
+        if self._clean_end is not None and cleaning.mapped_end > self._clean_end:
+            cleaning.lower(self._clean_end)
+        return self._log.take_rebuilt(rebuild)
 
     async def _fill(self, rebuild: SegmentRebuild, prefer_fetched: bool) -> list[Span]:
         """Write the new file; return what was given up."""
@@ -177,8 +187,9 @@ class LogRepair:
         if found.forgotten_end > max(own.forgotten_end, offset):
             forgotten_end = min(found.forgotten_end, rebuild.old.next_offset)
             await self._on_writer(partial(log.cleaning.forget_below, forgotten_end))
-        if own.first_dirty > (clean_end := max(found.cleaned_end, rebuild.old.base_offset)):
-            await self._on_writer(partial(log.cleaning.lower, clean_end))
+        clean_end = max(found.cleaned_end, rebuild.old.base_offset)
+        if self._clean_end is None or clean_end < self._clean_end:
+            self._clean_end = clean_end
         batches, append_ms = found.batches, found.append_time_ms
         await self._disk.read(partial(rebuild.add_fetched, batches, end, append_ms))
         return offset

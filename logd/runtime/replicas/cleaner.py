@@ -1,12 +1,11 @@
-"""The cleaner of one node: picks the log that needs it most, has it cleaned, puts it in place.
+"""The cleaner of one node: picks the logs that are due, and gives their passes turns.
 
-    look at every compacted log -> the one that is due and dirtiest -> plan (on the writer)
-      -> one pass, elsewhere -> swap file by file (on the writer) -> look again
+    look at every compacted log -> plan for those that get a lane (on the writer)
+      -> each open pass takes a turn of about a second -> look again, if one has ended or it is time
     nothing due: wait for the backoff, or for somebody who asks
 
-One pass at a time. A log that cannot be cleaned is left alone for a while, longer each time, and
-says why; the others are not kept waiting. A pass during which the log was cut, trimmed or deleted
-is dropped.
+A log that cannot be cleaned is left alone for a while, longer each time, and says why; the others
+are not kept waiting.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -23,12 +22,22 @@ from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
 from logd_wire.shield import shield
 
 from logd.model.ids import TopicPartitionId
-from logd.model.node_config import CleanerSection
+from logd.model.node_config import NodeConfig
 from logd.model.units import rough_duration, rough_size
-from logd.runtime.ports import Cleaning, Clock, Disk, Rng, Spawn, Task
+from logd.observe.meters import CleanerMeters
+from logd.runtime.ports import Ports, Spawn, Task
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import compaction_in_words
 from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.cleaning_lanes import Candidate, Lane, free_lane
+from logd.runtime.replicas.cleaning_pass import (
+    InlineCleaning,
+    OpenPass,
+    PassContext,
+    PassInterruptedError,
+    totals_of,
+)
+from logd.runtime.replicas.cleaning_room import CleaningRoom
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import (
@@ -36,12 +45,12 @@ from logd.storage import (
     CleaningPlan,
     CleaningResult,
     CleaningStatus,
-    Files,
     Ledger,
     Moment,
     PartitionLog,
-    clean,
 )
+from logd.storage.cleaner import NoRoomError
+from logd.storage.cleaner.steps import STEP_BYTES_MAX
 
 _logger = logging.getLogger("logd.cleaner")
 
@@ -54,18 +63,7 @@ _SETTLED_POLL_MS = 20
 _SETTLED_MS_MAX = 2_000
 #: Who waited and was told that it goes on asks again at once, unless it has left.
 _OUTCOME_MS = 30_000
-_PASS_DROPPED = "it was changed meanwhile, or a replica fell behind, or there is no room"
-
-
-class InlineCleaning:
-    """Implements `Cleaning` on the node's own threads: for tests, and where nobody is disturbed."""
-
-    def __init__(self, files: Files, disk: Disk) -> None:
-        self._files = files
-        self._disk = disk
-
-    async def clean(self, plan: CleaningPlan) -> CleaningResult:
-        return await self._disk.read(partial(clean, self._files, plan))
+_TURN_MS = 1_000
 
 
 class CompactionOutcome(NamedTuple):
@@ -90,11 +88,13 @@ class _Trouble:
     attempts: int
     retry_at_ms: int
     is_error: bool
+    #: The room that was too little. With twice as much, it is tried again at once.
+    room_bytes: int | None
 
 
 @dataclass(slots=True)
 class _Request:
-    """Somebody wants a log cleaned; `results` are the passes since then.
+    """Somebody wants a log cleaned; `groups` are those of the passes that have ended since.
 
     `awaited`: somebody waited for a while and will ask again for what came of it. `seen`: the look
     at the logs that is under way, or was the last, began after it was asked for.
@@ -103,57 +103,58 @@ class _Request:
     done: asyncio.Future[CompactionOutcome]
     awaited: bool = False
     seen: bool = False
-    results: list[CleaningResult] = field(default_factory=list)
-
-
-class _Candidate(NamedTuple):
-    partition: Partition
-    status: CleaningStatus
+    groups: list[CleaningResult] = field(default_factory=list)
+    #: What is written from here on is not waited for, or a busy log would never be done.
+    end_offset: int = 0
 
 
 class Cleaner:
-    """See the module's text."""
+    """The part of a node that compacts its logs and cleans its queues."""
 
     def __init__(
         self,
         *,
-        config: CleanerSection,
+        config: NodeConfig,
         partitions: Partitions,
         driver: DiskDriver,
         ledger: Ledger,
-        disk: Disk,
-        clock: Clock,
         steady: SteadyClock,
-        rng: Rng,
-        cleaning: Cleaning,
+        ports: Ports,
+        meters: CleanerMeters,
     ) -> None:
-        self._config = config
+        self._config = config.cleaner
         self._partitions = partitions
         self._driver = driver
         self._ledger = ledger
-        self._disk = disk
-        self._clock = clock
+        self._disk = ports.disk
+        self._clock = ports.clock
         self._steady = steady
-        self._rng = rng
-        self._cleaning = cleaning
+        self._rng = ports.rng
+        self._meters = meters
+        reserve_bytes = config.log.free_bytes_min
+        self._room = CleaningRoom(driver, ports.disk, ports.clock, steady, reserve_bytes)
+        cleaning = ports.cleaning or InlineCleaning(ports.files, ports.disk)
+        self._context = PassContext(cleaning, ports.files, ports.disk, driver, self._room, meters)
+        rate = config.cleaner.io_bytes_per_second
+        self._turn_bytes = min(rate, STEP_BYTES_MAX) if rate > 0 else STEP_BYTES_MAX
         self._wake = asyncio.Event()
         self._requests: dict[TopicPartitionId, _Request] = {}
         #: What came of requests that somebody will ask for again, and until when it may.
         self._outcomes: dict[TopicPartitionId, tuple[CompactionOutcome, int]] = {}
         self._troubles: dict[TopicPartitionId, _Trouble] = {}
-        self._running: TopicPartitionId | None = None
+        self._open: dict[Lane, OpenPass] = {}
+        #: Since when each log has been due without a pass having ended.
+        self._due_since_ms: dict[TopicPartitionId, int] = {}
+        #: Since when each log is behind, and the offset up to which it has to be cleaned.
+        self._backlogs: dict[TopicPartitionId, tuple[int, int]] = {}
         self._task: Task | None = None
-        #: Since the start: passes that were put in place, and bytes they read and left.
-        self.passes = 0
-        self.bytes_before = 0
-        self.bytes_after = 0
 
     def start(self, spawn: Spawn) -> None:
         self._partitions.reclaimer.on_short = self._wake.set
         self._task = spawn(self._run(), "cleaner")
 
     async def stop(self) -> None:
-        """Stop a pass under way; what it wrote is removed by the next start."""
+        """Stop the open passes. The next start continues them."""
         if self._task is not None:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
@@ -167,7 +168,12 @@ class Cleaner:
     @property
     def busy(self) -> bool:
         """Whether a pass is under way, or somebody waits for one."""
-        return self._running is not None or bool(self._requests)
+        return bool(self._open or self._requests)
+
+    @property
+    def passes(self) -> int:
+        """How many passes have ended since the start."""
+        return self._meters.passes
 
     # -- what others ask ---------------------------------------------------------------------
 
@@ -182,7 +188,7 @@ class Cleaner:
             return f"cannot be told: {error}"
         trouble = self._troubles.get(partition.id)
         words = compaction_in_words(partition.config, status, moment)
-        if partition.id == self._running:
+        if self._pass_of(partition):
             return f"being compacted now; {words}"
         if trouble is not None:
             wait_ms = max(trouble.retry_at_ms - self._clock.monotonic_ms(), 0)
@@ -216,6 +222,8 @@ class Cleaner:
         if request is None:
             request = _Request(asyncio.get_running_loop().create_future())
             self._requests[partition.id] = request
+        if now or not request.end_offset:
+            request.end_offset = partition.view.segments[-1].base_offset
         request.seen = False
         self._outcomes.pop(partition.id, None)
         self._troubles.pop(partition.id, None)
@@ -227,8 +235,14 @@ class Cleaner:
                     outcome = await shield(request.done)
                     self._outcomes.pop(partition.id, None)
                     return outcome
-        words = "being compacted" if partition.id == self._running else "waits for its turn"
-        return _outcome(words, request.results)._replace(done=False)
+        running = self._pass_of(partition)
+        if running is None:
+            return CompactionOutcome(False, *totals_of(request.groups), "waits for its turn")
+        so_far = totals_of([*request.groups, *running.groups])
+        return CompactionOutcome(False, *so_far, "being compacted")
+
+    def _pass_of(self, partition: Partition) -> OpenPass | None:
+        return next((each for each in self._open.values() if each.partition is partition), None)
 
     def _kept_outcome(self, key: TopicPartitionId) -> CompactionOutcome | None:
         outcome, until_ms = self._outcomes.pop(key, (None, 0))
@@ -246,17 +260,41 @@ class Cleaner:
     # -- the loop ----------------------------------------------------------------------------
 
     async def _run(self) -> None:
-        while True:
-            self._wake.clear()
-            target = await self._choose()
-            if target is not None:
-                await self._clean(target)
-                continue
+        try:
+            while True:
+                self._wake.clear()
+                await self._fill_lanes(await self._waiting())
+                await self._work_until_next_look()
+        finally:
+            for running in self._open.values():
+                await running.close()
+
+    async def _fill_lanes(self, waiting: Sequence[Candidate]) -> None:
+        """Begin passes for the time of about one turn. A short one leaves its lane to the next."""
+        deadline_ms = self._clock.monotonic_ms() + _TURN_MS
+        for candidate in waiting:
+            taken = {lane: each.candidate for lane, each in self._open.items()}
+            if lane := free_lane(candidate, taken):
+                await self._begin(candidate, lane)
+                if self._clock.monotonic_ms() >= deadline_ms:
+                    self._wake.set()
+                    return
+
+    async def _work_until_next_look(self) -> None:
+        deadline_ms = self._clock.monotonic_ms() + self._config.backoff_ms
+        while self._open:
+            for lane in list(self._open):
+                await self._give_turn(lane)
+            if self._wake.is_set() or self._clock.monotonic_ms() >= deadline_ms:
+                return
+        if not self._wake.is_set():
+            await self._room.give_back_if_short()
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._wake.wait(), self._config.backoff_ms / 1000)
 
-    async def _choose(self) -> Partition | None:
-        """The log to clean next; answers those who asked for one that needs nothing."""
+    async def _waiting(self) -> list[Candidate]:
+        """The logs that wait for a pass, in order; answers those who asked for any other."""
+        await self._retry_with_more_room()
         moment = self._steady.check()
         for request in self._requests.values():
             request.seen = True
@@ -264,39 +302,74 @@ class Cleaner:
             partition for partition in self._partitions.all() if self._is_eligible(partition)
         ]
         candidates = await self._disk.read(partial(self._look_at_all, looked_at, moment))
-        due: list[_Candidate] = []
-        for candidate in candidates:
-            if candidate.status.verdict.is_due:
-                due.append(candidate)
-                continue
-            asked = self._requests.get(candidate.partition.id)
-            if asked is not None and asked.seen:
-                words = compaction_in_words(candidate.partition.config, candidate.status, moment)
-                self._answer(candidate.partition.id, words)
+        self._measure([each for each in candidates if each.status.verdict.is_due])
+        waiting = [each for each in candidates if self._waits(each, moment)]
         for key in [key for key in self._requests if self._partitions.get(key) is None]:
             self._answer(key, "the partition is gone")
-        if not due:
-            return None
-        best = max(due, key=lambda one: (one.partition.id in self._requests, _urgency(one)))
-        return best.partition
+        return sorted(waiting, key=self._urgency, reverse=True)
 
     def _is_eligible(self, partition: Partition) -> bool:
         if not partition.config.is_cleaned:
-            self._troubles.pop(partition.id, None)
             self._answer(partition.id, "not compacted any more")
+            return False
+        return self._config.enable or partition.id in self._requests
+
+    def _waits(self, candidate: Candidate, moment: Moment) -> bool:
+        partition, status = candidate
+        if self._pass_of(partition):
             return False
         trouble = self._troubles.get(partition.id)
         if trouble is not None and self._clock.monotonic_ms() < trouble.retry_at_ms:
             self._answer(partition.id, f"cannot be compacted: {trouble.words}")
             return False
-        return self._config.enable or partition.id in self._requests
+        asked = self._requests.get(partition.id)
+        if asked is not None and asked.seen:
+            is_served = bool(asked.groups) and status.first_dirty >= asked.end_offset
+            if not status.verdict.is_due or (is_served and partition.config.queue is None):
+                self._answer(partition.id, compaction_in_words(partition.config, status, moment))
+        return status.verdict.is_due and self._is_eligible(partition)
 
-    def _look_at_all(self, looked_at: Sequence[Partition], moment: Moment) -> list[_Candidate]:
+    def _urgency(self, candidate: Candidate) -> tuple[bool, int, float, tuple[bytes, int]]:
+        """Asked for, then the longest due, then the dirtiest; ids make a run repeatable."""
+        partition, status = candidate
+        since_ms = self._due_since_ms[partition.id]
+        return partition.id in self._requests, -since_ms, status.dirty_ratio, partition.key
+
+    def _measure(self, due: Sequence[Candidate]) -> None:
+        now_ms, since_ms, meters = self._clock.monotonic_ms(), self._due_since_ms, self._meters
+        keys = [each.partition.id for each in due]
+        self._due_since_ms = {key: since_ms.get(key, now_ms) for key in keys}
+        self._troubles = {
+            key: trouble
+            for key, trouble in self._troubles.items()
+            if key in self._due_since_ms or now_ms < trouble.retry_at_ms
+        }
+        meters.backlog_bytes = sum(each.status.cleanable_bytes for each in due)
+        self._backlogs = {each.partition.id: self._backlog_of(each) for each in due}
+        meters.due_since_ms = min((at_ms for at_ms, _ in self._backlogs.values()), default=None)
+        meters.failing = sum(key in self._troubles and self._troubles[key].is_error for key in keys)
+
+    def _backlog_of(self, candidate: Candidate) -> tuple[int, int]:
+        """The end of a pass is not enough: it may have left most of the dirty part to the next."""
+        key, status = candidate.partition.id, candidate.status
+        backlog = self._backlogs.get(key)
+        if backlog is not None and status.first_dirty < backlog[1]:
+            return backlog
+        return self._due_since_ms[key], status.cleanable_end
+
+    async def _retry_with_more_room(self) -> None:
+        if any(trouble.room_bytes is not None for trouble in self._troubles.values()):
+            room = await self._room.measure()
+            for trouble in self._troubles.values():
+                if trouble.room_bytes is not None and room.spare_bytes > 2 * trouble.room_bytes:
+                    trouble.retry_at_ms = 0
+
+    def _look_at_all(self, looked_at: Sequence[Partition], moment: Moment) -> list[Candidate]:
         """On a thread of the disk. What cannot be looked at is no candidate."""
         candidates = []
         for partition in looked_at:
             with contextlib.suppress(OSError):
-                candidates.append(_Candidate(partition, self._look(partition, moment)))
+                candidates.append(Candidate(partition, self._look(partition, moment)))
         return candidates
 
     def _look(self, partition: Partition, moment: Moment) -> CleaningStatus:
@@ -310,30 +383,30 @@ class Cleaner:
         """
         return min(partition.high_watermark, self._ledger.ends.get(partition.key, 0))
 
-    async def _clean(self, partition: Partition) -> None:
-        self._running = partition.id
-        log, start_offset, trouble = partition.log, partition.view.start_offset, ""
-        try:
-            plan = await self._driver.call(partial(self._plan, partition, log), partition)
-            if plan is None:
-                return
-            result = await self._cleaning.clean(plan)
-            if await self._install(partition, log, result):
-                self._troubles.pop(partition.id, None)
-                self._note(partition, result)
-            else:
-                trouble = _PASS_DROPPED
-        except (CleaningError, LogdError) as error:
-            trouble = str(error)
-        finally:
-            self._running = None
-        is_trimmed = partition.view.start_offset > start_offset
-        # On a short disk, retention often deletes the segments of a pass. That is no fault.
-        if trouble and not (is_trimmed and partition.config.expires_early):
-            self._note_trouble(partition, trouble, is_trimmed or trouble == _PASS_DROPPED)
+    # -- one pass ----------------------------------------------------------------------------
 
-    def _plan(self, partition: Partition, log: PartitionLog) -> CleaningPlan | None:
+    async def _begin(self, candidate: Candidate, lane: Lane) -> None:
+        """Open a pass, and give it its first turn."""
+        room = await self._room.measure()
+        partition, log = candidate.partition, candidate.partition.log
+        make_plan = partial(self._plan, partition, log, lane, room.spare_bytes)
+        try:
+            if plan := await self._driver.call(make_plan, partition):
+                plan = replace(plan, mapped_bytes_min=2 * self._turn_bytes)
+                self._open[lane] = OpenPass(candidate, log, plan, self._context)
+        except (CleaningError, LogdError) as error:
+            await self._note_trouble(partition, error)
+        if lane in self._open:
+            await self._give_turn(lane)
+        else:
+            self._wake.set()
+
+    def _plan(
+        self, partition: Partition, log: PartitionLog, lane: Lane, room_bytes: int
+    ) -> CleaningPlan | None:
         """On the writer, where any exception but a LogdError stops the node."""
+        if log.closed:
+            raise LogdError("its log is closed")
         if (damage := log.view.damage) and not log.transactions.is_unused:
             # It may hide an abort marker, and aborted values would replace committed ones.
             raise LogdError(f"it is damaged: {damage[0]}")
@@ -342,54 +415,63 @@ class Cleaner:
                 self._steady.moment(),
                 self._limit(partition),
                 tag=self._rng.randbytes(6).hex(),
-                map_bytes=self._config.map_bytes,
+                map_bytes=lane.map_bytes(self._config.map_bytes),
                 asked=partition.id in self._requests,
                 replicated_end=partition.replicated_end,
+                room_bytes=room_bytes,
             )
         except OSError as error:
             raise LogdError(f"a segment cannot be looked at: {error}") from error
 
-    async def _install(
-        self, partition: Partition, log: PartitionLog, result: CleaningResult
-    ) -> bool:
-        """Swap one file after the other; False: the log has changed meanwhile."""
-        call = self._driver.call
-        for number in range(len(result.files)):
-            if self._partitions.get(partition.id) is not partition:
-                return False
-            if not await call(partial(_swap, partition, log, result, number), partition):
-                await call(partial(log.cleaning.discard, result), partition)
-                return False
-        return await call(lambda: partition.log is log and log.cleaning.finish(result), partition)
+    async def _give_turn(self, lane: Lane) -> None:
+        running = self._open[lane]
+        partition = running.partition
+        try:
+            last = await running.take_turn(self._turn_bytes)
+        except (CleaningError, LogdError) as error:
+            await running.close()
+            await running.discard()
+            await self._note_trouble(partition, error)
+        else:
+            if running.groups or last is not None:
+                self._troubles.pop(partition.id, None)
+            if last is None:
+                return
+            await running.close()
+            self._note_end(running, last)
+        del self._open[lane]
+        if request := self._requests.get(partition.id):
+            request.groups += running.groups
+        self._wake.set()
 
-    def _note(self, partition: Partition, result: CleaningResult) -> None:
-        self.passes += 1
-        self.bytes_before += result.bytes_before
-        self.bytes_after += result.bytes_after
-        request = self._requests.get(partition.id)
-        if request is not None:
-            request.results.append(result)
+    def _note_end(self, ended: OpenPass, last: CleaningResult) -> None:
+        self._meters.passes += 1
+        self._due_since_ms.pop(ended.partition.id, None)
+        totals = totals_of(ended.groups)
         _logger.info(
             "%s: compacted below offset %d; %s became %s, %d records became %d, %d keys",
-            partition.name,
-            result.mapped_end,
-            rough_size(result.bytes_before),
-            rough_size(result.bytes_after),
-            result.records_before,
-            result.records_after,
-            result.keys,
+            ended.partition.name,
+            last.mapped_end,
+            rough_size(totals.bytes_before),
+            rough_size(totals.bytes_after),
+            totals.records_before,
+            totals.records_after,
+            last.keys,
         )
 
-    def _note_trouble(self, partition: Partition, words: str, is_interrupted: bool) -> None:
-        """Retention or a failover may interrupt any pass, so only a repeat of that is an error."""
+    async def _note_trouble(self, partition: Partition, error: Exception) -> None:
+        """A failover may interrupt any pass, so only a repeat of that is an error."""
+        words, room_bytes = str(error), None
+        if isinstance(error, NoRoomError):
+            room_bytes = (await self._room.measure()).spare_bytes
         if self._partitions.get(partition.id) is not partition:
             return
         before = self._troubles.get(partition.id)
         attempts = 1 if before is None else before.attempts + 1
         wait_ms = min(RETRY_MS << min(attempts - 1, 10), RETRY_MS_MAX)
         retry_at_ms = self._clock.monotonic_ms() + wait_ms
-        is_error = before is not None or not is_interrupted
-        self._troubles[partition.id] = _Trouble(words, attempts, retry_at_ms, is_error)
+        is_error = before is not None or not isinstance(error, PassInterruptedError)
+        self._troubles[partition.id] = _Trouble(words, attempts, retry_at_ms, is_error, room_bytes)
         if not is_error:
             _logger.info("%s: compaction is interrupted and will retry: %s", partition.name, words)
         elif before is None or not before.is_error or before.words != words:
@@ -399,7 +481,7 @@ class Cleaner:
         request = self._requests.pop(key, None)
         if request is None:
             return
-        outcome = _outcome(words, request.results)
+        outcome = CompactionOutcome(True, *totals_of(request.groups), words)
         if request.awaited:
             self._outcomes[key] = outcome, self._clock.monotonic_ms() + _OUTCOME_MS
         request.done.set_result(outcome)
@@ -408,32 +490,3 @@ class Cleaner:
 def _roll(partition: Partition) -> None:
     """On the writer: the log that there is by then, which a follower may have made anew."""
     partition.log.roll()
-
-
-def _swap(partition: Partition, log: PartitionLog, result: CleaningResult, number: int) -> bool:
-    """On the writer. A log that was made anew is another one. A replica that lost what it had, or
-    came new, is to find the deletes that it lacks."""
-    if partition.log is not log:
-        return False
-    if result.forgotten_end > partition.replicated_end:
-        return False
-    return log.cleaning.swap(result, number)
-
-
-def _outcome(words: str, results: Sequence[CleaningResult]) -> CompactionOutcome:
-    # Each pass by key reads the log from its start; those of a queue share the log among them.
-    of_queue = any(result.needed for result in results)
-    first, last = (results, results) if of_queue else (results[:1], results[-1:])
-    return CompactionOutcome(
-        done=True,
-        bytes_before=sum(result.bytes_before for result in first),
-        bytes_after=sum(result.bytes_after for result in last),
-        records_before=sum(result.records_before for result in first),
-        records_after=sum(result.records_after for result in last),
-        words=words,
-    )
-
-
-def _urgency(candidate: _Candidate) -> tuple[float, bytes, int]:
-    """The dirtiest first; ids decide between equals, so that a run can be repeated."""
-    return candidate.status.dirty_ratio, candidate.partition.key[0], candidate.partition.key[1]

@@ -69,7 +69,7 @@ class LogCopies:
         view, end = partition.view, partition.high_watermark
         cleaned_end = partition.log.cleaning.needed.as_of if partition.config.queue else 0
         # In a log that is never cleaned, a gap is a range that was given up.
-        is_cleaned = partition.config.is_cleaned or partition.log.cleaning.state.first_dirty
+        is_cleaned = partition.config.is_cleaned or partition.log.cleaning.mapped_end
         return LogPart(
             batches,
             view.start_offset,

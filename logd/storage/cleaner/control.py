@@ -1,4 +1,4 @@
-"""The cleaning of one log: what could be cleaned, a plan, and its result put in place."""
+"""The cleaning of one log: what could be cleaned, a plan, and each step put in place."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ from logd.storage.cleaner.plan import (
     cleaning_status,
     plan_cleaning,
 )
+from logd.storage.cleaner.progress import Progress, load_progress, remove_progress, store_progress
 from logd.storage.cleaner.queue_plan import QueuePlanner
-from logd.storage.cleaner.result import CleaningResult
+from logd.storage.cleaner.result import CleanedFile, CleaningResult
 from logd.storage.cleaner.state import (
     UNKNOWN_END,
     CleanState,
@@ -83,6 +84,16 @@ class CleaningControl:
         #: What a queue does not need may go ahead of its retention.
         self.is_short_of_space = False
         self._queue = QueuePlanner(context, self.state)
+        self.progress = load_progress(context)
+        if self.progress is not None:
+            # Recovery may have found the log shorter than it was.
+            self._drop_progress_beyond(log.cleaning_inputs().durable_end)
+
+    @property
+    def mapped_end(self) -> int:
+        """The offset below which records may have displaced others, also in an unfinished pass."""
+        progress = self.progress
+        return max(self.state.first_dirty, progress.mapped_end if progress else 0)
 
     def status(self, moment: Moment, limit_offset: int, *, asked: bool = False) -> CleaningStatus:
         """What could be cleaned, and whether it is worth it; `asked`: somebody wants it done.
@@ -103,7 +114,7 @@ class CleaningControl:
 
     def _shape(self, inputs: CleaningInputs, limit_offset: int) -> LogShape:
         limit = self._log.stable_end(min(limit_offset, inputs.durable_end)) or 0
-        return LogShape(inputs.segments, inputs.start_offset, limit, self.state)
+        return LogShape(inputs.segments, inputs.start_offset, limit, self.state, self.progress)
 
     def plan(
         self,
@@ -114,6 +125,7 @@ class CleaningControl:
         map_bytes: int,
         asked: bool = False,
         replicated_end: int | None = None,
+        room_bytes: int | None = None,
     ) -> CleaningPlan | None:
         """Make a plan if a pass is due.
 
@@ -124,9 +136,15 @@ class CleaningControl:
         shape = self._shape(inputs, limit_offset)
         edges = None
         if inputs.config.is_queue:
-            needed = self.needed
+            needed, early = self.needed, self.is_short_of_space
             status, sources = self._queue.choose(
-                shape, inputs.config, moment, needed, asked=asked, early=self.is_short_of_space
+                shape,
+                inputs.config,
+                moment,
+                needed,
+                asked=asked,
+                early=early,
+                room_bytes=room_bytes,
             )
             shape = shape._replace(segments=(*sources, inputs.segments[-1]))
             edges = [
@@ -149,25 +167,31 @@ class CleaningControl:
         aborted = self._log.view.aborted(0, plan.end_offset)
         return replace(plan, needed=edges, aborted=[number for one in aborted for number in one])
 
-    def swap(self, result: CleaningResult, number: int) -> bool:
-        """Put file `number` of a pass in place, in their order; False: the log has changed, or
-        there is no room for a name.
+    def install(self, result: CleaningResult) -> bool:
+        """Put a step in place, and note how far its pass has come; durable on return.
 
-        Views that are open stay usable. After False, or an error, `discard`. OSError and
+        False: the log has changed, or there is no room for a name. The step's file is removed then,
+        and no later group may be installed. Views that are open stay usable. OSError and
         StorageFailedError: it stopped half way, the log writes no more, a start finishes it.
         """
         self._sync.check_usable()
-        inputs, cleaned = self._log.cleaning_inputs(), result.files[number]
-        sources = [one for one in inputs.segments[:-1] if one.base_offset in cleaned.sources]
-        if not self._notes_forgotten(result.forgotten_end):
+        inputs, cleaned = self._log.cleaning_inputs(), result.file
+        is_current = result.generation == inputs.generation
+        if cleaned is not None and not (is_current and self._swap(cleaned, result.forgotten_end)):
+            discard(self._context.files, self._context.directory, [cleaned])
             return False
-        if (
-            result.generation != inputs.generation
-            or [one.base_offset for one in sources] != list(cleaned.sources)
-            or sources[-1].next_offset != cleaned.next_offset
-        ):
+        if is_current and (result.sources or result.is_last):
+            with contextlib.suppress(StorageFullError):
+                self._note(result)
+        return is_current
+
+    def _swap(self, cleaned: CleanedFile, forgotten_end: int) -> bool:
+        sealed, bases = self._log.cleaning_inputs().segments[:-1], set(cleaned.sources)
+        sources = [one for one in sealed if one.base_offset in bases]
+        if len(sources) != len(bases) or sources[-1].next_offset != cleaned.next_offset:
             return False
         try:
+            self.forget_below(forgotten_end)
             self._log.journaling.leave()
         except StorageFullError:
             return False
@@ -192,35 +216,44 @@ class CleaningControl:
         self._log.replace_segments(sources, segment)
         return True
 
-    def _notes_forgotten(self, end_offset: int) -> bool:
-        try:
-            self.forget_below(end_offset)
-        except StorageFullError:
-            return False
-        return True
+    def _note(self, result: CleaningResult) -> None:
+        inputs = self._log.cleaning_inputs()
+        if inputs.config.is_queue:
+            # Its groups do not depend on each other, so each counts at once.
+            self._queue.note(result, inputs.segments)
+            self._note_clean(max(self.state.first_dirty, result.rewritten_end), result)
+        elif result.is_last:
+            self._note_clean(result.mapped_end, result)
+            self._sync.guarded(self._drop_progress)
+        else:
+            progress = Progress(result.mapped_end, result.rewritten_end, result.horizon_ms)
+            if self.progress is not None and self.progress.mapped_end > progress.mapped_end:
+                # Should the write fail, the file must not claim more than `lower` knows of.
+                self._sync.guarded(self._drop_progress)
+            self.progress = progress
+            self._sync.guarded(lambda: store_progress(self._context, progress))
 
-    def finish(self, result: CleaningResult) -> bool:
-        """All files of a pass are in place: so far the log is clean. False: it has been cut since,
-        and counts as it did before."""
-        self._sync.check_usable()
-        if result.generation != self._log.cleaning_inputs().generation:
-            return False
-        self._queue.finish(result, self._log.cleaning_inputs().segments)
-        state = self.state._replace(
-            first_dirty=result.mapped_end,
-            horizon_ms=result.horizon_ms,
-            cleaned_at_ms=result.now_ms,
+    def _note_clean(self, end_offset: int, result: CleaningResult) -> None:
+        self.state = self.state._replace(
+            first_dirty=end_offset, horizon_ms=result.horizon_ms, cleaned_at_ms=result.now_ms
         )
         with contextlib.suppress(StorageFullError):
-            self._store(state)
-        self.state = state
-        return True
+            self._store(self.state)
+
+    def _drop_progress(self) -> None:
+        self.progress = None
+        remove_progress(self._context)
+
+    def _drop_progress_beyond(self, end_offset: int) -> None:
+        # A file that could not be read may be readable at the next start.
+        if self.progress is None or self.progress.mapped_end > end_offset:
+            self._drop_progress()
 
     def forget_below(self, offset: int) -> None:
         """Tombstones below `offset` are about to be missing; durable on return.
 
-        `swap` does it for a pass that drops some. Whoever copies records from a log that lacks some
-        does it before. Raises StorageFullError, StorageFailedError and OSError.
+        `install` does it for a step that drops some. Whoever copies records from a log that lacks
+        some does it before. Raises StorageFullError, StorageFailedError and OSError.
         """
         self._sync.check_usable()
         if offset <= self.state.forgotten_end:
@@ -240,14 +273,11 @@ class CleaningControl:
             lambda: store_state(context.files, context.directory, context.identity, state)
         )
 
-    def discard(self, result: CleaningResult) -> None:
-        """Remove what is left of a pass that was given up."""
-        discard(self._context.files, self._context.directory, result.files)
-
     def lower(self, end_offset: int) -> None:
         """The log is about to be cut: it will be clean below `end_offset` at most."""
         # After a loss of committed records, new jobs take offsets that were no longer needed.
         self.needed = PinnedOffsets()
+        self._drop_progress_beyond(end_offset)
         context = self._context
         self.state = lower_state(
             context.files, context.directory, context.identity, self.state, end_offset

@@ -21,7 +21,7 @@ _CHUNK_BYTES = 1 << 20
 
 
 class GroupWriter:
-    """Batches in, one file out, with what its sidecars need. `finish` or `abandon` ends it."""
+    """Batches in, one file out, with what its sidecars need. `finish` or `close` ends it."""
 
     def __init__(
         self,
@@ -29,13 +29,13 @@ class GroupWriter:
         plan: CleaningPlan,
         epochs: LeaderEpochs,
         group: Sequence[Source],
-        pace: Callable[[int], None],
+        before_write: Callable[[int], None],
     ) -> None:
         self._files = files
         self._plan = plan
         self._epochs = epochs
         self._group = group
-        self._pace = pace
+        self._before_write = before_write
         self._base, self._end = group[0].base_offset, group[-1].next_offset
         self._stem = f"{segment_name(self._base)}-{segment_name(self._end)}-{plan.tag}"
         self._name = self._stem + CLEANED_SUFFIX
@@ -93,7 +93,7 @@ class GroupWriter:
     def _write(self) -> None:
         assert self._file is not None, "a finished file takes no more"
         data = b"".join(self._chunks)
-        self._pace(len(data))
+        self._before_write(len(data))
         pwrite_all(self._file, data, self._written)
         self._written += len(data)
         self._chunks, self._waiting = [], 0
@@ -102,13 +102,13 @@ class GroupWriter:
         """Make the file durable; None, and no file, if it would be what the segment is already."""
         self._fill_up_to(self._end, self._group[-1].last_append_ms)
         if len(self._group) == 1 and self._segment.header_crc == self._source_crc:
-            for name in self.abandon():
-                self._files.unlink(join(self._plan.directory, name))
+            self.close()
+            self._files.unlink(join(self._plan.directory, self._name))
             return None
         self._write()
         assert self._file is not None, "it is finished once"
         self._file.sync()
-        self._close()
+        self.close()
         segment = self._segment
         segment.first_append_ms = self._group[0].first_append_ms
         segment.last_append_ms = self._group[-1].last_append_ms
@@ -126,12 +126,7 @@ class GroupWriter:
             write_plain(self._files, join(self._plan.directory, cleaned.sidecar(suffix)), data)
         return cleaned
 
-    def abandon(self) -> list[str]:
-        """Close; return the names that were written."""
-        self._close()
-        return [self._name]
-
-    def _close(self) -> None:
+    def close(self) -> None:
         if self._file is not None:
             self._file.close()
             self._file = None

@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any, NamedTuple
 
+from logd.storage.cleaner.progress import Progress
 from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD, CleanState
 from logd.storage.config import LogConfig
 from logd.storage.log_context import LogContext, summarize
@@ -30,6 +31,7 @@ class Verdict(Enum):
     MAX_LAG = "max.compaction.lag.ms has passed"
     TOMBSTONES = "deleted keys may be forgotten"
     ASKED = "somebody asked for it"
+    UNFINISHED = "the last pass has not ended"
     JOBS_EXPIRED = "finished jobs have passed the retention limits"
     #: Nothing to do, for this reason.
     NOT_COMPACTED = "the topic is not compacted"
@@ -47,6 +49,7 @@ class Verdict(Enum):
             Verdict.MAX_LAG,
             Verdict.TOMBSTONES,
             Verdict.ASKED,
+            Verdict.UNFINISHED,
             Verdict.JOBS_EXPIRED,
         )
 
@@ -79,6 +82,7 @@ class LogShape(NamedTuple):
     start_offset: int
     limit_offset: int
     state: CleanState
+    progress: Progress | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +133,16 @@ class CleaningPlan:
     aborted: list[int] | None = None
     #: The last offset that every reader can see. A tombstone or marker there stays.
     last_offset: int = -1
+    #: Where an unfinished pass has stopped, and the earliest delete horizon below there.
+    rewritten_end: int = 0
+    horizon_ms: int = NO_HORIZON
+    #: After so many bytes the mapping may end early, if nearly all are outdated; None: it may not.
+    mapped_bytes_min: int | None = None
+
+    @property
+    def first_unmapped(self) -> int:
+        """Below it, every record has already displaced the older ones of its key."""
+        return max(self.first_dirty, self.start_offset, self.rewritten_end)
 
     def to_plain(self) -> dict[str, Any]:
         """What JSON can carry."""
@@ -165,6 +179,12 @@ def cleaning_status(
     )
     if not config.compacts:
         return status._replace(verdict=Verdict.NOT_COMPACTED)
+    if (progress := shape.progress) is not None and progress.mapped_end >= first_dirty:
+        if shape.limit_offset < progress.mapped_end:
+            # A replica learns its high watermark only some time after a start.
+            return status._replace(verdict=Verdict.ABOVE_LIMIT)
+        if progress.rewritten_end < status.cleanable_end:
+            return status._replace(verdict=Verdict.UNFINISHED)
     state = shape.state
     if state.horizon_ms == UNTIL_NEXT_RECORD:
         is_followed = shape.limit_offset > first_dirty
@@ -275,6 +295,9 @@ def plan_cleaning(
                     segment.last_append_ms,
                 )
             )
+    progress = Progress(status.cleanable_end, 0, NO_HORIZON)
+    if status.verdict is Verdict.UNFINISHED and shape.progress is not None:
+        progress = shape.progress
     return CleaningPlan(
         directory=context.directory,
         identity=context.identity,
@@ -282,7 +305,7 @@ def plan_cleaning(
         generation=request.generation,
         start_offset=shape.start_offset,
         first_dirty=status.first_dirty,
-        end_offset=status.cleanable_end,
+        end_offset=min(status.cleanable_end, progress.mapped_end),
         sources=tuple(sources),
         epochs=context.epochs.epochs,
         epoch_starts=context.epochs.starts,
@@ -296,4 +319,6 @@ def plan_cleaning(
         index_interval=config.index_interval_bytes,
         map_bytes=request.map_bytes,
         last_offset=shape.limit_offset - 1,
+        rewritten_end=progress.rewritten_end,
+        horizon_ms=progress.horizon_ms,
     )

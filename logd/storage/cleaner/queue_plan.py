@@ -56,10 +56,12 @@ class QueuePlanner:
         *,
         asked: bool,
         early: bool = False,
+        room_bytes: int | None = None,
     ) -> tuple[CleaningStatus, list[Segment]]:
         """Return the status and the sources of the next pass; may read digests.
 
         `early`: the disk is short of space, so nearly unneeded segments are due at any age.
+        `room_bytes`: what the pass may write; None: the disk sets no limit.
         """
         segments = shape.segments
         size = sum(segment.size for segment in segments)
@@ -80,7 +82,9 @@ class QueuePlanner:
                 or moment.now_ms - cleaned_ms >= config.max_compaction_lag_ms
             ):
                 due[segment] = share
-        sources = _with_small_neighbours(old, _emptiest(due), config) if due else []
+        bytes_max = PASS_BYTES if room_bytes is None else min(PASS_BYTES, room_bytes // 2)
+        small_bytes = min(config.segment_bytes * _SMALL_SHARE, bytes_max)
+        sources = _with_small_neighbours(old, _emptiest(due, bytes_max), small_bytes) if due else []
         due_bytes = sum(segment.size for segment in due)
         status = CleaningStatus(
             verdict=Verdict.JOBS_EXPIRED if due else Verdict.JOBS_KEPT,
@@ -111,33 +115,33 @@ class QueuePlanner:
         offsets, cleaned_ms = kept or (end - start, None)
         return needed.count_within(start, end) / offsets if offsets else 1, cleaned_ms
 
-    def finish(self, result: CleaningResult, segments: Sequence[Segment]) -> None:
-        """Remember what a pass has left in the log's `segments`."""
-        kept = self._kept | {
-            (start, end): _Kept(offsets, result.now_ms) for start, end, offsets in result.needed
-        }
-        self._kept = {span: kept[span] for span in map(_span, segments) if span in kept}
+    def note(self, result: CleaningResult, segments: Sequence[Segment]) -> None:
+        """Remember what a step has left in one of the log's `segments`."""
+        kept = self._kept
+        if result.needed is not None:
+            kept[result.sources[0], result.rewritten_end] = _Kept(result.needed, result.now_ms)
+        if result.is_last:
+            self._kept = {span: kept[span] for span in map(_span, segments) if span in kept}
 
 
 def _span(segment: Segment) -> tuple[int, int]:
     return segment.base_offset, segment.next_offset
 
 
-def _emptiest(shares: dict[Segment, float]) -> set[Segment]:
+def _emptiest(shares: dict[Segment, float], bytes_max: int) -> set[Segment]:
     chosen: set[Segment] = set()
     written = 0.0
     for segment in sorted(shares, key=shares.__getitem__):
         written += segment.size * shares[segment]
-        if chosen and written > PASS_BYTES:
+        if chosen and written > bytes_max:
             break
         chosen.add(segment)
     return chosen
 
 
 def _with_small_neighbours(
-    old: Sequence[Segment], due: set[Segment], config: LogConfig
+    old: Sequence[Segment], due: set[Segment], small_bytes: float
 ) -> list[Segment]:
-    small_bytes = config.segment_bytes * _SMALL_SHARE
     merges = [False, *(each in due or each.size <= small_bytes for each in old), False]
     return [
         segment

@@ -1,4 +1,4 @@
-"""What a pass hands back, as plain data."""
+"""What a step of a pass hands back, as plain data."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ from logd.storage.segment import SIDECAR_SUFFIXES
 
 
 class CleaningError(Exception):
-    """The log cannot be cleaned; the message says why. Nothing was changed."""
+    """The log cannot be cleaned; the message says why. The step has changed nothing."""
+
+
+class NoRoomError(CleaningError):
+    """The disk has too little room for the next cleaned segment."""
 
 
 class CleaningAbortedError(Exception):
@@ -47,24 +51,32 @@ class CleanedFile:
 
 @dataclass(frozen=True, slots=True)
 class CleaningResult:
-    """One pass. The log is clean below `mapped_end` once all `files` are in place. The tombstones
-    and markers that it drops lie below `forgotten_end`; 0: it drops none."""
+    """One step of a pass. It has finished one group of segments, or none."""
 
     generation: int
-    tag: str
-    mapped_end: int
-    horizon_ms: int
-    forgotten_end: int
     now_ms: int
-    files: tuple[CleanedFile, ...]
-    bytes_read: int
-    bytes_before: int
-    bytes_after: int
-    records_before: int
-    records_after: int
+    #: The log is clean below it once the last step is in place.
+    mapped_end: int
+    #: Where the pass continues once this step is in place.
+    rewritten_end: int
+    is_last: bool
+    #: The earliest delete horizon that the pass has left so far.
+    horizon_ms: int
+    #: The tombstones and markers that the pass has dropped so far lie below it; 0: none.
+    forgotten_end: int
     keys: int
-    #: Of a queue: base offset, next offset and needed offsets of each segment that the pass leaves.
-    needed: tuple[tuple[int, int, int], ...] = ()
+    #: What the step has read and written.
+    io_bytes: int
+    #: The base offsets of the group. The remaining fields describe it.
+    sources: tuple[int, ...] = ()
+    #: None: the group is one segment, which stays as it is.
+    file: CleanedFile | None = None
+    bytes_before: int = 0
+    bytes_after: int = 0
+    records_before: int = 0
+    records_after: int = 0
+    #: How many of its offsets a queue needs; None in a pass by key.
+    needed: int | None = None
 
     def to_plain(self) -> dict[str, Any]:
         """What JSON can carry."""
@@ -73,14 +85,8 @@ class CleaningResult:
     @classmethod
     def from_plain(cls, plain: dict[str, Any]) -> CleaningResult:
         """The result that `to_plain` was called on."""
-        files = tuple(
-            CleanedFile(
-                **{
-                    **file,
-                    "sources": tuple(file["sources"]),
-                    "epoch_starts": tuple((epoch, at) for epoch, at in file["epoch_starts"]),
-                }
-            )
-            for file in plain["files"]
-        )
-        return cls(**{**plain, "files": files, "needed": tuple(map(tuple, plain["needed"]))})
+        sources, file = tuple(plain["sources"]), plain["file"]
+        if file is not None:
+            epoch_starts = tuple((epoch, at) for epoch, at in file["epoch_starts"])
+            file = CleanedFile(**{**file, "sources": sources, "epoch_starts": epoch_starts})
+        return cls(**{**plain, "sources": sources, "file": file})

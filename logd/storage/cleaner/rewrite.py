@@ -1,4 +1,4 @@
-"""One pass of the cleaner: two readings of sealed segments, and the files that replace them.
+"""Which records a pass of the cleaner keeps, by two readings of sealed segments.
 
 *First reading*, the dirty part: for each key its last offset, as far as the map has room. Where the
 room ends, the pass ends: `mapped_end`, which may lie inside of a batch.
@@ -27,8 +27,8 @@ a replica that copies meanwhile must not get the batch without the marker.
 A tombstone or marker that ends the log stays until a record follows it. Kafka's clients know that
 they have read a whole log by the record at its last offset.
 
-Whatever cannot be believed, or read, or made smaller ends the pass with CleaningError; nothing that
-is in use was touched. Other control batches are kept as they are.
+Whatever cannot be believed, or read, or made smaller ends the pass with CleaningError.
+Other control batches are kept as they are.
 
 A queue has no first reading. Its records and decisions stay if the plan names their offsets.
 """
@@ -36,7 +36,7 @@ A queue has no first reading. Its records and decisions stay if the plan names t
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import replace
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -48,18 +48,14 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
 from logd.storage.cleaner.output import GroupWriter
 from logd.storage.cleaner.plan import CleaningPlan, Source
-from logd.storage.cleaner.result import CleanedFile, CleaningError, CleaningResult
+from logd.storage.cleaner.result import CleaningError
 from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD
 from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs
-from logd.storage.files import Files, is_no_space, join
+from logd.storage.files import Files, join
 from logd.storage.pinned_offsets import PinnedOffsets
-from logd.storage.segment import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_name
+from logd.storage.segment import LOG_SUFFIX, segment_name
 from logd.storage.walk import Found, Walker
-
-#: Called with the bytes that were read or are about to be written; may wait, or raise to stop.
-Pace = Callable[[int], None]
-
 
 #: The last time that a batch can carry as its delete horizon.
 HORIZON_MS_MAX: Final = (1 << 63) - 2
@@ -73,38 +69,22 @@ class _Kept(NamedTuple):
     has_tombstone: bool
 
 
-def no_pace(size: int) -> None:
-    """Do not wait."""
+class Rewriter:
+    """The two readings of a pass by key. Both yield after each batch, so that a step can end.
 
+    `on_read` is called with the size of each batch.
+    """
 
-def clean(files: Files, plan: CleaningPlan, *, pace: Pace = no_pace) -> CleaningResult:
-    """Run a pass. CleaningError: not possible, in words; what `pace` raises passes."""
-    cleaning = (_Cleaning if plan.needed is None else _QueueCleaning)(files, plan, pace)
-    try:
-        return cleaning.run()
-    except OSError as error:
-        cleaning.discard()
-        if is_no_space(error):
-            raise CleaningError(f"no space for the cleaned segments: {error}") from error
-        raise CleaningError(f"reading or writing failed: {error}") from error
-    except BaseException:
-        cleaning.discard()
-        raise
-
-
-class _Cleaning:
-    def __init__(self, files: Files, plan: CleaningPlan, pace: Pace) -> None:
+    def __init__(self, files: Files, plan: CleaningPlan, on_read: Callable[[int], None]) -> None:
         self._files = files
         self._plan = plan
-        self._pace = pace
-        self._epochs = LeaderEpochs(plan.epochs, plan.epoch_starts)
+        self._on_read = on_read
         self._map = KeyMap(plan.map_bytes)
-        self._mapped_end = plan.end_offset
-        self._writer: GroupWriter | None = None
-        self._done: list[CleanedFile] = []
-        self._horizon_ms = NO_HORIZON
-        self._forgotten_end = 0
-        self._bytes_read = 0
+        self.epochs = LeaderEpochs(plan.epochs, plan.epoch_starts)
+        self.mapped_end = plan.end_offset
+        self.horizon_ms = plan.horizon_ms
+        self.forgotten_end = 0
+        self.mapped_records = 0
         self._records = [0, 0]
         # By producer id: first offset and marker of each aborted transaction in a row, ascending.
         self._aborted: dict[int, list[int]] = {}
@@ -114,65 +94,33 @@ class _Cleaning:
         # Producers of which this pass has met a transactional batch, and not yet its marker.
         self._unmarked: set[int] = set()
 
-    def run(self) -> CleaningResult:
-        plan = self._plan
-        self._read_keys()
-        before = after = 0
-        wanted = [source for source in plan.sources if source.base_offset < self._mapped_end]
-        for group in grouped(wanted, plan.segment_bytes):
-            cleaned = self._rewrite(group)
-            size = sum(source.size for source in group)
-            before += size
-            after += size if cleaned is None else cleaned.size
-            if cleaned is not None:
-                self._done.append(cleaned)
-        return CleaningResult(
-            generation=plan.generation,
-            tag=plan.tag,
-            mapped_end=self._mapped_end,
-            horizon_ms=self._horizon_ms,
-            forgotten_end=self._forgotten_end,
-            now_ms=plan.now_ms,
-            files=tuple(self._done),
-            bytes_read=self._bytes_read,
-            bytes_before=before,
-            bytes_after=after,
-            records_before=self._records[0],
-            records_after=self._records[1],
-            keys=len(self._map),
-        )
+    @property
+    def key_count(self) -> int:
+        return len(self._map)
 
-    def discard(self) -> None:
-        """Remove the files written so far; the next start removes what cannot be removed now."""
-        names = [name for cleaned in self._done for name in cleaned.names]
-        if self._writer is not None:
-            names += self._writer.abandon()
-        for name in names:
-            path = join(self._plan.directory, name)
-            try:
-                if self._files.exists(path):
-                    self._files.unlink(path)
-            except OSError:
-                continue
+    def needed_within(self, start: int, end: int) -> int | None:
+        """How many of these offsets a queue needs; None in a pass by key."""
+        return None
 
     # -- first reading ---------------------------------------------------------------------
 
-    def _read_keys(self) -> None:
-        plan, put = self._plan, self._map.put
-        first = max(plan.first_dirty, plan.start_offset)
-        for source in plan.sources:
-            if source.next_offset <= first:
+    def map_keys(self, source: Source) -> Iterator[None]:
+        """Add a segment to the map. If the map gets full, `mapped_end` is lowered."""
+        first, put = self._plan.first_unmapped, self._map.put
+        for found in self._batches(source):
+            yield
+            header = found.header
+            if header.base_offset >= self.mapped_end:
+                return
+            if header.next_offset <= first or not header.records_count or header.is_control:
                 continue
-            for found in self._batches(source):
-                header = found.header
-                if header.next_offset <= first or not header.records_count or header.is_control:
-                    continue
-                if self._is_aborted(header):
-                    continue
-                for offset, key, _ in _keys(found):
-                    if key is not None and offset >= first and not put(key, offset):
-                        self._mapped_end = offset
-                        return
+            if self._is_aborted(header):
+                continue
+            self.mapped_records += header.records_count
+            for offset, key, _ in _keys(found):
+                if key is not None and offset >= first and not put(key, offset):
+                    self.mapped_end = min(offset, self.mapped_end)
+                    return
 
     def _is_aborted(self, header: BatchHeader) -> bool:
         if not header.is_transactional:
@@ -188,38 +136,37 @@ class _Cleaning:
             segment_base=source.base_offset,
             end_position=source.size,
             expected=source.base_offset,
-            epochs=self._epochs,
+            epochs=self.epochs,
             bound=source.next_offset,
             resync=True,
         ) as walker:
             for item in walker:
                 if isinstance(item, Damage):
                     raise CleaningError(f"it is damaged: {item}")
-                self._bytes_read += item.header.size
-                self._pace(item.header.size)
+                self._on_read(item.header.size)
                 yield item
 
     # -- second reading --------------------------------------------------------------------
 
-    def _rewrite(self, group: Sequence[Source]) -> CleanedFile | None:
-        """Write what is left of a group; None: all of it is left, in one segment."""
-        writer = GroupWriter(self._files, self._plan, self._epochs, group, self._pace)
-        self._writer = writer
+    def rewrite(
+        self, group: Sequence[Source], writer: GroupWriter
+    ) -> Generator[None, None, tuple[int, int]]:
+        """Write what is left of a group; return how many records it had, and has."""
+        self._records = [0, 0]
         for source in group:
             for found in self._batches(source):
                 writer.saw(found)
                 self._rewrite_batch(writer, found, source)
-        cleaned = writer.finish()
-        self._writer = None
-        return cleaned
+                yield
+        return self._records[0], self._records[1]
 
     def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
         header = found.header
         self._records[0] += header.records_count
-        if is_marker(header) and header.base_offset < self._mapped_end:
+        if is_marker(header) and header.base_offset < self.mapped_end:
             self._rewrite_marker(writer, found, source)
             return
-        if header.base_offset >= self._mapped_end or header.is_control:
+        if header.base_offset >= self.mapped_end or header.is_control:
             self._records[1] += header.records_count
             self._note_horizon(found, self._has_tombstone(found))
             writer.copy(found, source.last_append_ms)
@@ -255,7 +202,7 @@ class _Cleaning:
             and self._may_forget(header.base_offset)
             and self._horizon_has_passed(found)
         ):
-            self._forgotten_end = header.next_offset
+            self.forgotten_end = header.next_offset
             return
         self._records[1] += 1
         horizon_ms = self._new_horizon(found, _Kept([True], True))
@@ -269,7 +216,7 @@ class _Cleaning:
             return _Kept([False] * header.records_count, False)
         records = list(_keys(found))
         is_mapped = (
-            header.base_offset >= plan.start_offset and header.next_offset <= self._mapped_end
+            header.base_offset >= plan.start_offset and header.next_offset <= self.mapped_end
         )
         if is_mapped and all(map(_HAS_VALUE, records)):
             return _Kept([key is not None and get(key) <= at for at, key, _ in records], False)
@@ -278,7 +225,7 @@ class _Cleaning:
     def _judge_one_by_one(
         self, found: Found, records: list[tuple[int, bytes | None, bool]]
     ) -> _Kept:
-        plan, get, mapped_end = self._plan, self._map.get, self._mapped_end
+        plan, get, mapped_end = self._plan, self._map.get, self.mapped_end
         may_drop_tombstones = self._horizon_has_passed(found)
         verdicts: list[bool] = []
         has_tombstone = False
@@ -292,7 +239,7 @@ class _Cleaning:
             else:
                 keeps = not (may_drop_tombstones and self._may_forget(offset))
                 if not keeps:
-                    self._forgotten_end = offset + 1
+                    self.forgotten_end = offset + 1
             if keeps and not has_value:
                 has_tombstone = True
             verdicts.append(keeps)
@@ -307,7 +254,7 @@ class _Cleaning:
         plan, last_offset = self._plan, found.header.next_offset - 1
         return (
             last_offset == plan.last_offset
-            and last_offset < min(self._mapped_end, plan.tombstones_kept_from)
+            and last_offset < min(self.mapped_end, plan.tombstones_kept_from)
             and self._horizon_has_passed(found)
         )
 
@@ -322,7 +269,7 @@ class _Cleaning:
         header = found.header
         if not kept.has_tombstone or header.has_delete_horizon:
             return None
-        if header.next_offset > self._mapped_end:
+        if header.next_offset > self.mapped_end:
             return None
         return self._horizon_after(self._plan.delete_retention_ms)
 
@@ -344,8 +291,8 @@ class _Cleaning:
         elif horizon_ms <= self._plan.now_ms:
             # It stays for another reason than its time: not to be looked at again at once.
             horizon_ms = self._horizon_after(max(self._plan.delete_retention_ms, 1000))
-        if self._horizon_ms == NO_HORIZON or horizon_ms < self._horizon_ms:
-            self._horizon_ms = horizon_ms
+        if self.horizon_ms == NO_HORIZON or horizon_ms < self.horizon_ms:
+            self.horizon_ms = horizon_ms
 
     @staticmethod
     def _has_tombstone(found: Found) -> bool:
@@ -360,22 +307,16 @@ class _Cleaning:
         return at < len(kept) and kept[at] == base_offset
 
 
-class _QueueCleaning(_Cleaning):
-    """Judges by offset in place of key."""
+class QueueRewriter(Rewriter):
+    """The reading of a queue, which judges by offset in place of key."""
 
-    def __init__(self, files: Files, plan: CleaningPlan, pace: Pace) -> None:
+    def __init__(self, files: Files, plan: CleaningPlan, on_read: Callable[[int], None]) -> None:
         assert plan.needed is not None, "it is the plan of a queue"
-        super().__init__(files, replace(plan, map_bytes=KIB), pace)
+        super().__init__(files, replace(plan, map_bytes=KIB), on_read)
         self._needed = PinnedOffsets(plan.needed)
 
-    def run(self) -> CleaningResult:
-        groups = grouped(self._plan.sources, self._plan.segment_bytes)
-        spans = [(group[0].base_offset, group[-1].next_offset) for group in groups]
-        needed = tuple((start, end, self._needed.count_within(start, end)) for start, end in spans)
-        return replace(super().run(), needed=needed)
-
-    def _read_keys(self) -> None:
-        """Keys decide nothing."""
+    def needed_within(self, start: int, end: int) -> int:
+        return self._needed.count_within(start, end)
 
     def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
         header = found.header
@@ -389,22 +330,6 @@ class _QueueCleaning(_Cleaning):
             writer.copy(found, source.last_append_ms)
         else:
             writer.put(_filtered(found, verdicts, None), source.last_append_ms)
-
-
-def grouped(sources: Sequence[Source], segment_bytes: int) -> Iterator[list[Source]]:
-    """Split into adjacent runs no larger than one segment each, in bytes and in offsets."""
-    group: list[Source] = []
-    size = 0
-    for source in sources:
-        span = source.next_offset - group[0].base_offset if group else 0
-        is_full = size + source.size > segment_bytes or span > RELATIVE_OFFSET_MAX
-        if group and (is_full or source.base_offset > group[-1].next_offset):
-            yield group
-            group, size = [], 0
-        group.append(source)
-        size += source.size
-    if group:
-        yield group
 
 
 def _keys(found: Found) -> Iterator[tuple[int, bytes | None, bool]]:

@@ -16,6 +16,7 @@ the sources' sidecars are gone for good, so that none of them can speak of other
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from logd.storage.aborted import AbortedIndex
 from logd.storage.cleaner.result import CleanedFile
@@ -75,6 +76,14 @@ def finish_swaps(files: Files, directory: str, layout: Layout) -> list[str]:
         files.rename(source, Segment(directory, base).path)
         files.sync_dir(directory)
     return removed
+
+
+def discard_pass(files: Files, directory: str, tag: str) -> None:
+    """Remove what a pass has written and not swapped in; after an error, the next start does."""
+    with suppress(OSError):
+        for entry in files.list_dir(directory):
+            if entry.name.endswith(CLEANED_SUFFIX) and f"-{tag}." in entry.name:
+                files.unlink(join(directory, entry.name))
 
 
 def discard(files: Files, directory: str, cleaned: Sequence[CleanedFile]) -> None:

@@ -118,6 +118,8 @@ FAULTS = [
         _NODE,
         "",
     ),
+    ("LogdCompactionFallsBehind", _of_two(cleaner_delay_seconds="0+60x200"), 181, _NODE, ""),
+    ("LogdCompactionFails", _of_two(cleaner_failing_partitions="1x9 0 1x20"), 26, _NODE, 1),
     ("LogdDamageWasRepaired", _of_two(repaired_ranges_total="0x10 1x9"), 11, _NODE, ""),
     ("LogdDataAreDamaged", _of_two(damaged_partitions="0x10 1x9"), 11, _NODE, 1),
     (

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from logd_wire.errors import InvalidRecordError
 
-from logd.runtime.replicas.cleaner import CompactionOutcome, InlineCleaning
+from logd.runtime.replicas.cleaner import CompactionOutcome
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.support.loops import until
@@ -235,33 +235,6 @@ def test_what_could_not_be_cleaned_is_tried_again_later_and_later() -> None:
         assert "cannot be compacted" not in await words(cluster)
 
     run(scenario, config=SETTINGS)
-
-
-@pytest.mark.parametrize("files_are_gone", [False, True])
-@pytest.mark.parametrize(("interruptions", "errors"), [(1, 0), (2, 1)])
-def test_an_interrupted_pass_is_an_error_only_if_it_repeats(
-    interruptions, errors, files_are_gone, caplog, monkeypatch
-):
-    clean, starts = InlineCleaning.clean, [15, 30][:interruptions]
-
-    async def scenario(cluster):
-        async def clean_beside_a_trim(cleaning, plan):
-            result = None if files_are_gone else await clean(cleaning, plan)
-            if starts:
-                await cluster.admin().delete_records("t", {0: starts.pop(0)})
-                await asyncio.sleep(5)
-            return result or await clean(cleaning, plan)
-
-        monkeypatch.setattr(InlineCleaning, "clean", clean_beside_a_trim)
-        await cluster.create_topic("t", config={**COMPACT, "cleanup.policy": "compact,delete"})
-        await put(cluster, *numbered(60))
-        await asyncio.sleep(200)
-        assert "compacted below offset" in await words(cluster)
-
-    with caplog.at_level(logging.INFO, "logd.cleaner"):
-        run(scenario, config=SETTINGS)
-    assert caplog.text.count("compaction is interrupted") == 1
-    assert [each.levelname for each in caplog.records].count("ERROR") == errors
 
 
 def test_the_dirtiest_log_comes_first(caplog: pytest.LogCaptureFixture) -> None:

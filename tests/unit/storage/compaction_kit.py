@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from logd_wire import Compression, WireRecord, decode_batch, encode_batch, iter_headers
 
 from logd.storage import Appended, Files, LogView, MemoryFiles, Moment, PartitionLog, create_log
-from logd.storage.cleaner import CleaningPlan, CleaningResult, clean
+from logd.storage.cleaner import CleaningPass, CleaningPlan, CleaningResult, CleaningStep
+from logd.storage.cleaner.swap import discard_pass
 from tests.unit.storage.kit import CONFIG, DIRECTORY, NOW_MS, append, read_from, sync
 
 HOUR_MS = 3_600_000
@@ -91,14 +93,43 @@ def plan_of(
     )
 
 
-def install(log: PartitionLog, result: CleaningResult) -> bool:
+def through_json(value):
+    return type(value).from_plain(json.loads(json.dumps(value.to_plain())))
+
+
+def steps_of(files: Files, plan: CleaningPlan, io_bytes: int = 200) -> Iterator[CleaningResult]:
+    cleaning, offset = CleaningPass(files, through_json(plan)), plan.rewritten_end
+    while True:
+        result = through_json(cleaning.step(CleaningStep(offset, io_bytes)))
+        yield result
+        if result.is_last:
+            return
+        offset = result.rewritten_end
+
+
+class Pass:
+    """All steps of a pass, and their sums."""
+
+    def __init__(self, plan: CleaningPlan, steps: Iterable[CleaningResult]) -> None:
+        self.tag, self.steps = plan.tag, list(steps)
+        self.files = tuple(step.file for step in self.steps if step.file)
+        for name in ("mapped_end", "horizon_ms", "forgotten_end", "keys"):
+            setattr(self, name, getattr(self.steps[-1], name))
+        for name in ("bytes_before", "bytes_after", "records_before", "records_after", "io_bytes"):
+            setattr(self, name, sum(getattr(step, name) for step in self.steps))
+
+
+def clean(files: Files, plan: CleaningPlan) -> Pass:
+    """Run a pass, and put nothing in place."""
+    return Pass(plan, steps_of(files, plan))
+
+
+def install(log: PartitionLog, result: Pass) -> bool:
     """Put a pass in place; False: the log had changed."""
-    for number in range(len(result.files)):
-        if not log.cleaning.swap(result, number):
-            log.cleaning.discard(result)
-            return False
-    log.cleaning.finish(result)
-    return True
+    if all(map(log.cleaning.install, result.steps)):
+        return True
+    discard_pass(log._files, log.view.directory, result.tag)
+    return False
 
 
 def clean_once(
@@ -108,14 +139,16 @@ def clean_once(
     now_ms: int = NOW_MS,
     map_bytes: int = MAP_BYTES,
     tag: str = "t",
-) -> CleaningResult | None:
+) -> Pass | None:
     """One pass from plan to its end; None: nothing was due."""
     plan = plan_of(log, now_ms=now_ms, map_bytes=map_bytes, tag=tag)
     if plan is None:
         return None
-    result = clean(files, CleaningPlan.from_plain(plan.to_plain()))
-    assert install(log, CleaningResult.from_plain(result.to_plain()))
-    return result
+    steps = []
+    for step in steps_of(files, plan):
+        assert log.cleaning.install(step)
+        steps.append(step)
+    return Pass(plan, steps)
 
 
 def records(view: LogView, offset: int | None = None) -> list[WireRecord]:

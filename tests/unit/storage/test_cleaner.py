@@ -9,9 +9,9 @@ from logd_wire import Compression, iter_headers
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES as WINDOW
 
 from logd.storage import MemoryFiles, Moment, PartitionLog, create_log
-from logd.storage.cleaner import Verdict, clean
+from logd.storage.cleaner import Verdict
 from logd.storage.cleaner.plan import Source
-from logd.storage.cleaner.rewrite import grouped
+from logd.storage.cleaner.steps import grouped
 from logd.storage.segment import RELATIVE_OFFSET_MAX
 from tests.unit.storage.compaction_kit import (
     BATCHES,
@@ -23,6 +23,7 @@ from tests.unit.storage.compaction_kit import (
     B,
     C,
     batch_of,
+    clean,
     clean_once,
     filled_log,
     install,

@@ -12,7 +12,7 @@ from crc32c import crc32c
 from logd_wire import Compression
 
 from logd.storage import LogConfig, MemoryFiles, Moment, PartitionLog, create_log
-from logd.storage.cleaner import CleaningError, CleaningPlan, Verdict, clean
+from logd.storage.cleaner import CleaningError, CleaningPlan, Verdict
 from logd.storage.cleaner.state import UNKNOWN_END, CleanState, decode_state, load_state
 from logd.storage.sidecar import encode_sidecar, identity_of
 from tests.unit.storage.compaction_kit import (
@@ -27,6 +27,7 @@ from tests.unit.storage.compaction_kit import (
     D,
     Put,
     batch_of,
+    clean,
     clean_once,
     filled_log,
     install,
@@ -327,7 +328,7 @@ def test_what_is_forgotten_is_noted_before_it_is_so_and_survives() -> None:
     result = clean(files, plan)
     assert result.forgotten_end == 2
     assert log.cleaning.state.forgotten_end == 0
-    assert log.cleaning.swap(result, 0)
+    assert install(log, result)
     assert load_state(files, DIRECTORY, identity_of(DIRECTORY)).forgotten_end == 2
     assert reopen(files, durable_end=None).cleaning.state.forgotten_end == 2
 
@@ -340,8 +341,7 @@ def test_without_room_to_note_it_nothing_is_forgotten() -> None:
     assert plan is not None
     result = clean(files, plan)
     files.capacity = 0
-    assert not log.cleaning.swap(result, 0)
-    log.cleaning.discard(result)
+    assert not install(log, result)
     files.capacity = MemoryFiles().capacity
     assert rows(log.view) == [(1, A, None), (2, B, b"1")]
     assert not log.failed
@@ -375,5 +375,5 @@ def test_a_log_that_was_cut_behind_the_last_swap_is_not_clean() -> None:
     result = clean(files, plan)
     assert result.files == ()
     log.truncate(1)
-    assert not log.cleaning.finish(result)
+    assert not install(log, result)
     assert log.cleaning.state.first_dirty == 0

@@ -11,13 +11,13 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from logd_wire import Compression
 
 from logd.storage import MemoryFiles, create_log
-from logd.storage.cleaner import clean
 from tests.support.samples import examples
 from tests.unit.storage.compaction_kit import (
     COMPACT,
     HOUR_MS,
     Put,
     batch_of,
+    clean,
     install,
     plan_of,
     roll,

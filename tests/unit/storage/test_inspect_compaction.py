@@ -7,10 +7,17 @@ from pathlib import Path
 import pytest
 
 from logd.storage import PartitionLog, RealFiles, create_log
-from logd.storage.cleaner import clean
 from logd.storage.dump import dump_file
 from logd.storage.inspect import verify_directory
-from tests.unit.storage.compaction_kit import BATCHES, COMPACT, clean_once, plan_of, put, roll
+from tests.unit.storage.compaction_kit import (
+    BATCHES,
+    COMPACT,
+    clean,
+    clean_once,
+    plan_of,
+    put,
+    roll,
+)
 from tests.unit.storage.kit import DIRECTORY
 
 

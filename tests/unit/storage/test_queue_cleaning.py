@@ -1,6 +1,5 @@
 """Retention and cleaning of a queue's log keep the offsets that it needs."""
 
-import json
 from dataclasses import replace
 
 import pytest
@@ -9,9 +8,8 @@ from hypothesis import strategies as st
 from logd_wire.batch import as_control
 
 from logd.storage import MemoryFiles, Moment, PinnedOffsets
-from logd.storage.cleaner import CleaningPlan, CleaningResult, clean
 from logd.storage.copying import append_copied
-from tests.unit.storage.compaction_kit import install, records, roll
+from tests.unit.storage.compaction_kit import clean, install, records, roll
 from tests.unit.storage.kit import CONFIG, NOW_MS, append, create, make_batch, read_from, reopen
 
 QUEUE = replace(CONFIG, is_queue=True, retention_ms=5000, segment_bytes=1400)
@@ -48,14 +46,10 @@ class Queue:
         """One pass, if one is due; returns the offsets that are left."""
         if plan := self.plan(now_ms, **options):
             self.passes += 1
-            result = clean(self.files, through_json(CleaningPlan, plan))
-            assert install(self.log, through_json(CleaningResult, result))
+            result = clean(self.files, plan)
+            assert install(self.log, result)
         assert self.plan(now_ms, **options) is None, "the same segments are due again"
         return [record.offset for record in records(self.log.view)]
-
-
-def through_json(kind, value):
-    return kind.from_plain(json.loads(json.dumps(value.to_plain())))
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from logd.storage import MemoryFiles, aborted, append_copied, clean, create_log
+from logd.storage import MemoryFiles, aborted, append_copied, create_log
 from tests.support.samples import examples
-from tests.unit.storage.compaction_kit import COMPACT, HOUR_MS, names, plan_of, put, roll
+from tests.unit.storage.compaction_kit import COMPACT, HOUR_MS, names, plan_of, put, roll, steps_of
 from tests.unit.storage.kit import DIRECTORY, NOW_MS, read_from, reopen, sync
 from tests.unit.storage.transaction_kit import committed, end, send
 
@@ -136,14 +136,12 @@ class History:
         )
         if plan is None:
             return
-        result = clean(self.files, plan)
-        for number in range(len(result.files)):
-            assert self.log.cleaning.swap(result, number)
-            self.check()
-            if self.rng.random() < 0.2:
-                self.log.cleaning.discard(result)
-                return
-        self.log.cleaning.finish(result)
+        for step in steps_of(self.files, plan):
+            assert self.log.cleaning.install(step)
+            if step.file:
+                self.check()
+                if self.rng.random() < 0.2:
+                    return
 
     def check(self):
         log, entries, found = self.log, self.entries, spans(self.entries)

@@ -9,7 +9,7 @@ from logd_wire import read_header
 from logd_wire.control import MarkerRecord, encode_marker, read_marker
 from logd_wire.errors import FencedError, OutOfOrderSequenceError, TransactionStateError
 
-from logd.storage import MemoryFiles, Moment, RealFiles, Verdict, clean
+from logd.storage import MemoryFiles, Moment, RealFiles, Verdict
 from logd.storage.aborted import ABORTED_MAGIC, AbortedIndex
 from logd.storage.dump import dump_file
 from logd.storage.inspect import verify_directory
@@ -20,6 +20,7 @@ from tests.unit.storage.compaction_kit import (
     HOUR_MS,
     A,
     B,
+    clean,
     clean_once,
     install,
     names,
