@@ -134,7 +134,9 @@ class Cleaner:
         reserve_bytes = config.log.free_bytes_min
         self._room = CleaningRoom(driver, ports.disk, ports.clock, steady, reserve_bytes)
         cleaning = ports.cleaning or InlineCleaning(ports.files, ports.disk)
-        self._context = PassContext(cleaning, ports.files, ports.disk, driver, self._room, meters)
+        self._context = PassContext(
+            cleaning, ports.files, ports.disk, ports.clock, driver, self._room, meters
+        )
         rate = config.cleaner.io_bytes_per_second
         self._turn_bytes = min(rate, STEP_BYTES_MAX) if rate > 0 else STEP_BYTES_MAX
         self._wake = asyncio.Event()

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from logd.observe.meters import CleanerMeters
-from logd.runtime.ports import Cleaning, CleaningWorker, Disk
+from logd.runtime.ports import Cleaning, CleaningWorker, Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.replicas.cleaning_lanes import Candidate
 from logd.runtime.replicas.cleaning_room import CleaningRoom
@@ -86,6 +86,7 @@ class PassContext:
     cleaning: Cleaning
     files: Files
     disk: Disk
+    clock: Clock
     driver: DiskDriver
     room: CleaningRoom
     meters: CleanerMeters
@@ -107,6 +108,7 @@ class OpenPass:
         self._from_offset = plan.rewritten_end
         self._uses_reserve = False
         self._is_long = False
+        self._begun_ms = context.clock.monotonic_ms()
         #: The steps that have finished a group and are in place.
         self.groups: list[CleaningResult] = []
 
@@ -160,8 +162,10 @@ class OpenPass:
         self._uses_reserve = room.uses_reserve
         self._check_current()
         from_offset = max(self._from_offset, self._log.start_offset)
+        elapsed_ms = self._context.clock.monotonic_ms() - self._begun_ms
+        step = CleaningStep(from_offset, io_bytes, room.free_bytes_min, elapsed_ms)
         try:
-            return await self._worker.step(CleaningStep(from_offset, io_bytes, room.free_bytes_min))
+            return await self._worker.step(step)
         except CleaningError:
             # To the worker, a log that is cut under it looks damaged.
             self._check_current()

@@ -118,6 +118,8 @@ class CleaningPlan:
     epoch_starts: tuple[int, ...]
     kept_batches: tuple[int, ...]
     now_ms: int
+    #: New delete horizons count from this time, which errs late where `now_ms` errs early.
+    stamp_ms: int
     tombstones_braked: bool
     tombstones_kept_from: int
     horizon_floor_ms: int
@@ -209,7 +211,8 @@ def _cleanable(
         if segment.next_offset > limit_offset:
             return cleanable, (Verdict.ABOVE_LIMIT, None)
         summarize(context, segment)
-        old_enough_ms = segment.last_append_ms + config.min_compaction_lag_ms
+        appended_ms = max(segment.last_append_ms, moment.trusted_since_ms)
+        old_enough_ms = appended_ms + config.min_compaction_lag_ms
         if config.min_compaction_lag_ms and moment.now_ms < old_enough_ms:
             return cleanable, (Verdict.YOUNG, old_enough_ms)
         cleanable.append(segment)
@@ -311,6 +314,7 @@ def plan_cleaning(
         epoch_starts=context.epochs.starts,
         kept_batches=request.kept_batches,
         now_ms=moment.now_ms,
+        stamp_ms=moment.now_ms + moment.margin_ms,
         tombstones_braked=bool(moment.brake),
         tombstones_kept_from=request.replicated_end,
         horizon_floor_ms=horizon_floor_ms(config, moment),

@@ -85,6 +85,8 @@ class Rewriter:
         self.horizon_ms = plan.horizon_ms
         self.forgotten_end = 0
         self.mapped_records = 0
+        #: The time from which new delete horizons count.
+        self.stamp_ms = plan.stamp_ms
         self._records = [0, 0]
         # By producer id: first offset and marker of each aborted transaction in a row, ascending.
         self._aborted: dict[int, list[int]] = {}
@@ -271,11 +273,7 @@ class Rewriter:
             return None
         if header.next_offset > self.mapped_end:
             return None
-        return self._horizon_after(self._plan.delete_retention_ms)
-
-    def _horizon_after(self, retention_ms: int) -> int:
-        """The retention may be as long as a number can say: for ever."""
-        return min(self._plan.now_ms + retention_ms, HORIZON_MS_MAX)
+        return _horizon_after(self.stamp_ms, self._plan.delete_retention_ms)
 
     def _note_horizon(
         self, found: Found, has_tombstone: bool, horizon_ms: int | None = None
@@ -290,7 +288,9 @@ class Rewriter:
             horizon_ms = UNTIL_NEXT_RECORD
         elif horizon_ms <= self._plan.now_ms:
             # It stays for another reason than its time: not to be looked at again at once.
-            horizon_ms = self._horizon_after(max(self._plan.delete_retention_ms, 1000))
+            horizon_ms = _horizon_after(
+                self._plan.now_ms, max(self._plan.delete_retention_ms, 1000)
+            )
         if self.horizon_ms == NO_HORIZON or horizon_ms < self.horizon_ms:
             self.horizon_ms = horizon_ms
 
@@ -330,6 +330,11 @@ class QueueRewriter(Rewriter):
             writer.copy(found, source.last_append_ms)
         else:
             writer.put(_filtered(found, verdicts, None), source.last_append_ms)
+
+
+def _horizon_after(time_ms: int, retention_ms: int) -> int:
+    """The retention may be as long as a number can say: for ever."""
+    return min(time_ms + retention_ms, HORIZON_MS_MAX)
 
 
 def _keys(found: Found) -> Iterator[tuple[int, bytes | None, bool]]:

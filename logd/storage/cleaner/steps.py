@@ -45,6 +45,8 @@ class CleaningStep(NamedTuple):
     io_bytes: int = STEP_BYTES_MAX
     #: The free space that the step must leave.
     free_bytes_min: int = 0
+    #: The time since the plan. A long pass must not use up the retention of its tombstones.
+    elapsed_ms: int = 0
 
 
 def no_pace(size: int) -> None:
@@ -82,6 +84,7 @@ class CleaningPass:
         After NoRoomError the step may be repeated; any other CleaningError ends the pass.
         """
         self._step, self._io_bytes = step, 0
+        self._rewriter.stamp_ms = self._plan.stamp_ms + step.elapsed_ms
         if self._work is not None and self._sources[0].next_offset <= step.from_offset:
             self._abandon()
         try:

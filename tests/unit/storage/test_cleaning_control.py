@@ -12,7 +12,7 @@ from crc32c import crc32c
 from logd_wire import Compression
 
 from logd.storage import LogConfig, MemoryFiles, Moment, PartitionLog, create_log
-from logd.storage.cleaner import CleaningError, CleaningPlan, Verdict
+from logd.storage.cleaner import CleaningError, CleaningPass, CleaningPlan, CleaningStep, Verdict
 from logd.storage.cleaner.state import UNKNOWN_END, CleanState, decode_state, load_state
 from logd.storage.sidecar import encode_sidecar, identity_of
 from tests.unit.storage.compaction_kit import (
@@ -286,6 +286,20 @@ def test_what_is_due_and_what_is_waited_for() -> None:
     clean_once(log._files, log)
     assert status(log) is Verdict.CLEAN
     assert log.cleaning.plan(Moment(NOW_MS), 2, tag="x", map_bytes=MAP_BYTES) is None
+
+
+def test_the_least_lag_does_not_count_from_a_time_that_is_in_doubt() -> None:
+    log = with_config(replace(COMPACT, min_compaction_lag_ms=1000))
+    found = log.cleaning.status(Moment(NOW_MS + 5999, trusted_since_ms=NOW_MS + 5000), 2)
+    assert (found.verdict, found.next_ms) == (Verdict.YOUNG, NOW_MS + 6000)
+
+
+def test_a_new_delete_horizon_counts_from_the_latest_time_that_it_may_be() -> None:
+    files = MemoryFiles()
+    log = filled_log(BATCHES, files)
+    plan = log.cleaning.plan(Moment(NOW_MS, margin_ms=7000), 7, tag="t", map_bytes=MAP_BYTES)
+    result = CleaningPass(files, plan).step(CleaningStep(elapsed_ms=500))
+    assert result.horizon_ms == NOW_MS + 7500 + HOUR_MS
 
 
 def test_a_compacted_log_is_rolled_in_time_for_its_lag() -> None:

@@ -9,7 +9,7 @@ from logd_wire.batch import as_control
 
 from logd.storage import MemoryFiles, Moment, PinnedOffsets
 from logd.storage.copying import append_copied
-from tests.unit.storage.compaction_kit import clean, install, records, roll
+from tests.unit.storage.compaction_kit import clean, install, records, roll, steps_of
 from tests.unit.storage.kit import CONFIG, NOW_MS, append, create, make_batch, read_from, reopen
 
 QUEUE = replace(CONFIG, is_queue=True, retention_ms=5000, segment_bytes=1400)
@@ -99,6 +99,21 @@ def test_a_segment_is_rewritten_when_half_is_gone_or_after_the_longest_lag():
     queue.need(*range(3))
     assert queue.clean() == list(range(4))
     assert queue.clean(OLD_MS + QUEUE.max_compaction_lag_ms) == list(range(3))
+
+
+def test_each_step_counts_also_if_its_pass_never_ends():
+    queue = Queue()
+    queue.need(*(n for n in range(40) if n % 10 < 8))
+    first = next(step for step in steps_of(queue.files, queue.plan()) if step.file)
+    assert queue.log.cleaning.install(first)
+    assert [source.base_offset for source in queue.plan().sources] == [10, 20, 30]
+    assert queue.log.cleaning.state.first_dirty == 10
+
+
+def test_with_little_room_a_pass_takes_only_the_emptiest_segment():
+    queue = Queue(2)
+    queue.need(*range(8), 10)
+    assert [source.base_offset for source in queue.plan(room_bytes=500).sources] == [10]
 
 
 def test_one_old_job_holds_few_segments():
