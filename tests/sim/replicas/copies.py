@@ -5,7 +5,7 @@ knows to be committed; one that is not may lack what its leader has compacted me
 well again, every copy is compacted as a whole, again and again until the time of the last delete
 has passed; then:
 
-* compaction-stuck: a delete is still there.
+* compaction-stuck: a delete that does not end the log is still there.
 * compaction-differs: a copy does not hold one record for each key that has a value, as the others.
 * compaction-unreadable: an offset that cannot be read from, or not what comes next there.
 """
@@ -122,7 +122,7 @@ class KeyedCopies:
         for _ in range(ROUNDS):
             await admin.compact_topic(keyed.NAME, [], now=True, wait=True)
             copies = self.copies()
-            left = [node for node, copy in copies.items() if _has_deletes(rows(copy.view))]
+            left = [node for node, copy in copies.items() if _has_deletes(copy.view)]
             if not left:
                 break
             await self._world.client_clock.sleep_ms(2 * keyed.DELETE_RETENTION_MS)
@@ -175,8 +175,9 @@ def _committed_end(copy: Partition) -> int:
     return max(copy.high_watermark, forgotten_end)
 
 
-def _has_deletes(found: Sequence[Row]) -> bool:
-    return any(row.value is None for row in found)
+def _has_deletes(view: LogView) -> bool:
+    """Compaction keeps the one at the last offset."""
+    return any(row.value is None and row.offset < view.written_end_offset - 1 for row in rows(view))
 
 
 def _difference(found: Sequence[Row], wanted: Sequence[Row]) -> str:
