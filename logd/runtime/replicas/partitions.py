@@ -209,9 +209,9 @@ class Partitions:
         self._nodes, self._evicted = nodes, after.evicted_nodes
         if not self._partitions:
             return
-        for topic_id, topic in after.topics.items():
-            old = before.topics.get(topic_id)
-            if same_nodes and old is topic:
+        for topic_id in after.topics_touched_since(before) if same_nodes else after.topics:
+            old, topic = before.topics.get(topic_id), after.topics.get(topic_id)
+            if topic is None or (same_nodes and old is topic):
                 continue
             # With the in-sync sets, at once: the controller takes who leaves a set that is too
             # small for somebody who misses nothing that is acknowledged from then on.
@@ -257,8 +257,14 @@ class Partitions:
         if is_placed_anew:
             for key in list(self._left):
                 await self._let_go(key)
-            for key in list(self._partitions):
-                if key.topic_id not in after.topics:
+            deleted = (
+                TopicPartitionId(topic.topic_id, state.partition)
+                for topic in changes.deleted
+                for state in topic.partitions
+            )
+            is_in_step = before is self._in_step_with and not repeats
+            for key in deleted if is_in_step else list(self._partitions):
+                if key in self._partitions and key.topic_id not in after.topics:
                     await self._drop(self._partitions.pop(key))
         await self._reconfigure(changes.changed if repeats else changes.configured)
         if is_placed_anew:
