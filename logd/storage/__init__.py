@@ -10,7 +10,7 @@ reading         `segment_reader`, `time_lookup`, `no_wait`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
 opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `damage`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`
-small files     `layout`, `sidecar`, `checkpoint`, `snapshots`
+small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`
 the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it
 offline tools   `dump`, `inspect`, `restored_files`

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partialmethod
 
 import pytest
 from logd_client.values import PartitionInfo
@@ -177,9 +178,8 @@ def test_work_that_shortens_a_log_names_it_on_every_replica(
     """Work without a target loses its place among the log's operations during a failover."""
     replicas: dict[DiskDriver, Partition] = {}
     targets: dict[Partition, set[object]] = {}
-    call = DiskDriver.call
 
-    def watched_call(driver, work, target=None, **options):
+    def watched_call(driver, call, work, target=None, **options):
         def watched():
             replica = replicas[driver]
             before = replica.view
@@ -206,5 +206,6 @@ def test_work_that_shortens_a_log_names_it_on_every_replica(
         await until(lambda: len(targets) == len(NODES))
         assert targets == {replica: {replica} for replica in replicas.values()}
 
-    monkeypatch.setattr(DiskDriver, "call", watched_call)
+    for call in (DiskDriver.call, DiskDriver.call_long):
+        monkeypatch.setattr(DiskDriver, call.__name__, partialmethod(watched_call, call))
     run(scenario, nodes=3, config=SETTINGS)
