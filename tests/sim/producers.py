@@ -129,15 +129,17 @@ class ProducerWorker:
     def _on_done(self, batch: ProducerBatch, *, may_go: bool) -> None:
         world = self._world
         for index, send in self._open.pop(batch, []):
-            error = batch.error
-            if error is None:
-                offset = batch.base_offset + index
+            # The records of a divided batch have outcomes of their own.
+            outcome = batch.outcome(index, -1)
+            if not isinstance(outcome, LogdError):
+                offset = outcome.offset
                 if may_go:
                     world.history.end_send(send, "info")
                 else:
                     world.history.end_send(send, "ok", offset)
                 world.trace(f"send {send.value} ok {send.key}@{offset}")
                 continue
+            error = outcome
             unknown = error.code in UNKNOWN
             world.history.end_send(send, "info" if unknown else "fail", error=str(error))
             world.trace(f"send {send.value} {send.result}: {error.code.name}")
