@@ -170,6 +170,11 @@ class PointFile:
         active = self._segments.active
         return scan_cost(active) - (self._cost if active is self._segment else 0)
 
+    @property
+    def is_missing(self) -> bool:
+        """Whether a crash would lose the time of the active segment's first append. Any thread."""
+        return 0 < scan_cost(self._segments.active) <= self.backlog
+
     def draft(self, producers: ProducerState, room: int) -> PointDraft | None:
         """Take down the state at the written end, if it fits into `room` bytes. Raises OSError."""
         context, active = self._context, self._segments.active

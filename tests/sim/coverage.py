@@ -26,6 +26,7 @@ STATES = (
     "record unknown",
     "reset between append and ack",
     "resumed after a full disk",
+    "resumed at a recovery point",
     "retention",
     "rot below the ledger",
     "segment rolled",

@@ -32,6 +32,7 @@ from tests.sim.faults import Nemesis, Plan, draw_plan
 from tests.sim.history import Seen
 from tests.sim.journal.states import noting_journal_states
 from tests.sim.keyed import KeyedWorker
+from tests.sim.nodes import EAGER_POINTS
 from tests.sim.producers import ProducerWorker
 from tests.sim.retained import RetainedWorker
 from tests.sim.rot import rot
@@ -141,6 +142,7 @@ class Simulation:
                 "retention.check.interval.ms": "1000",
                 "log.cleaner.backoff.ms": "300",
                 "log.cleaner.dedupe.buffer.size": "64KiB",
+                **EAGER_POINTS,
             }
         )
         return SimProcess(
@@ -261,6 +263,8 @@ class Simulation:
         for partition in self.process.node._partitions.all():
             report = partition.log.recovery
             self.trace(f"recovery {partition.name} {report}")
+            if report.skipped_bytes:
+                self.sometimes("resumed at a recovery point")
             if report.cut_bytes:
                 self.sometimes("torn tail repaired")
             if report.copied_bytes:

@@ -94,7 +94,7 @@ class DiskDriver:
         self.handles = handles
         self.journal = journal
         self._checkpoints = (
-            JournalCheckpoints(journal, disk, self.call, self._give_up) if journal else None
+            JournalCheckpoints(journal, disk, self.call, self.give_up) if journal else None
         )
         self._ledger = ledger
         self._clock = clock
@@ -409,7 +409,7 @@ class DiskDriver:
         self._round = Round(self._rounds, operations, due)
         self._round.begin(may_decide=may_decide)
 
-    def _give_up(self, error: OSError) -> None:
+    def give_up(self, error: OSError) -> None:
         """A sync in the background has failed: so does the round under way, or the next."""
         self._round.failure = self._round.failure or error
         self._stir()

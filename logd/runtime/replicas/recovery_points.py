@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
@@ -36,6 +35,9 @@ _PAUSE_MS: Final = 25
 _PAUSE_BYTES: Final = 128 * KIB
 #: A busy log that does not ask for syncs gets one in every so many checks.
 _UNSYNCED_CHECKS: Final = 6
+#: So often, each active segment without a point gets one. Every crash would otherwise make a small
+#: segment young again, and it might never roll.
+_FIRST_POINTS_MS: Final = 600_000
 
 
 @dataclass(slots=True)
@@ -47,7 +49,6 @@ class _Pending:
     log: PartitionLog
     draft: PointDraft
     sync: SyncPoint | None
-    error: OSError | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,10 +70,18 @@ class RecoveryPoints:
             unsynced = {one.key: one.log.written_end for one in due if not one.sync_before_ack}
             if check % _UNSYNCED_CHECKS:
                 due = deque(one for one in due if unsynced.get(one.key) == before.get(one.key))
-            # The disk is full, or the writer has failed and has said so.
-            with suppress(LogdError):
+            if check * config.interval_ms % _FIRST_POINTS_MS < config.interval_ms:
+                missing = (one for one in self.partitions() if one.log.point.is_missing)
+                due = deque(dict.fromkeys((*due, *missing)))
+            try:
                 while due:
                     await self._step(due)
+            except OSError as error:
+                self.driver.give_up(error)
+                return
+            except LogdError:
+                # The disk is full, or the writer has failed and has said so.
+                continue
 
     def _due(self, backlog_bytes: int) -> deque[Partition]:
         """The logs for which a point saves more than it costs, the largest backlog first."""
@@ -116,12 +125,10 @@ class RecoveryPoints:
         ]
 
     def _install(self, one: _Pending) -> None:
-        """On the writer, which also decides what an error of the disk means for the node."""
+        """On the writer: have the ledger vouch for the draft, and put it in place."""
         key, log, ledger = one.partition.key, one.log, self.ledger
         if log.closed:
             return
-        if one.error is not None:
-            raise one.error
         if one.sync is not None:
             log.complete_sync(one.sync)
         if ledger.ends.get(key, 0) < one.draft.end_offset <= log.durable_end:
@@ -136,5 +143,7 @@ def _store(pending: Sequence[_Pending]) -> None:
             if one.sync is not None:
                 one.sync.run()
             one.draft.store()
-        except OSError as error:
-            one.error = error
+        except OSError:
+            # The directory of a closed log may be gone.
+            if not one.log.closed:
+                raise

@@ -54,6 +54,19 @@ async def test_nothing_is_written_for_a_small_backlog_or_an_idle_log():
 
 
 @on_virtual_time
+async def test_a_small_segment_gets_one_point_which_keeps_its_age():
+    rig = await started(1 << 30)
+    synced = rig.note_syncs()
+    for _ in range(2):
+        await rig.append(A)
+        await asyncio.sleep(700)
+    assert len(points_among(synced)) == 1
+    first_ms = rig.log(A).view.segments[0].first_append_ms
+    await rig.kill()
+    assert (await rig.start()).log(A).view.segments[0].first_append_ms == first_ms
+
+
+@on_virtual_time
 async def test_a_step_of_the_writer_drafts_few_points():
     rig, open_drafts = await started(keys=keys(3 * STEP_LOGS)), [0]
 

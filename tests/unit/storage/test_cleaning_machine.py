@@ -23,7 +23,7 @@ from tests.unit.storage.compaction_kit import (
     roll,
     rows,
 )
-from tests.unit.storage.kit import DIRECTORY, NOW_MS, append, reopen, sync
+from tests.unit.storage.kit import DIRECTORY, NOW_MS, append, reopen, sync, write_point
 
 CONFIG = replace(COMPACT, segment_bytes=400, segment_ms=1 << 50)
 KEYS = [b"key-%d" % number for number in range(6)]
@@ -109,6 +109,10 @@ class CleaningMachine(RuleBasedStateMachine):
     def another_leader(self) -> None:
         self.epoch += 1
         self.log.begin_epoch(self.epoch)
+
+    @rule()
+    def write_recovery_point(self) -> None:
+        write_point(self.log)
 
     @rule()
     def close_segment(self) -> None:

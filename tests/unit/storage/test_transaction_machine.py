@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from logd.storage import MemoryFiles, aborted, append_copied, create_log
 from tests.support.samples import examples
 from tests.unit.storage.compaction_kit import COMPACT, HOUR_MS, names, plan_of, put, roll, steps_of
-from tests.unit.storage.kit import DIRECTORY, NOW_MS, read_from, reopen, sync
+from tests.unit.storage.kit import DIRECTORY, NOW_MS, read_from, reopen, sync, write_point
 from tests.unit.storage.transaction_kit import committed, end, send
 
 #: Fewer ids than producers, so that some are forgotten.
@@ -97,6 +97,9 @@ class History:
 
     def roll(self):
         roll(self.log)
+
+    def point(self):
+        write_point(self.log)
 
     def cut(self):
         offset = self.rng.randint(self.high_watermark, len(self.entries))
@@ -187,7 +190,10 @@ WEIGHTS = {"send": 8, "end": 8, "put": 1, "commit": 4, "roll": 2, "cut": 1, "res
 @given(seed=st.integers(0, 2**32), compacts=st.booleans())
 def test_a_log_agrees_with_the_list_of_what_it_was_given(seed, compacts):
     rng = random.Random(seed)
-    history, weights = History(rng, compacts=compacts), WEIGHTS | {"clean": 4 * compacts}
+    history, weights = (
+        History(rng, compacts=compacts),
+        WEIGHTS | {"point": 4, "clean": 4 * compacts},
+    )
     for step in rng.choices(list(weights), list(weights.values()), k=80):
         history.has_started_anew |= step in ("cut", "restart")
         getattr(history, step)()
