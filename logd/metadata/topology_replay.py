@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import fields, replace
+from itertools import chain
+from operator import attrgetter
 from typing import Any, assert_never
 
 from logd.metadata.image import TopicImage
+from logd.metadata.overlay import copy_for
 from logd.metadata.records import (
     BindingAdded,
     BindingRemoved,
@@ -27,6 +30,14 @@ from logd.model.topology import Binding, Exchange, QueueRef, Topology, built_in,
 from logd.model.vhosts import split_name
 
 _PARTS = tuple(each.name for each in fields(Topology) if each.compare)
+_KeyOf = Callable[[Binding], Any]
+
+
+def _grouped(bindings: list[Binding], key_of: _KeyOf) -> dict[Any, list[Binding]]:
+    groups: dict[Any, list[Binding]] = {}
+    for each in bindings:
+        groups.setdefault(key_of(each), []).append(each)
+    return groups
 
 
 def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
@@ -146,11 +157,10 @@ class TopologyDraft:
         self._own("queues")[queue.name] = self._own("queues_by_id")[queue.queue_id] = queue
 
     def _drop_exchange(self, name: str) -> list[Binding]:
-        """Return its bindings, which are still to be removed."""
+        """Return the bindings to it, which are still to be removed."""
         self._remove("exchanges", name)
-        self._own("prefixes").pop(name, None)
-        outgoing = [each for same in self._at("outgoing", name).values() for each in same]
-        return [*outgoing, *self._at("incoming", (name, True))]
+        self._drop_outgoing(name)
+        return list(self._at("incoming", (name, True)))
 
     def _bind(self, binding: Binding) -> None:
         if binding.to_exchange:
@@ -160,30 +170,56 @@ class TopologyDraft:
         self._add("outgoing", binding.source, binding.key, binding)
         self._add("incoming", (binding.destination, binding.to_exchange), binding)
         self._parts["bindings_weight"] += binding.weight
-        self._count_prefixes(binding, 1)
+        self._count_prefixes(binding.source, [binding], 1)
 
     def _unbind(self, pending: list[Binding]) -> None:
         """An auto-delete exchange goes with its last binding, and so do the bindings to it."""
         while pending:
-            binding = pending.pop()
-            source = binding.source
-            if binding not in self._at("outgoing", source, binding.key):
-                continue
-            self._remove("outgoing", source, binding.key, binding)
-            self._remove("incoming", (binding.destination, binding.to_exchange), binding)
-            self._parts["bindings_weight"] -= binding.weight
-            if exchange := self._parts["exchanges"].get(source) or built_in(source):
-                self._count_prefixes(binding, -1)
-                if exchange.auto_delete and not self._at("outgoing", source):
+            by_source, pending = _grouped(pending, attrgetter("source")), []
+            for source, named in by_source.items():
+                by_key = self._at("outgoing", source)
+                if not (bindings := [each for each in named if each in by_key.get(each.key, ())]):
+                    continue
+                self._discard(("outgoing", source), attrgetter("key"), bindings)
+                self._forget_incoming(bindings)
+                if self._at("outgoing", source):
+                    self._count_prefixes(source, bindings, -1)
+                elif self._exchange(source).auto_delete:
                     pending += self._drop_exchange(source)
+                else:
+                    self._drop_outgoing(source)
 
-    def _count_prefixes(self, binding: Binding, change: int) -> None:
-        if self._exchange(binding.source).routing == "topic":
-            for prefix in pattern_prefixes(binding.key):
-                counts = self._own("prefixes", binding.source)
-                counts[prefix] = counts.get(prefix, 0) + change
-                if not counts[prefix]:
-                    self._remove("prefixes", binding.source, prefix)
+    def _drop_outgoing(self, source: str) -> None:
+        self._own("prefixes").pop(source, None)
+        by_key = self._own("outgoing").pop(source, {})
+        self._forget_incoming(list(chain.from_iterable(by_key.values())))
+
+    def _forget_incoming(self, bindings: list[Binding]) -> None:
+        self._discard(("incoming",), attrgetter("destination", "to_exchange"), bindings)
+        self._parts["bindings_weight"] -= sum(each.weight for each in bindings)
+
+    def _discard(self, path: tuple[str, ...], key_of: _KeyOf, bindings: list[Binding]) -> None:
+        """Take bindings out of the sets below a path. A set goes with its last one."""
+        sets = self._own(*path, changes=len(bindings))
+        for key, some in _grouped(bindings, key_of).items():
+            if len(some) == len(sets[key]):
+                del sets[key]
+                continue
+            kept = self._own(*path, key, changes=len(some))
+            for each in some:
+                del kept[each]
+
+    def _count_prefixes(self, source: str, bindings: list[Binding], change: int) -> None:
+        if self._exchange(source).routing != "topic":
+            return
+        if prefixes := [prefix for each in bindings for prefix in pattern_prefixes(each.key)]:
+            counts = self._own("prefixes", source, changes=len(prefixes))
+            for prefix in prefixes:
+                counts[prefix] = count = counts.get(prefix, 0) + change
+                if not count:
+                    del counts[prefix]
+            if not counts:
+                self._remove("prefixes", source)
 
     def _exchange(self, name: str) -> Exchange:
         return built_in(name) or self._parts["exchanges"][name]
@@ -194,12 +230,14 @@ class TopologyDraft:
             mapping = mapping.get(key, {})
         return mapping
 
-    def _own(self, *path: Any) -> dict[Any, Any]:
+    def _own(self, *path: Any, changes: int = 1) -> dict[Any, Any]:
+        """The fields stay plain dicts, because every publish looks into them."""
         mapping = self._parts
         for key in path:
             inner = mapping.get(key, {})
             if id(inner) not in self._copies:
-                inner = mapping[key] = inner.copy()
+                is_field = mapping is self._parts
+                inner = mapping[key] = inner.copy() if is_field else copy_for(inner, changes)
                 self._copies[id(inner)] = inner
             mapping = inner
         return mapping

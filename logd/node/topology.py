@@ -16,6 +16,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache, partial
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
@@ -157,7 +158,8 @@ class TopologyService:
         else:
             names = self.current.queues_by_vhost().get(split_name(exchange.name)[0], ())
             bindings = [Binding(exchange.name, name, plain_name(name)) for name in names]
-        return sorted(each for each in bindings if self._may_see(caller, each.destination))
+        may_see = cache(partial(self._may_see, caller))
+        return sorted(each for each in bindings if may_see(each.destination))
 
     def trace(
         self, caller: Caller, name: str, key: str, properties: bytes

@@ -19,8 +19,10 @@ from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_range
 from logd.node.single_publish import publish
 from logd.rpc.edge import Edge
+from logd.runtime.pacing import Pacer
 
 PAGE_BYTES: Final = 256 * KIB
+PAGE_BINDINGS_MAX: Final = 5_000
 ROUTE_ENTRIES_MAX: Final = 1_000
 PAGE_QUEUES_MAX: Final = 500
 
@@ -30,6 +32,7 @@ class ExchangeHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._topology = edge.services.topology
+        self._clock = edge.clock
         self._messages = edge.services.messages
 
     async def list_exchanges(
@@ -38,7 +41,7 @@ class ExchangeHandlers:
         return admin_pb2.ListExchangesResponse(
             exchanges=[
                 self._summary(each, len(self._topology.bindings_of(caller, each)))
-                for each in self._topology.exchanges(caller)
+                async for each in Pacer(self._clock).each(self._topology.exchanges(caller))
             ]
         )
 
@@ -71,7 +74,7 @@ class ExchangeHandlers:
             exchange=self._summary(exchange, len(bindings))
         )
         size = 0
-        for binding in bindings[request.skip :]:
+        for binding in bindings[request.skip : request.skip + PAGE_BINDINGS_MAX]:
             response.bindings.append(described := _binding(binding))
             size += described.ByteSize()
             if size >= PAGE_BYTES:
