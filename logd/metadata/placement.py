@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import chain, zip_longest
+from itertools import chain, cycle, islice, zip_longest
 from operator import add
 
 from logd_wire.errors import ErrorCode, InvalidRequestError
@@ -50,14 +50,23 @@ def place_partitions(
         start = _position(in_service, existing[0].replicas[0])
     leaders = [order.index(node) for node in in_service]
     choice = _Choice(order, existing, len(existing) + count)
-    placed = []
-    for number in range(len(existing), len(existing) + count):
-        further, leader = divmod(start + number, len(leaders))
+    placed: list[tuple[tuple[NodeId, ...], tuple[NodeId, ...]]] = []
+    # Leaders and first followers repeat after this many partitions. If the balance among the nodes
+    # does too, so do all further choices.
+    period = len(leaders) * max(1, len(order) - 1)
+    seen: dict[tuple[int, ...], int] = {}
+    for done in range(count):
+        if not done % period and (since := seen.setdefault(choice.balance(), done)) < done:
+            placed += islice(cycle(placed[since:]), count - done)
+            break
+        further, leader = divmod(start + len(existing) + done, len(leaders))
         chosen = [order[at] for at in choice.replicas(replication_factor, leaders[leader], further)]
-        replicas = tuple(node.node_id for node in chosen)
         isr = tuple(node.node_id for node in chosen if not node.fenced)
-        placed.append(PartitionImage(number, replicas[0], LeaderEpoch(0), replicas, isr, 0))
-    return tuple(placed)
+        placed.append((tuple(node.node_id for node in chosen), isr))
+    return tuple(
+        PartitionImage(number, replicas[0], LeaderEpoch(0), replicas, isr, 0)
+        for number, (replicas, isr) in enumerate(placed, len(existing))
+    )
 
 
 def assigned_partitions(
@@ -133,6 +142,10 @@ class _Choice:
         self._rack_costs = [
             [shared_rack * (other.rack == node.rack) for other in order] for node in order
         ]
+
+    def balance(self) -> tuple[int, ...]:
+        """All that later choices keep of the earlier ones."""
+        return tuple(cost - self._costs[0] for cost in self._costs)
 
     def replicas(self, count: int, first: int, further: int) -> list[int]:
         """Return `first` and its followers, of which the search begins `further` steps on."""

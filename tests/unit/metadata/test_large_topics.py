@@ -76,4 +76,6 @@ def test_placing_a_partition_costs_the_same_among_many_nodes():
         few = lines_of(lambda: place_partitions(nodes, 3, 100))
         return lines_of(lambda: place_partitions(nodes, 3, 200)) - few
 
-    assert cost_of_more(in_racks(10, 10, 10)) == cost_of_more(in_racks(1, 1, 1))
+    assert cost_of_more(in_racks(10, 10, 10)) == cost_of_more(in_racks(6, 6, 6))
+    # Among few nodes, the choices repeat by then.
+    assert cost_of_more(in_racks(1, 1, 1)) < cost_of_more(in_racks(6, 6, 6)) / 4

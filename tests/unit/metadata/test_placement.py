@@ -108,6 +108,16 @@ def test_partitions_can_be_added_when_the_first_leader_is_gone() -> None:
     assert {node_id for state in added for node_id in state.replicas} == {1, 2}
 
 
+@given(st.lists(st.integers(1, 2), min_size=1, max_size=3), st.integers(1, 3), st.integers(0, 5))
+def test_a_pattern_that_repeats_equals_choosing_one_by_one(racks, factor, start):
+    nodes = in_racks(*racks)
+    factor, placed = min(factor, len(nodes)), ()
+    start %= len(nodes)
+    for _ in range(100):
+        placed += place_partitions(nodes, factor, 1, start=start, existing=placed)
+    assert place_partitions(nodes, factor, 100, start=start) == placed
+
+
 def test_neighbours_are_in_other_racks() -> None:
     nodes = in_racks(2, 2, 1)
     placed = place_partitions(nodes, 1, 5)
