@@ -9,6 +9,10 @@ from typing import Final
 
 #: The collector looks at new objects once there are so many.
 _YOUNG_OBJECTS_MAX: Final = 10_000
+#: It then looks at the survivors of so many such collections at once, for up to a microsecond each.
+_YOUNG_COLLECTIONS_MAX: Final = 3
+#: A full collection follows at most once for every ten million new objects.
+_MIDDLE_COLLECTIONS_MAX: Final = 220
 _INTERVAL_S: Final = 60.0
 #: A full collection stops the node, for a time that grows with the objects made since its start.
 _NEW_BLOCKS_MAX: Final = 500_000
@@ -22,7 +26,7 @@ def spare_the_collector() -> None:
     """
     gc.collect()
     gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS_MAX, 20, 50)
+    gc.set_threshold(_YOUNG_OBJECTS_MAX, _YOUNG_COLLECTIONS_MAX, _MIDDLE_COLLECTIONS_MAX)
 
 
 async def collect_regularly(
