@@ -182,12 +182,15 @@ async def elements(rig: Rig, count: int) -> None:
 
 
 async def connections(rig: Rig, count: int) -> None:
-    """All wait for the same record."""
+    """A port gets nine tenths of what is left. Those of Kafka wait for the same record."""
     await rig.topic("one")
     rig.phase("connect")
-    writer, *readers = [await rig.kafka() for _ in range(count)]
+    writer, *readers = [await rig.kafka() for _ in range(count * 9 // 10)]
     for link in readers:
+        await ask(link, "ApiVersions", 0)
         link.send("Fetch", 12, **fetching("one", 0, max_wait_ms=PATIENCE_MS))
+    for _ in range(count // 10 * 9 // 10):
+        await rig.amqp()
     rig.phase("deliver")
     await ask(writer, "Produce", 9, **producing("one", batch_of()))
     for link in readers:

@@ -91,6 +91,10 @@ class Channel:
             self._count(name, size, -1)
         self._context.abandon()
 
+    @property
+    def subscriptions(self) -> int:
+        return self._consuming.subscriptions
+
     async def finish(self) -> None:
         """The connection ends."""
         self._consuming.halt()

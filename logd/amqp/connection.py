@@ -24,6 +24,7 @@ from logd.amqp.wire import Wire
 from logd.node.logins.origin import Origin
 from logd.node.scheduler import Share
 from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS, LOGIN_TIMEOUT_MS, STOP_TIMEOUT_MS
+from logd.runtime.pacing import Pacer
 from logd.runtime.signal import wait_until
 
 #: How long a client has to close after the last frame, and the methods of a lost one to finish.
@@ -66,12 +67,16 @@ class AmqpConnection:
         try:
             await self._ending.wait()
             control.cancel()
-            await asyncio.gather(*[each.finish() for each in self.channels.values()])
+            clock = self._edge.clock
+            pacer, finishing = Pacer(clock), []
+            for channel in list(self.channels.values()):
+                finishing.append(asyncio.ensure_future(channel.finish()))
+                await pacer.count(1 + channel.subscriptions)
+            await asyncio.gather(*finishing)
             self.regulate()
             if self._session:
                 await self._session.messages.close()
             self._send_last_frame()
-            clock = self._edge.clock
             timeout_ms = STOP_TIMEOUT_MS if self._is_stopping else CLOSE_TIMEOUT_MS
             await wait_until(self.wire.gone, clock.monotonic_ms() + timeout_ms, clock)
         finally:

@@ -27,6 +27,7 @@ from logd.model.vhosts import located
 from logd.model.work import SessionOptions
 from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 from logd.runtime.messages.subscription import Delivery, Subscription
+from logd.runtime.pacing import gather_paced
 
 SUBSCRIPTIONS_MAX: Final = 4_096
 #: For so many queues a channel keeps its subscription between two gets.
@@ -97,6 +98,10 @@ class Consuming:
         for source in self._sources:
             source.subscription.stop(leave=True)
 
+    @property
+    def subscriptions(self) -> int:
+        return len(self._sources)
+
     def halt(self) -> None:
         """Deliver nothing more."""
         self._is_halted = True
@@ -108,7 +113,8 @@ class Consuming:
         sources, self._sources = self._sources, set()
         self._session.subscriptions -= len(sources)
         self.unacked.clear()
-        await asyncio.gather(*[source.subscription.close() for source in sources])
+        closing = (source.subscription.close() for source in sources)
+        await gather_paced(self._session.edge.clock, closing)
 
     @property
     def _delivers(self) -> bool:

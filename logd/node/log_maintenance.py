@@ -5,7 +5,6 @@ It trusts its arguments: `topics` checks requests and rights.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
@@ -14,6 +13,7 @@ from logd_wire.errors import LogdError
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NodeId, TopicId, TopicPartitionId
+from logd.runtime.pacing import Pacer, gather_paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.partition import Partition
@@ -69,7 +69,7 @@ class LogMaintenance:
             except LogdError as error:
                 return error
 
-        starts = await asyncio.gather(*(trim(*each) for each in offsets.items()))
+        starts = await gather_paced(self._clock, (trim(*each) for each in offsets.items()))
         return dict(zip(offsets, starts, strict=True))
 
     async def compact(
@@ -87,7 +87,7 @@ class LogMaintenance:
         ]
         deadline_ms = self._clock.monotonic_ms() + wait_ms
         outcomes: dict[int, CompactionOutcome | LogdError] = {}
-        for partition in wanted:
+        async for partition in Pacer(self._clock).each(wanted):
             left_ms = max(deadline_ms - self._clock.monotonic_ms(), 0)
             try:
                 key = TopicPartitionId(topic.topic_id, partition)

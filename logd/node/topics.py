@@ -30,6 +30,7 @@ from logd.metadata.commands import (
     AlterTopic,
     CreateAssignedTopic,
     CreateTopic,
+    PartitionReplicas,
 )
 from logd.metadata.levels import can_reach
 from logd.metadata.topic_levels import KAFKA_TOPICS_VERSION
@@ -188,7 +189,7 @@ class TopicService:
             if assignment:
                 drawn = TopicId(topic_id or self._broker.random_bytes(ID_BYTES))
                 creation = CreateTopic(drawn, name, config=config, validate_only=validate_only)
-                command = CreateAssignedTopic(creation, checked_assignment(assignment))
+                command = CreateAssignedTopic(creation, await self._checked(assignment))
                 return await self._broker.submit(command)
             return await self._broker.topics.create_topic(
                 name,
@@ -198,6 +199,12 @@ class TopicService:
                 validate_only=validate_only,
                 topic_id=topic_id,
             )
+
+    async def _checked(self, assignment: Assigned) -> tuple[PartitionReplicas, ...]:
+        """A long assignment is read and decided in different steps of the loop."""
+        checked = checked_assignment(assignment)
+        await Pacer(self._clock).count(len(checked))
+        return checked
 
     def _warn_of_unmet(self, name: str, config: Mapping[str, str]) -> None:
         for setting, text in unmet_settings(config):
@@ -311,7 +318,7 @@ class TopicService:
                 drawn = request_id or self._broker.random_bytes(ID_BYTES)
                 deleted = tuple(delete_config)
                 change = AlterTopic(name, set_config, deleted, partitions, validate_only, drawn)
-                command = AddAssignedPartitions(change, checked_assignment(assignment))
+                command = AddAssignedPartitions(change, await self._checked(assignment))
                 return await self._broker.submit(command)
             return await self._broker.topics.alter_topic(
                 name,

@@ -32,6 +32,8 @@ RESPONSE_BYTES: Final = MIB
 FRAME_OVERHEAD_BYTES: Final = 128
 #: The most that one aborted transaction takes.
 ABORTED_BYTES: Final = 32
+#: So many subscriptions begin in one step of the loop.
+ADDED_AT_ONCE: Final = 512
 
 
 class FetchStream:
@@ -40,6 +42,7 @@ class FetchStream:
     def __init__(self, edge: Edge, stream: ServerStream) -> None:
         self._stream = stream
         self._reader = edge.services.records.reader(stream.caller)
+        self._clock = edge.clock
         self._configured = False
         #: Both tasks write: frames the one, refusals the other.
         self._write_lock = asyncio.Lock()
@@ -69,7 +72,9 @@ class FetchStream:
             self._configured = True
         for subscription_id in request.remove:
             self._reader.remove(subscription_id)
-        for wanted in request.add:
+        for count, wanted in enumerate(request.add, 1):
+            if not count % ADDED_AT_ONCE:
+                await self._clock.sleep_ms(0)
             refusal = self._reader.add(
                 wanted.subscription_id,
                 wanted.topic_id,

@@ -6,7 +6,8 @@ user chooses a count that takes about a millisecond.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Generator, Iterable, Iterator
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Iterator
 from itertools import islice
 from typing import Final, TypeVar
 
@@ -68,6 +69,20 @@ async def paced(clock: Clock, work: Pausing[T]) -> T:
             result: T = end.value
             return result
         await clock.sleep_ms(0)
+
+
+async def gather_paced(clock: Clock, calls: Iterable[Awaitable[T]]) -> list[T]:
+    """As `asyncio.gather`, but only a few of the lazy `calls` begin in one step of the loop."""
+    pacer, begun = Pacer(clock), []
+    try:
+        for call in calls:
+            begun.append(asyncio.ensure_future(call))
+            await pacer.count()
+    except asyncio.CancelledError:
+        for each in begun:
+            each.cancel()
+        raise
+    return await asyncio.gather(*begun)
 
 
 def unpaced(work: Pausing[T]) -> T:

@@ -37,6 +37,10 @@ _OPERATION_BATCHES: Final = 4
 ROUND_BYTES: Final = 8 * MIB
 _BYTES_PER_BATCH: Final = ROUND_BYTES // ROUND_BATCHES
 ROUND_BYTES_MAX: Final = 64 * MIB
+#: However slow the disk is, a round has at most so many logs, and so many calls. It is one step of
+#: the writer, and its answers are one step of the loop.
+ROUND_LOGS_MAX: Final = 1_024
+ROUND_CALLS_MAX: Final = 128
 #: A run of at most this much work may pass the backlog of other logs, so that a quiet client does
 #: not wait behind a busy one. At most `_PASSING_MAX` runs do so in one round.
 SHORT_RUN_BATCHES: Final = 4
@@ -96,7 +100,7 @@ class DiskQueue:
         if (waited := BATCHES_PER_WAITED_MS * took_ms - self._work) > 0:
             room += waited
         postponed: list[Operation] = []
-        taken = self._take_oldest(room, logs_max, spawn, postponed)
+        taken = self._take_oldest(room, min(logs_max, ROUND_LOGS_MAX), spawn, postponed)
         self.put_first(postponed)
         self._work = sum(each.count + _OPERATION_BATCHES for each in taken)
         return taken
@@ -112,12 +116,12 @@ class DiskQueue:
         wait until the last partition of a failover has begun its epoch.
         """
         taken: list[Operation] = []
-        queue, size = self.operations, 0
+        queue, size, calls = self.operations, 0, 0
         #: Logs that the round touches; None stands for any.
         touched: set[WrittenLog | None] = set()
         apart = self._apart.under_way
         while queue and size < ROUND_BYTES_MAX and len(touched) < logs_max:
-            if size // _BYTES_PER_BATCH >= room:
+            if size // _BYTES_PER_BATCH >= room or calls == ROUND_CALLS_MAX:
                 short = self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
                 # Short runs go first, because a round answers its logs in order. They must not pass
                 # a call without a target, which may touch their logs.
@@ -140,6 +144,7 @@ class DiskQueue:
                 taken.append(operation)
                 size += operation.size
                 room -= operation.count
+                calls += not operation.is_append
         return taken
 
     def _take_short(self, served: set[WrittenLog | None], count_max: int) -> list[Operation]:

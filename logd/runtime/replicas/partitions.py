@@ -18,8 +18,10 @@ from logd.model.settings import FlushMode
 from logd.model.topic_config import TopicConfig, decided_topic_config
 from logd.model.vitals import Sickness
 from logd.observe import TrafficTable
+from logd.runtime.pacing import Pacer, slices
 from logd.runtime.ports import Clock, Disk, Spawn
 from logd.runtime.records.disk_driver import DiskDriver
+from logd.runtime.records.disk_queue import ROUND_CALLS_MAX
 from logd.runtime.records.high_watermark_checkpoint import HighWatermarkCheckpoint
 from logd.runtime.records.housekeeping import (
     configure,
@@ -41,6 +43,7 @@ from logd.storage import (
     DataDirectory,
     HandleCache,
     Ledger,
+    LogConfig,
     LogKey,
     PartitionLog,
     create_log,
@@ -221,7 +224,10 @@ class Partitions:
             all_of_it = not same_nodes or min_isr is not None
             for state in topic.partitions if all_of_it else topic.changed_since(old):
                 partition = self._partitions.get(TopicPartitionId(topic_id, state.partition))
-                if partition is not None:
+                if partition is None:
+                    continue
+                # Most changes of a topic's settings mean nothing to its replication.
+                if not (same_nodes and partition.state is state and partition.min_isr == min_isr):
                     self._lead_or_copy(partition, state, min_isr)
 
     def _lead_or_copy(
@@ -346,20 +352,29 @@ class Partitions:
         log.producer_state.spill_to(idle)
 
     async def _reconfigure(self, topics: Iterable[TopicImage]) -> None:
-        """Let all of them take their configuration in one round of the writer."""
-        changes: list[tuple[Partition, TopicConfig, asyncio.Future[None]]] = []
-        for topic in topics:
-            config = self.topic_config(topic)
-            log_config = log_config_of(config, self._config)
-            for state in topic.partitions:
-                partition = self._partitions.get(TopicPartitionId(topic.topic_id, state.partition))
-                if partition is not None and partition.config != config:
-                    # What was acknowledged under another flush mode is synced before this holds.
-                    sync = partition.config.flush != config.flush
-                    work = partial(configure, partition, log_config)
-                    told = self._driver.between_rounds(work, partition, sync=sync)
-                    changes.append((partition, config, told))
-        await asyncio.gather(*(told for _, _, told in changes))
+        """Let the logs take their configurations, many in each round of the writer."""
+        changed = (
+            (partition, config, log_config)
+            for topic in topics
+            for config in [self.topic_config(topic)]
+            for log_config in [log_config_of(config, self._config)]
+            for state in topic.partitions
+            if (partition := self.get(TopicPartitionId(topic.topic_id, state.partition)))
+            and partition.config != config
+        )
+        pacer = Pacer(self._clock, ROUND_CALLS_MAX)
+        for some in slices(changed, ROUND_CALLS_MAX):
+            await self._configure(some)
+            await pacer.count(len(some))
+
+    async def _configure(self, changes: list[tuple[Partition, TopicConfig, LogConfig]]) -> None:
+        told = []
+        for partition, config, log_config in changes:
+            # What was acknowledged under another flush mode is synced before this holds.
+            sync = partition.config.flush != config.flush
+            work = partial(configure, partition, log_config)
+            told.append(self._driver.between_rounds(work, partition, sync=sync))
+        await asyncio.gather(*told)
         for partition, config, _ in changes:
             partition.reconfigure(config)
             self.reclaimer.reconfigured(partition)

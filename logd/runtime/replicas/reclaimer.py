@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -18,6 +18,7 @@ from logd_wire.errors import LogdError, StorageFullError
 from logd_wire.limits import MIB
 
 from logd.model.ids import TopicPartitionId
+from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import report_removed, retain
@@ -173,7 +174,7 @@ class Reclaimer:
         """The regular check of every partition; the writer serves appends in between."""
         self._reconfigured.clear()
         moment = self._steady.check()
-        for partition in list(self._partitions.values()):
+        async for partition in self._each():
             await self._retain(partition, moment)
             view = partition.view
             if self._is_open(partition) and view.written_end_offset > view.durable_end_offset:
@@ -195,7 +196,7 @@ class Reclaimer:
 
     async def _tidy(self) -> None:
         now_ms = self._steady.wall_ms()
-        for partition in list(self._partitions.values()):
+        async for partition in self._each():
             is_changed = partition.is_purged or partition.id in self._reconfigured
             if is_changed and self._has_full_replica(partition):
                 await self._drop_purged(partition)
@@ -210,7 +211,7 @@ class Reclaimer:
 
     async def _make_room(self) -> None:
         moment = self._steady.check()
-        for partition in list(self._partitions.values()):
+        async for partition in self._each():
             await self._drop_purged(partition)
             await self._retain(partition, moment)
             rolls = _should_roll(partition)
@@ -257,6 +258,10 @@ class Reclaimer:
                 _logger.info("%s: offsets below %d removed after a purge", partition.name, offset)
         except LogdError as error:
             _logger.warning("%s: the purged jobs stay on disk: %s", partition.name, error)
+
+    def _each(self) -> AsyncIterator[Partition]:
+        """The partitions of this moment, with pauses. One may be closed by its turn."""
+        return Pacer(self._clock).each(list(self._partitions.values()))
 
     def _is_open(self, partition: Partition) -> bool:
         return self._partitions.get(partition.id) is partition and not partition.log.closed

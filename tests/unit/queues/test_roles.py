@@ -9,11 +9,12 @@ import pytest
 from logd_wire.errors import InvalidRecordError
 
 from logd.model.queue_config import QueueConfig
+from logd.queues.arrivals import Options
 from logd.queues.schedules import Schedule
 from logd.runtime.messages.forwarder import _Outgoing, _ready
-from logd.runtime.queues.fields import Fields
+from logd.runtime.queues.fields import CHECKED_AT_ONCE, Fields
 from logd.runtime.queues.flows import Address
-from logd.runtime.queues.roles import produced_roles, stored_options
+from logd.runtime.queues.roles import check_produced, produced_roles, stored_options
 from logd.runtime.queues.schedules import LATE_MS, next_tick, timing_of
 from tests.support.flows import adoption, batch_of, flow, node, open_flow, record, schedule
 from tests.unit.queues.flow_twin import PLACE
@@ -121,6 +122,17 @@ def test_a_batch_may_mix_flows_schedules_and_plain_jobs():
     roles = produced_roles(batch_of(records), PLACE, lambda asked, _: demands.update(asked))
     assert list(roles) == list(range(1, 105))
     assert {name: each.partition for name, each in demands.items()} == {"q": 0, "other": 1}
+
+
+@pytest.mark.parametrize("make", [flow, open_flow])
+def test_a_large_flow_is_admitted_at_once_and_checked_in_steps(make):
+    children = (node(f"other/{n % 2}/{n}") for n in range(3 * CHECKED_AT_ONCE))
+    records, asked = make(node("q/0/p", *children)), []
+    batch, options = batch_of(records), Options(len(records))
+    steps = check_produced(batch, options, PLACE, lambda *terms: asked.append(terms))
+    roles = produced_roles(batch, PLACE, lambda *terms: asked.append(terms))
+    assert asked[0] == asked[1] and options.roles is None
+    assert len(list(steps)) >= 3 and options.roles == roles
 
 
 def test_what_an_older_node_has_stored_stays_a_plain_job():

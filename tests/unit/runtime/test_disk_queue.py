@@ -7,7 +7,7 @@ from logd_wire import read_header
 from logd_wire.errors import InvalidRecordError
 
 from logd.runtime.records.disk_operations import RUN_BATCHES_MAX, RUN_BYTES_MAX
-from logd.runtime.records.disk_queue import ROUND_BATCHES, SHORT_RUN_BATCHES
+from logd.runtime.records.disk_queue import ROUND_BATCHES, ROUND_CALLS_MAX, SHORT_RUN_BATCHES
 from tests.support.driver_bench import Bench, Target
 from tests.support.kafka import batch
 from tests.support.loops import settle
@@ -64,6 +64,18 @@ async def test_other_work_ends_a_run(bench, between):
     }[between]()
     await bench.finish(bench.append(target))
     assert set(target.log.runs) == {1}
+
+
+async def test_a_round_takes_a_bounded_number_of_calls(bench):
+    done, quiet = [], Target(b"quiet")
+    calls = [
+        bench.driver.call(lambda: done.append(None), target)
+        for target in [Target(b"a")] * 2 * ROUND_CALLS_MAX
+    ]
+    written = bench.append(quiet)
+    await settle()
+    assert (len(done), quiet.log.written) == (ROUND_CALLS_MAX, 1)
+    await bench.finish(written, *calls)
 
 
 async def test_a_short_run_passes_the_backlog_of_other_logs(bench):

@@ -1,0 +1,101 @@
+"""Work on many partitions, batches or jobs at once is spread over iterations of the loop."""
+
+import asyncio
+import sys
+
+import pytest
+from logd_wire.errors import InvalidRecordError
+
+from logd.node.writer import BATCHES_AT_ONCE, Batch
+from logd.runtime.pacing import ITEMS_AT_ONCE, gather_paced
+from logd.runtime.records.disk_queue import ROUND_CALLS_MAX
+from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.reclaimer import Reclaimer
+from tests.integration.jobs.scenes import in_memory
+from tests.integration.node.test_queue_steps import growth
+from tests.integration.node.test_writer import writer_of
+from tests.support.flows import Queues, batch_of, flow, node, record
+from tests.support.kafka import batch
+from tests.support.rights import ROOT
+
+
+@in_memory
+async def test_many_batches_reach_the_broker_in_slices_and_in_order(cluster):
+    await cluster.create_topic("t")
+    results = asyncio.Queue()
+    writer = writer_of(cluster, ROOT, lambda sent, it: results.put_nowait(it.base_offset - sent.id))
+    topic_id = writer.topic_id("t")
+    sent = [Batch(n, topic_id, 0, -1, -1, batch(b"v")) for n in range(2 * BATCHES_AT_ONCE + 1)]
+    steps, _ = await asyncio.gather(
+        growth(lambda: sum(not each.records for each in sent), 10), writer.write(sent)
+    )
+    assert max(steps) == BATCHES_AT_ONCE
+    assert {await results.get() for _ in sent} == {0}
+
+
+@pytest.mark.founded_at(6)
+@in_memory
+async def test_a_large_flow_raises_the_level_and_keeps_its_place(cluster):
+    await Queues(cluster).create("q")
+    results = asyncio.Queue()
+    writer = writer_of(cluster, ROOT, lambda sent, it: results.put_nowait((sent.id, it)))
+    records = flow(node("q/0/p", *(node(f"q/0/{n}") for n in range(300))))
+    batches = map(batch_of, (records[:-1], records, [record()]))
+    topic_id = writer.topic_id("q")
+    await writer.write([Batch(n, topic_id, 0, -1, -1, each) for n, each in enumerate(batches)])
+    found = dict([await results.get() for _ in range(3)])
+    assert isinstance(found[0], InvalidRecordError) and "lacks the child" in str(found[0])
+    assert found[1].base_offset + len(records) <= found[2].base_offset
+
+
+async def calls_by_iteration(function, work):
+    """How often each iteration of the loop calls the function, as far as it does."""
+    loop, counts = asyncio.get_running_loop(), [0]
+
+    def note(frame, event, _):
+        if event == "call" and frame.f_code is function.__code__:
+            if not counts[-1]:
+                loop.call_soon(counts.append, 0)
+            counts[-1] += 1
+
+    sys.setprofile(note)
+    try:
+        await work
+    finally:
+        sys.setprofile(None)
+    return list(filter(None, counts))
+
+
+@in_memory
+async def test_a_wide_topic_is_altered_checked_and_trimmed_in_steps(cluster):
+    count, admin, served = ROUND_CALLS_MAX + 1, cluster.admin(), cluster.process.node
+    await cluster.create_topic("t", partitions=count)
+    altering = admin.alter_topic_config("t", {"retention.ms": "1d"})
+    assert await calls_by_iteration(Partition.reconfigure, altering) == [ROUND_CALLS_MAX, 1]
+    altering = admin.alter_topic_config("t", {"retention.ms": "2d"})
+    assert not await calls_by_iteration(Partition.follow, altering)
+    steps = [ITEMS_AT_ONCE, count - ITEMS_AT_ONCE]
+    checking = served._partitions.reclaimer.enforce_retention()
+    assert await calls_by_iteration(Reclaimer._retain, checking) == steps
+    trimming = served.broker.logs.trim("t", dict.fromkeys(range(count), 0))
+    assert await calls_by_iteration(Partitions.find, trimming) == steps
+
+
+@in_memory
+async def test_paced_calls_begin_in_steps_and_end_with_their_caller(cluster):
+    running = set()
+
+    async def call(number):
+        running.add(number)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            running.remove(number)
+
+    clock = cluster.process.node.ports.clock
+    caller = asyncio.ensure_future(gather_paced(clock, map(call, range(10 * ITEMS_AT_ONCE))))
+    assert max(await growth(running.__len__, 4)) == ITEMS_AT_ONCE
+    caller.cancel()
+    await asyncio.wait([caller])
+    assert not running
