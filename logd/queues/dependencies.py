@@ -227,8 +227,10 @@ class Dependencies:
         news = []
         for offset in offsets:
             if family := self.families.pop(offset, None):
-                for address in list(family.children):
-                    self._remove(family, address)
+                children, pending = family.children.values(), Outcome.PENDING
+                for child in children:
+                    del self.slots[child.listing, child.place]
+                self.queues -= Counter(it.queue_id for it in children if it.outcome is pending)
                 for by_offset in (self.terms, self.doomed, self.starting):
                     by_offset.pop(offset, None)
             tie = self.ties.pop(offset, None)
