@@ -5,13 +5,9 @@ from __future__ import annotations
 import pytest
 from logd_client import Admin
 
-from bench import install
-from bench.servers.peers import start_kafka
 from tests.compat.kafka_clients import scenario
-from tests.compat.kafka_clients.programs import running
-from tests.support.needs import need_program
+from tests.compat.kafka_clients.programs import kafka_broker, running
 from tests.support.nodes import RealNode
-from tools.processes import Processes
 
 
 @pytest.fixture(scope="package")
@@ -34,18 +30,9 @@ def on_logd(node):
 
 @pytest.fixture(scope="package")
 def on_kafka(tmp_path_factory):
-    need_program("java")
-    install.ensure("kafka")
-    processes = Processes(tmp_path_factory.mktemp("kafka"))
-    try:
-        with pytest.MonkeyPatch.context() as patch:
-            # Takes precedence over the benchmark's options, which are for speed.
-            patch.setenv("_JAVA_OPTIONS", "-Xms64m -Xmx512m -XX:TieredStopAtLevel=1")
-            address = start_kafka(processes, "default", 1)
+    with kafka_broker(tmp_path_factory.mktemp("kafka")) as address:
         with running("confluent-classic", address) as client:
             # Kafka compacts only closed segments. With this, each append closes one.
             scenario.fill_compacted(client, **{"max.compaction.lag.ms": 1})
             client.eventually("read compacted 9", *scenario.COMPACTED)
         yield address
-    finally:
-        processes.kill()

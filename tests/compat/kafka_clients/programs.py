@@ -14,11 +14,15 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from bench import install
+from bench.servers.peers import start_kafka
 from tests.compat.kafka_clients.scenario import CODECS
 from tests.support.needs import need_program
 from tests.support.nodes import ROOT, environment
 from tests.support.quorum import PATIENCE_S
+from tools.processes import Processes
 
 HERE = Path(__file__).parent
 
@@ -63,6 +67,22 @@ def java(*arguments, pom=None):
     jars = jars_of(pom) if pom else install.kafka_libraries()
     options = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
     return ["java", *options, "-cp", f"{jars}/*", *arguments]
+
+
+@contextmanager
+def kafka_broker(folder):
+    """Runs one node of Kafka, and yields its address."""
+    need_program("java")
+    install.ensure("kafka")
+    processes = Processes(folder)
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            # Takes precedence over the benchmark's options, which are for speed.
+            patch.setenv("_JAVA_OPTIONS", "-Xms64m -Xmx512m -XX:TieredStopAtLevel=1")
+            address = start_kafka(processes, "default", 1)
+        yield address
+    finally:
+        processes.kill()
 
 
 #: The clients of CI, then those that `make proof` adds.

@@ -12,6 +12,7 @@ from logd_client import Admin, Consumer, Producer
 from tests.compat.kafka_clients import scenario
 from tests.compat.kafka_clients.programs import running
 from tests.compat.kafka_clients.python.commands import parse
+from tests.compat.kafka_clients.python.read_to_end import read_to_end
 from tests.support.nodes import environment
 from tests.support.quorum import PATIENCE_S, wait_for
 
@@ -88,18 +89,28 @@ def test_a_classic_member_shares_its_group_with_logds_consumer(node, name):
         client.eventually(f"committed {group} {topic}", 3, 3)
 
 
-def test_a_reader_reaches_the_end_behind_dropped_tombstones(node):
-    config = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
+@pytest.fixture(scope="module")
+def emptied(node):
+    """A topic whose last three offsets have no record: compaction drops those without a key."""
     with Admin(node.address) as admin, running("confluent-classic", node.kafka) as client:
-        admin.create_topic("emptied", partitions=1, config=config)
+        admin.create_topic("emptied", partitions=1)
         scenario.produce(client, "emptied", [0], range(2), "snappy plain")
-        with Producer(node.address, enable_idempotence=False) as producer:
-            producer.send_and_wait("emptied", None, key="k1")
+        with Producer(node.address) as producer:
+            for _ in range(3):
+                producer.send_and_wait("emptied", b"no key")
+        client.expect("alter emptied cleanup.policy compact", "ok")
 
         def is_dropped():
             admin.compact_topic("emptied", now=True, wait=True)
-            return client.ask("read emptied 2").split() == scenario.stored([0], [0])
+            return client.ask("read emptied 4").split() == scenario.stored([0], [0, 1])
 
-        wait_for("the tombstone is dropped", is_dropped)
-    with running("aiokafka", node.kafka) as client:
-        client.expect("read emptied 2", *scenario.stored([0], [0]))
+        wait_for("the last records are dropped", is_dropped)
+    return "emptied"
+
+
+@pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
+def test_readers_reach_the_end_behind_dropped_records(node, emptied, isolation):
+    assert list(read_to_end(node.kafka, isolation, 1, emptied))[2:] == ["emptied 5"]
+    for name in ("aiokafka", "kafka-python"):
+        with running(name, node.kafka, CLIENT_ISOLATION=isolation) as client:
+            client.expect("read emptied 4", *scenario.stored([0], [0, 1]))
