@@ -260,6 +260,13 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/compat/kafka_clients"),
     ),
     Proof(
+        "kafka-histories",
+        "seeded histories of writes, tombstones, transactions and idle periods give librdkafka, "
+        "Java and kafka-go the same last values and end positions on logd, after a restore, and on "
+        "Kafka 4.3.1, where kafka-go reads only the logs without empty batches",
+        tests("tests/compat/test_kafka_histories.py"),
+    ),
+    Proof(
         "schema-import",
         "Avro, Protobuf and JSON records that MirrorMaker has copied from Kafka 4.3.1 decode after "
         "`logd schema import`; the source registry is a second logd node",
