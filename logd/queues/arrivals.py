@@ -109,6 +109,30 @@ class Options:
     def may_have_duplicates(self) -> bool:
         return bool(self.ids or self.deduplications)
 
+    @property
+    def is_divisible(self) -> bool:
+        """Whether its jobs cost time one by one, and may arrive as if in several batches."""
+        columns = self.delays, self.ranks, self.ttls, self.keys, self.sizes, self.removals
+        is_whole = self.roles or self.placements or self.is_forwarded
+        return not is_whole and (self.may_have_duplicates or any(columns))
+
+    def part(self, start: int, size: int) -> Options:
+        """The options of up to `size` jobs of a divisible batch."""
+        some, terms = slice(start, start + size), self.deduplications or {}
+        indexes = range(self.size)[some]
+        return Options(
+            len(indexes),
+            delays=self.delays[some],
+            ranks=self.ranks[some],
+            ttls=self.ttls[some],
+            ids=self.ids[some],
+            keys=self.keys[some],
+            sizes=self.sizes[some],
+            dues=self.dues[some],
+            removals=self.removals[some],
+            deduplications={at - start: terms[at] for at in indexes if at in terms},
+        )
+
     def align_delays(self, calendar_ms: int) -> None:
         """End the delays at their `dues`, so that jobs which are due together keep their order.
 

@@ -262,10 +262,16 @@ class QueueCoordinator:
                 task = self._spawn(self._add_duplicates(partition, outcome, options), "duplicates")
                 task.add_done_callback(partial(_pass_on, reply))
 
+        def once_arrived(outcome: ProduceOutcome | LogdError) -> None:
+            if owner := self._drivers.running.get((partition.topic, partition.id.partition)):
+                owner.arriving.then(appended, outcome)
+            else:
+                appended(outcome)
+
         incoming[options] = None
         try:
             partition.submit(
-                records, leader_epoch, acks, appended, header, own=is_forwarded, options=options
+                records, leader_epoch, acks, once_arrived, header, own=is_forwarded, options=options
             )
         except LogdError:
             del incoming[options]

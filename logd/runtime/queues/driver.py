@@ -36,7 +36,9 @@ from logd.queues.state import State
 from logd.queues.steps import Turn
 from logd.queues.wide_set import WideSet
 from logd.runtime.machines.driver import LeaderContext, Leadership
+from logd.runtime.pacing import Pausing
 from logd.runtime.queues import loading
+from logd.runtime.queues.arriving import ARRIVING_AT_ONCE, Arriving
 from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.codec import encode_checkpoint, encode_turn
 from logd.runtime.queues.delivery import JobReader
@@ -151,6 +153,7 @@ class QueueDriver(Leadership[Dispatcher]):
         self.incoming: dict[Options, None] = {}
         #: Batches that are written while the queue catches up; None at other times.
         self._early: list[_Written] | None = None
+        self.arriving = Arriving(self._all_arrived)
         self._turn_batches: deque[bytes] = deque()
         self._since = _SinceCheckpoint(0)
         self._encoding: asyncio.Future[list[bytes]] | None = None
@@ -272,16 +275,49 @@ class QueueDriver(Leadership[Dispatcher]):
             self._since.log_bytes += len(batch) + 3 * _LOG_BYTES_PER_WORK
             if self._turn_batches and batch is self._turn_batches[0]:
                 self._turn_batches.popleft()
-                dispatcher.queue.pass_over(appended.next_offset)
+                self.arriving.then(dispatcher.queue.pass_over, appended.next_offset)
                 dispatcher.written(appended.base_offset)
                 return
+            if options and options.size > ARRIVING_AT_ONCE and options.is_divisible:
+                self.arriving.add(self._arrive_in_parts(dispatcher, appended.base_offset, options))
+            else:
+                self.arriving.then(self._take, dispatcher, batch, appended, options)
+
+    def _take(
+        self, dispatcher: Dispatcher, batch: Buffer, appended: Appended, options: Options | None
+    ) -> None:
+        if self._machine is not dispatcher:
+            return
+        try:
+            self._arrive(dispatcher.queue, batch, appended, options)
+        except Exception as error:
+            self.on_failure(error)
+        if dispatcher.queue.sessions.with_capacity:
+            self.reader.keep(batch, appended.base_offset)
+        dispatcher.arrived()
+
+    def _arrive_in_parts(
+        self, dispatcher: Dispatcher, first: int, options: Options
+    ) -> Pausing[None]:
+        """Turns go on meanwhile. A queue that is loaded anew finds the rest in the log."""
+        for start in range(0, options.size, ARRIVING_AT_ONCE):
+            if self._machine is not dispatcher:
+                break
             try:
-                self._arrive(dispatcher.queue, batch, appended, options)
+                self._add_jobs(
+                    dispatcher.queue, first + start, options.part(start, ARRIVING_AT_ONCE)
+                )
             except Exception as error:
                 self.on_failure(error)
-            if dispatcher.queue.sessions.with_capacity:
-                self.reader.keep(batch, appended.base_offset)
+                break
             dispatcher.arrived()
+            yield
+        self.incoming.pop(options, None)
+
+    def _all_arrived(self) -> None:
+        """Make the checkpoint that has waited for this, before the next batch comes."""
+        if self._machine is not None:
+            self._tick(self._machine, self._context.clock.monotonic_ms())
 
     def _arrive(
         self, queue: Queue, batch: Buffer, appended: Appended, options: Options | None
@@ -291,15 +327,18 @@ class QueueDriver(Leadership[Dispatcher]):
         elif read_header(batch).is_control:
             queue.pass_over(appended.next_offset)
             return
+        options = options or stored_options(batch, self.config, self._flow_context)
+        self._add_jobs(queue, appended.base_offset, options)
+
+    def _add_jobs(self, queue: Queue, first: int, options: Options) -> None:
         if self.partition.config.queue is not queue.config:
             queue.configure(self.config, self._context.clock.monotonic_ms())
-        options = options or stored_options(batch, queue.config, self._flow_context)
         if options.roles and self._follow_calendar(queue) and self._machine is not None:
             self._machine.wake()
         wall_ms = self.clock.wall_ms()
         if options.dues:
             options.align_delays(wall_ms + self.clock.calendar_offset_ms())
-        queue.arrive(appended.base_offset, options, wall_ms)
+        queue.arrive(first, options, wall_ms)
 
     def _on_unloaded(self) -> None:
         self._turn_batches.clear()
@@ -404,7 +443,7 @@ class QueueDriver(Leadership[Dispatcher]):
             due_ms = machine.purged_ms + _AFTER_PURGE_MS
         is_due = due_ms is not None and due_ms <= now_ms
         self._set_alarm(None if is_due else due_ms)
-        if is_due and self.write_error() is None:
+        if is_due and not self.arriving and self.write_error() is None:
             try:
                 self._checkpoint(machine, now_ms)
             except Exception as error:

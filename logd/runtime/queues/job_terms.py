@@ -96,6 +96,8 @@ def _deduplication_of(fields: Fields) -> DeduplicationTerms:
 
 def check_claims(known: Deduplication, options: Options, most: int = CLAIMS_MAX) -> None:
     """Raise OverloadedError if the partition has no room for the batch's deduplication ids."""
+    if len(known.claims) + options.size <= most:
+        return
     ids = {terms.id for terms in (options.deduplications or {}).values()}
     new = sum(each not in known.claims for each in ids)
     if new and len(known.claims) + new > most:

@@ -1,18 +1,22 @@
 """Work on many partitions, batches or jobs at once is spread over iterations of the loop."""
 
 import asyncio
+import contextlib
 import sys
 
 import pytest
-from logd_wire.errors import InvalidRecordError
+from logd_wire.errors import InvalidRecordError, LogdError, OutcomeUnknownError
 
 from logd.node.writer import BATCHES_AT_ONCE, Batch
+from logd.queues.queue import Queue
 from logd.runtime.pacing import ITEMS_AT_ONCE, gather_paced
+from logd.runtime.queues.arriving import ARRIVING_AT_ONCE, Arriving
 from logd.runtime.records.disk_queue import ROUND_CALLS_MAX
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.replicas.reclaimer import Reclaimer
 from tests.integration.jobs.scenes import in_memory
+from tests.integration.node.test_queue_load import drivers_of
 from tests.integration.node.test_queue_steps import growth
 from tests.integration.node.test_writer import writer_of
 from tests.support.flows import Queues, batch_of, flow, node, record
@@ -47,6 +51,53 @@ async def test_a_large_flow_raises_the_level_and_keeps_its_place(cluster):
     found = dict([await results.get() for _ in range(3)])
     assert isinstance(found[0], InvalidRecordError) and "lacks the child" in str(found[0])
     assert found[1].base_offset + len(records) <= found[2].base_offset
+
+
+def many_jobs():
+    """The last two repeat the id of the first job, and the deduplication id of the second."""
+    jobs = [record(id=str(n)) for n in range(ARRIVING_AT_ONCE)]
+    jobs[1] = record(id="1", dedup="d")
+    return [*jobs, record(id="late", delay=10**6), record(id="0"), record(dedup="d")]
+
+
+@in_memory
+async def test_a_large_batch_arrives_in_parts_before_what_follows_it(cluster):
+    queues = await Queues(cluster).create("q")
+    adding = asyncio.gather(queues.add("q", *many_jobs()), queues.add("q", record(id="late")))
+    assert (await calls_by_iteration(Queue.arrive, adding))[:2] == [1, 1]
+    large, small = adding.result()
+    first, end = large.base_offset, large.base_offset + ARRIVING_AT_ONCE
+    assert large.deduplicated == {end + 1: first, end + 2: first + 1}
+    assert small.deduplicated == {small.base_offset: end}
+
+
+async def test_answers_wait_for_the_last_part():
+    done, is_empty = [], asyncio.Event()
+    line = Arriving(is_empty.set)
+    line.then(done.append, "at once")
+    line.add(done.append(part) for part in "ab")
+    line.then(done.append, "answer")
+    assert done == ["at once"]
+    await is_empty.wait()
+    assert done == ["at once", "a", "b", "answer"]
+
+
+@in_memory
+async def test_a_queue_that_is_loaded_anew_between_two_parts_has_each_job_once(cluster):
+    queues = await Queues(cluster).create("q")
+    (driver,) = drivers_of(cluster.process)
+    dispatcher = driver.machine
+
+    def fail():
+        dispatcher.turn(everything=True)
+        driver.on_failure(LogdError("a turn is refused"))
+
+    dispatcher.arrived = fail
+    with contextlib.suppress(OutcomeUnknownError):
+        await queues.add("q", *many_jobs())
+    assert await queues.state("q/late") == "delayed"
+    assert dispatcher.queue.state.totals.added == ARRIVING_AT_ONCE
+    assert (await queues.call("counts", "q")).waiting == ARRIVING_AT_ONCE
 
 
 async def calls_by_iteration(function, work):
