@@ -95,9 +95,11 @@ class Channel:
     def subscriptions(self) -> int:
         return self._consuming.subscriptions
 
-    async def finish(self) -> None:
-        """The connection ends."""
+    def halt(self) -> None:
         self._consuming.halt()
+
+    async def finish(self) -> None:
+        """The connection ends, and has called `halt`."""
         while self._worker is not None:
             await self._worker
         await self._complete("", self._release())

@@ -61,22 +61,29 @@ class AmqpConnection:
     def software(self) -> str:
         return self._session.negotiated.software if self._session else ""
 
+    async def _finish_channels(self) -> None:
+        pacer, channels, finishing = Pacer(self._edge.clock), list(self.channels.values()), []
+        # All halt first, or what one channel returns would be leased to the next.
+        for channel in channels:
+            channel.halt()
+            await pacer.count(channel.subscriptions)
+        for channel in channels:
+            finishing.append(asyncio.ensure_future(channel.finish()))
+            await pacer.count(1 + channel.subscriptions)
+        await asyncio.gather(*finishing)
+
     async def run(self, origin: Origin) -> None:
         self.is_running = True
         control = asyncio.create_task(self.share.run(self._control, origin))
         try:
             await self._ending.wait()
             control.cancel()
-            clock = self._edge.clock
-            pacer, finishing = Pacer(clock), []
-            for channel in list(self.channels.values()):
-                finishing.append(asyncio.ensure_future(channel.finish()))
-                await pacer.count(1 + channel.subscriptions)
-            await asyncio.gather(*finishing)
+            await self._finish_channels()
             self.regulate()
             if self._session:
                 await self._session.messages.close()
             self._send_last_frame()
+            clock = self._edge.clock
             timeout_ms = STOP_TIMEOUT_MS if self._is_stopping else CLOSE_TIMEOUT_MS
             await wait_until(self.wire.gone, clock.monotonic_ms() + timeout_ms, clock)
         finally:
