@@ -15,7 +15,7 @@ _YOUNG_COLLECTIONS_MAX: Final = 3
 _MIDDLE_COLLECTIONS_MAX: Final = 220
 _INTERVAL_S: Final = 60.0
 #: A full collection stops the node, for a time that grows with the objects made since its start.
-_NEW_BLOCKS_MAX: Final = 500_000
+_NEW_BLOCKS_MAX: Final = 350_000
 
 
 def spare_the_collector() -> None:
