@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from bench import cleaner, connections, group_node, growth, quorum, storage
+from bench import cleaner, connections, group_node, growth, members, quorum, storage
 from bench.runner import Figures
 from bench.runs import RunError
 from logd.storage import RealFiles
@@ -107,6 +107,7 @@ RUNS: Final[dict[str, Run]] = {
     "recovery": _recovery,
     "compaction": _compaction,
     "groups": partial(group_node.run, group_node.arguments_of([])),
+    **{f"member-{kind}": partial(members.cost, kind) for kind in members.KINDS},
     "coordinator": _coordinator,
     "metadata": quorum.run,
     **{f"simulation-{count}": partial(_simulation, count) for count in (3_000, 30_000)},

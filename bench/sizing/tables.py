@@ -17,6 +17,8 @@ _CASES = {
     "recovery": "recovery scan",
     "compaction": "compaction",
     "groups": "1 000 groups with 5 000 members",
+    "member-logd": "an idle `aio.Consumer`, among 200",
+    "member-kafka": "an idle member of confluent-kafka, among 200",
     "coordinator": "coordinator killed, 100 000 commits in its log",
     "metadata": "metadata on three nodes",
 }

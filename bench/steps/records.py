@@ -25,7 +25,7 @@ def batch_of(headers: Iterable[Headers] = ([],), value: bytes = b"1", **producer
     """With a record for each list of headers."""
     builder, now_ms = BatchBuilder(Compression.NONE, 64 << 20), int(time.time() * 1000)
     for number, each in enumerate(headers):
-        builder.append(now_ms, b"%d" % number, value, each)
+        builder.append(now_ms, b"%d" % number, value, tuple(each))
     return bytes(builder.build(**producer))
 
 

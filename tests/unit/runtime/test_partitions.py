@@ -43,11 +43,13 @@ def partitions(**defaults: str) -> Looking:
     rest: Any = None
     return Looking(
         config=SimpleNamespace(  # type: ignore[arg-type]
-            topic_defaults=defaults, node=SimpleNamespace(id=NodeId(1))
+            topic_defaults=defaults,
+            node=SimpleNamespace(id=NodeId(1)),
+            log=SimpleNamespace(producer_ids_cached=1),
         ),
         directory=files,  # type: ignore[arg-type]
         ledger=rest,
-        driver=rest,
+        driver=SimpleNamespace(producers=SimpleNamespace()),
         disk=rest,
         clock=rest,
         steady=rest,
@@ -116,6 +118,7 @@ class Following:
 
     def follow(self, state: PartitionImage, nodes: Any, min_isr: int | None) -> None:
         self.state = state
+        self.min_isr = min_isr or self.min_isr
         self.told.append(min_isr)
 
 

@@ -1,0 +1,115 @@
+"""What an idle member of a group costs a node: `python -m bench.members [--members N]`.
+
+The members are real clients with their default settings, in groups of five on a topic of ten empty
+partitions. One node coordinates and leads, so the cost includes heartbeats, fetches and pings.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import tempfile
+import time
+from collections.abc import Awaitable, Callable, Sized
+from contextlib import AsyncExitStack
+from importlib import import_module
+from pathlib import Path
+from typing import Final
+
+from logd_client import aio
+
+from bench.runner import Figures, at_least
+from bench.runs import RunError
+from bench.sheet import rounded, table
+from logd.platform.resources import allow_open_files
+from tests.support.nodes import RealNode
+from tests.support.quorum import cpu_seconds
+
+_TOPIC: Final = "idle"
+_GROUP_SIZE, _PARTITIONS_EACH = 5, 2
+_COUNT, _SECONDS = 200, 15.0
+_PATIENCE_S: Final = 120
+
+#: Polls once, and returns the member's partitions.
+Poll = Callable[[], Awaitable[Sized]]
+
+
+async def _logd(node: RealNode, group: str, held: AsyncExitStack) -> Poll:
+    consumer = aio.Consumer(
+        _TOPIC, bootstrap_servers=node.address, group_id=group, auto_offset_reset="latest"
+    )
+    await held.enter_async_context(consumer)
+
+    async def poll() -> Sized:
+        await consumer.getmany(timeout=0)
+        return await consumer.assignment()
+
+    return poll
+
+
+async def _kafka(node: RealNode, group: str, held: AsyncExitStack) -> Poll:
+    settings = {"bootstrap.servers": node.kafka, "group.id": group}
+    consumer = import_module("confluent_kafka").Consumer(settings)
+    held.callback(consumer.close)
+    consumer.subscribe([_TOPIC])
+
+    async def poll() -> Sized:
+        consumer.poll(0)
+        return list(consumer.assignment())
+
+    return poll
+
+
+KINDS: Final = {"logd": _logd, "kafka": _kafka}
+
+
+async def _cores(node: RealNode, seconds: float) -> float:
+    await asyncio.sleep(seconds / 3)
+    before, began = cpu_seconds(node), time.monotonic()
+    await asyncio.sleep(seconds)
+    return (cpu_seconds(node) - before) / (time.monotonic() - began)
+
+
+async def _settle(polls: list[Poll]) -> None:
+    deadline = time.monotonic() + _PATIENCE_S
+    while {len(await poll()) for poll in polls} != {_PARTITIONS_EACH}:
+        if time.monotonic() > deadline:
+            raise RunError(f"the members have not settled after {_PATIENCE_S} s")
+        await asyncio.sleep(0.2)
+
+
+async def _measure(node: RealNode, kind: str, groups: int, seconds: float) -> Figures:
+    async with aio.Admin(node.address) as admin, AsyncExitStack() as held:
+        await admin.create_topic(_TOPIC, partitions=_GROUP_SIZE * _PARTITIONS_EACH)
+        cores = []
+        # The first group also pays for the coordinators.
+        for numbers in ([0], list(range(1, groups + 1))):
+            await _settle([await KINDS[kind](node, f"g{n}", held) for n in numbers * _GROUP_SIZE])
+            cores.append(await _cores(node, seconds))
+    if (each := (cores[1] - cores[0]) / (groups * _GROUP_SIZE)) <= 0:
+        raise RunError("the cost is below the noise; take more members or more seconds")
+    return {"CPU, µs a second": 1e6 * each, "members in half a core": 0.5 / each}
+
+
+def cost(kind: str, folder: Path, count: int = _COUNT, seconds: float = _SECONDS) -> Figures:
+    """Of one member among `count`, on a new node."""
+    allow_open_files()
+    with RealNode(folder / "data").with_kafka() as node:
+        return asyncio.run(_measure(node, kind, count // _GROUP_SIZE, seconds))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m bench.members", description=__doc__)
+    parser.add_argument("--members", type=at_least(_GROUP_SIZE), default=_COUNT)
+    parser.add_argument("--seconds", type=at_least(1, float), default=_SECONDS)
+    parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
+    options, rows = parser.parse_args(), []
+    for kind in options.only:
+        with tempfile.TemporaryDirectory(prefix="logd-members-") as folder:
+            figures = cost(kind, Path(folder), options.members, options.seconds)
+        rows.append([kind, *map(rounded, figures.values())])
+    print(table(["Client", *figures], rows))
+
+
+if __name__ == "__main__":
+    main()
