@@ -181,6 +181,13 @@ PROOFS: tuple[Proof, ...] = (
         "24 readers share answers through trims, truncations and revoked rights: each gets exactly "
         "the committed bytes that it may read",
     ),
+    *of_seeds(
+        "year",
+        "tests.sim.year.run",
+        "a year with default retention, idle weeks, machines that are off and wrong clocks: "
+        "nothing ends early, what is due ends, and files and memory stay level",
+        parts=2,
+    ),
     Proof(
         "rights",
         "an operator changes rights during crashes and cuts, 200 seeds: nodes decide alike, and a "

@@ -381,6 +381,31 @@ BUGS = (
         tests("sim/journal/test_journal_crashes.py", "a_truncation"),
         "AssertionError: removed and back",
     ),
+    # A year
+    Bug(
+        "a-node-that-was-off-keeps-its-own-time",
+        "logd/storage/clock_guard.py",
+        "theirs._replace(steady_ms=steady_ms, trusted_since_ms=since_ms)",
+        "own._replace(apart_ms=theirs.steady_ms - own.steady_ms)",
+        simulation("year.run", "1:6", "node_off"),
+        "AssertionError: early:",
+    ),
+    Bug(
+        "a-segment-is-not-rolled-by-age",
+        "logd/storage/writing.py",
+        "now_ms - segment.first_append_ms >= config.roll_ms",
+        "False",
+        simulation("year.run", "0", "move_leaders"),
+        "AssertionError: overdue:",
+    ),
+    Bug(
+        "deleted-segments-stay-in-memory",
+        "logd/storage/handles.py",
+        "self._indexes.pop(segment, None)",
+        "None",
+        simulation("year.run", "0", "move_leaders"),
+        "AssertionError: grows:",
+    ),
     # The soak, on real nodes
     Bug(
         "retention-takes-new-records",

@@ -35,6 +35,7 @@ ROOT = Path(__file__).parents[2]
         in_proof("tests.sim.queues.run", "100:130"),
         in_proof("tests.sim.queues.run_nodes", "100:103"),
         in_proof("tests.sim.queues.run_flows", "100:102"),
+        in_proof("tests.sim.year.run", "100:102"),
     ],
 )
 def test_a_seed_has_one_trace(module: str, seeds: str) -> None:

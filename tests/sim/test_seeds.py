@@ -25,6 +25,7 @@ from tests.sim.replicas import run as replicas
 from tests.sim.seeds import FEW_FROM
 from tests.sim.sick import run as sick
 from tests.sim.transactions import run as transactions
+from tests.sim.year import run as year
 from tests.support.samples import in_proof
 
 #: The seeds of a simulation must reach every state together.
@@ -42,6 +43,7 @@ SEEDS = {
     "replicas": (replicas.COMMAND, range(FEW_FROM, FEW_FROM + 62)),
     "sick": (sick.COMMAND, range(45)),
     "transactions": (transactions.COMMAND, range(FEW_FROM, FEW_FROM + 100)),
+    "year": (year.COMMAND, range(8)),
 }
 #: Those of replicas are 300 with the ones above, a few of them long; the others have few kinds of
 #: faults each, which reach no state that is not reached above, but many others.
@@ -76,6 +78,7 @@ SAMPLE = {
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
     "sick": range(9),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
+    "year": range(2),
 }
 
 
