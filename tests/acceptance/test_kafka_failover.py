@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import statistics
 import time
 from collections import defaultdict
@@ -73,15 +72,6 @@ def whole_log(cluster):
         consumer.seek_to_beginning()
         records = islice(consumer, sum(consumer.end_offsets(places).values()))
         return sorted((record.partition, record.offset, record.value) for record in records)
-
-
-@pytest.fixture
-def leaked_sockets(caplog):
-    """kafka-python leaves the sockets of refused connections to the garbage collector, and its log
-    records would keep them until a later test."""
-    caplog.set_level("CRITICAL", "kafka")
-    yield
-    gc.collect()
 
 
 @pytest.mark.usefixtures("leaked_sockets")
