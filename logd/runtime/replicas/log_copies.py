@@ -24,6 +24,7 @@ from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import appended_then
 from logd.runtime.signal import take_wake
+from logd.runtime.steady_clock import SteadyClock
 from logd.storage import Appended
 
 #: How long a write waits for the replicas, before its caller is told to ask again.
@@ -46,10 +47,11 @@ class LogPart(NamedTuple):
 class LogCopies:
     """Works on partitions that this node leads."""
 
-    def __init__(self, driver: DiskDriver, disk: Disk, clock: Clock) -> None:
+    def __init__(self, driver: DiskDriver, disk: Disk, clock: Clock, steady: SteadyClock) -> None:
         self._driver = driver
         self._disk = disk
         self._clock = clock
+        self._steady = steady
 
     async def read(self, partition: Partition, offset: int, bytes_max: int) -> LogPart:
         """Committed batches from the one that holds `offset`; none if the log lacks that."""
@@ -95,7 +97,7 @@ class LogCopies:
         return await self._committed(partition, epoch)
 
     def _append(self, partition: Partition, batches: bytes) -> asyncio.Future[int]:
-        now_ms = self._clock.wall_ms()
+        now_ms = self._steady.wall_ms()
 
         def announce(written: asyncio.Future[int]) -> None:
             if written.cancelled():

@@ -105,7 +105,7 @@ class Partitions:
         self._spawn = spawn
         self._traffic = traffic
         self.needs = QueueNeeds(find_needed, driver, disk)
-        self.copies = LogCopies(driver, disk, clock)
+        self.copies = LogCopies(driver, disk, clock, steady)
         self._partitions: dict[TopicPartitionId, Partition] = {}
         self.get: Callable[[TopicPartitionId], Partition | None] = self._partitions.get
         self.reclaimer = Reclaimer(
