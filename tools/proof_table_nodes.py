@@ -116,6 +116,12 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_upgrade.py",
     ),
     of_nodes(
+        "upgrade-kills",
+        "three nodes of 0.3.0 killed and upgraded, taken back and upgraded under load, with "
+        "recovery points and compaction: nothing is lost or doubled",
+        "test_upgrade_kills.py",
+    ),
+    of_nodes(
         "securing",
         "three open nodes secured under load: no send fails, nothing is lost; the slowest send of "
         "each step beside that of plain rolling restarts",

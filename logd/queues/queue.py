@@ -14,11 +14,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
-from itertools import chain, islice, takewhile
+from itertools import chain, islice
 from typing import Final, TypeVar
 
 from logd.model.clocks import CONFIRM_MS
-from logd.model.queue_config import Keep, QueueConfig
+from logd.model.queue_config import QueueConfig
 from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
     LEASES_MAX,
@@ -36,7 +36,7 @@ from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
 from logd.queues.decisions import cancellations
 from logd.queues.deduplication import IDS_PER_STEP
-from logd.queues.ended import Ended
+from logd.queues.kept import kept_jobs, reported
 from logd.queues.key_rate import KeyRateLimiter
 from logd.queues.key_search import KeySearch
 from logd.queues.lengths import overflow, without_room
@@ -376,31 +376,15 @@ class Queue(Changes):
 
     def _drop_surplus(self, wall_ms: int) -> None:
         self._has_surplus = False
-        for which, ended, keep in self._kept():
+        for which, ended, keep in kept_jobs(self.state, self.config):
             sure_ms = wall_ms
             if self.doubted and ended.oldest_ms is not None:
                 sure_ms = self._sure_ms(ended.oldest_ms + keep.age_ms, wall_ms)
             surplus = ended.surplus(keep, sure_ms, BULK_MAX)
             if surplus and self.state.forwards:
-                surplus = self._reported(ended, min(surplus, BULK_MAX + 1))
+                surplus = reported(self.state, ended, min(surplus, BULK_MAX + 1))
             if surplus:
                 self._has_surplus |= self.drop(which, surplus) < surplus
-
-    def _reported(self, ended: Ended, at_most: int) -> int:
-        """How many of the oldest jobs precede the first child whose report has not moved."""
-        has_report = self.state.forwards.has_report
-        free = takewhile(lambda offset: not has_report(offset), ended.oldest_first())
-        return len(list(islice(free, at_most)))
-
-    def _kept(self) -> list[tuple[JobState, Ended, Keep]]:
-        """The ended jobs whose oldest may be dropped."""
-        state, config = self.state, self.config
-        if state.frozen:
-            return []
-        kept = [(JobState.DONE, state.done, config.keep_done)]
-        if state.failed and not state.pending_dead_letters:
-            kept.append((JobState.FAILED, state.failed, config.keep_failed))
-        return [each for each in kept if self._reported(each[1], 1)] if state.forwards else kept
 
     def owes(self, wall_ms: int) -> bool:
         """Whether something is to be moved, or a schedule's tick has come."""
@@ -449,7 +433,7 @@ class Queue(Changes):
             wall.append(state.schedules.due_ms)
         if state.expiries.chunks:
             wall.append(self._next_expiry_ms() or None)
-        for _, ended, keep in self._kept():
+        for _, ended, keep in kept_jobs(self.state, self.config):
             if keep.age_ms >= 0 and (oldest_ms := ended.oldest_ms) is not None:
                 wall.append(oldest_ms + keep.age_ms)
         if doubted := self.doubted:
