@@ -178,10 +178,12 @@ def encode_group_record(record: GroupRecord) -> EncodedRecord:
     if isinstance(record, Forgotten):
         return EncodedRecord(_encode_key(record.key), None)
     if isinstance(record, OffsetCommitted):
-        key = _offset_key(_OFFSET, record)
+        key, value = _offset_key(_OFFSET, record), pb.GroupLogRecord()
+        value.version = _VERSIONS["offset"]
+        _fill_offset(value.offset, record)
     else:
-        key = _encode_key(key_of(record))
-    return EncodedRecord(key, _value_of(record).SerializeToString(deterministic=True))
+        key, value = _encode_key(key_of(record)), _value_of(record)
+    return EncodedRecord(key, value.SerializeToString(deterministic=True))
 
 
 def _value_of(
@@ -190,14 +192,11 @@ def _value_of(
     | TargetEpoch
     | TargetMember
     | CurrentMember
-    | OffsetCommitted
     | OffsetPending
     | ClassicKept,
 ) -> pb.GroupLogRecord:
     message = pb.GroupLogRecord()
     match record:
-        case OffsetCommitted():
-            _fill_offset(message.offset, record)
         case OffsetPending():
             _fill_offset(message.pending, record.offset)
         case GroupEpoch():
