@@ -13,6 +13,7 @@ _NOISE = {"entries": 12, "files": 3, "bytes": 1_000}
 #: What has a bound that this year does not reach.
 _BOUNDED = {
     "entries of HandleBudget._open": "the limit of open files",
+    "entries of LogBounds._measured": "_REMEMBERED_MAX",
     "entries of Losses._passed": "an hour of the monotonic clock",
     "entries of Losses._seen": "an hour of the monotonic clock",
     "entries of SnapshotFiles.offsets": "a few for each log, whose files are counted",
