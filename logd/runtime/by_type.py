@@ -67,6 +67,8 @@ class Schema:
     checks: Mapping[object, Check]
     #: By class and field name: converters that replace the derived ones.
     by_hand: Mapping[tuple[type, str], Converter]
+    #: Classes whose values come in long lists, and mostly differ only in their first field.
+    numbered: tuple[type, ...] = ()
 
     def converter(self, kind: type) -> Converter:
         """Return the converter of a value that fills a whole message."""
@@ -119,6 +121,8 @@ class Schema:
     def _repeated(self, name: str, kind: Any) -> Converter:
         # Slicing a repeated field is faster than iterating over it.
         field = attrgetter(name)
+        if kind in self.numbered:
+            return self._numbered(field, kind)
         if _is_value(kind):
             write, read, *_ = self.converter(kind)
 
@@ -140,6 +144,39 @@ class Schema:
                 extend, lambda message: tuple(map(checked, field(message)[:])), extends=True
             )
         return Converter(extend, lambda message: tuple(field(message)[:]), extends=True)
+
+    def _numbered(self, field: Callable[[Any], Any], kind: type) -> Converter:
+        """Convert only the first of the values that are alike, and copy it for the others."""
+        write, read, *_ = self.converter(kind)
+        first, *others = signature(kind).parameters
+        rest_of = attrgetter(*others)
+        number_of = self._field(first, get_type_hints(kind)[first], None).read
+
+        def write_all(parent: object, values: Iterable[object]) -> None:
+            add, known = field(parent).add, dict[object, object]()
+            for value in values:
+                message = add()
+                if (alike := known.setdefault(rest_of(value), message)) is message:
+                    write(message, value)
+                else:
+                    message.CopyFrom(alike)
+                    setattr(message, first, getattr(value, first))
+
+        def read_all(parent: object) -> tuple[object, ...]:
+            values, known = [], dict[bytes, tuple[object, ...]]()
+            for message in field(parent):
+                number = number_of(message)
+                setattr(message, first, 0)
+                key = message.SerializeToString()
+                setattr(message, first, number)
+                if key in known:
+                    values.append(kind(number, *known[key]))
+                else:
+                    values.append(read(message))
+                    known[key] = rest_of(values[-1])
+            return tuple(values)
+
+        return Converter(write_all, read_all, extends=True)
 
     def _check(self, name: str, kind: object) -> Check | None:
         if isinstance(kind, type) and issubclass(kind, StrEnum):

@@ -117,6 +117,7 @@ _SCHEMA: Final = Schema(
         (LogEnd, "end_offset"): scalar("end_offset"),
         **SCHEMA_BYTES,
     },
+    numbered=(PartitionImage,),
 )
 _COMMANDS: Final = OneOf[Command[Reply]](_SCHEMA, snake_case_names(get_args(AnyCommand)))
 #: The replies that are messages. The cluster's id and its level are scalars.

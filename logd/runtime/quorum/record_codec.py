@@ -75,6 +75,7 @@ _SCHEMA: Final = Schema(
         (SchemaIdRetired, "fingerprint"): scalar("fingerprint"),
         **SCHEMA_BYTES,
     },
+    numbered=(PartitionImage,),
 )
 #: The message of `LevelRaised` is empty: the level is the record's version.
 _RECORDS: Final = OneOf[MetadataRecord](

@@ -9,6 +9,7 @@ from dataclasses import replace
 from logd.metadata import ChangePartition, ElectLeaders, topic_changes
 from logd.metadata.placement import place_partitions
 from logd.metadata.records import PartitionChanged
+from logd.rpc.peers.commands import decode_reply, encode_reply
 from tests.unit.metadata.samples import create, machine_with_nodes, members, run
 from tests.unit.metadata.test_placement import in_racks
 
@@ -69,6 +70,17 @@ def test_an_election_passes_over_a_settled_partition_in_a_few_lines():
     machine, _ = with_topic(1_000)
     run(machine, ElectLeaders())
     assert lines_of(lambda: run(machine, ElectLeaders())) < 7 * 1_000
+
+
+def test_partitions_that_are_alike_are_converted_once():
+    def round_trip(topic):
+        assert decode_reply(encode_reply(topic)).partitions[-1] == topic.partitions[-1]
+
+    machine, topic = with_topic(1_000)
+    shrink(machine, topic, 500)
+    topic = machine.image.topic(topic.topic_id)
+    assert decode_reply(encode_reply(topic)) == topic
+    assert lines_of(lambda: round_trip(topic)) < 50 * 1_000
 
 
 def test_placing_a_partition_costs_the_same_among_many_nodes():
