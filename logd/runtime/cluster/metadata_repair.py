@@ -22,7 +22,7 @@ from logd.runtime.peers import Identified
 from logd.runtime.ports import Ports
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
 from logd.runtime.quorum.hard_state import HARD_STATE, corrected_hard_state, encode_hard_state
-from logd.runtime.quorum.raft_damage import damage_in, stored_bytes
+from logd.runtime.quorum.raft_damage import damage_in, looks_whole, stored_bytes
 from logd.runtime.quorum.raft_store import LEDGER, LOG_KEY, SET_ASIDE, start_over
 from logd.runtime.quorum.salvage import salvage
 from logd.runtime.quorum.snapshots import SnapshotFolder
@@ -48,6 +48,9 @@ async def scrub_metadata(
         await ports.clock.sleep_ms(config.interval_ms + 1000 * size // config.bytes_per_second)
         try:
             size = await disk.write(partial(stored_bytes, ports.files))
+            # Elections and changes wait for the writer, so it only confirms a suspicion.
+            if await disk.read(partial(looks_whole, ports.files)):
+                continue
             damage = await disk.write(partial(damage_in, ports.files))
         except OSError as error:
             _logger.warning("the metadata is not scrubbed in this pass: %s", error)

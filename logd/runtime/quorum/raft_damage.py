@@ -26,6 +26,14 @@ def damage_in(files: Files) -> list[str]:
     return [*_of_whole_files(files), *_of_log(files)]
 
 
+def looks_whole(files: Files) -> bool:
+    """As `damage_in`, beside the writer. A file that changes meanwhile may fail it in any way."""
+    try:
+        return not damage_in(files)
+    except Exception:
+        return False
+
+
 def stored_bytes(files: Files) -> int:
     """About how much `damage_in` reads."""
     snapshots = sum(files.size(path) for _, path in stored_snapshots(files))
