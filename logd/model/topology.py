@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import field
+from itertools import chain
 from typing import Final, NamedTuple, NewType
 
 from logd_wire.deferred import dataclass
@@ -204,8 +205,7 @@ class Topology:
         return policy.definition[ALTERNATE] or DEFAULT_EXCHANGE
 
     def bindings_from(self, source: str) -> Iterator[Binding]:
-        for bindings in self.outgoing.get(source, {}).values():
-            yield from bindings
+        return chain.from_iterable(self.outgoing.get(source, {}).values())
 
     def has(self, binding: Binding) -> bool:
         return binding in self.incoming.get((binding.destination, binding.to_exchange), ())

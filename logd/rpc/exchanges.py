@@ -22,7 +22,6 @@ from logd.rpc.edge import Edge
 from logd.runtime.pacing import Pacer
 
 PAGE_BYTES: Final = 256 * KIB
-PAGE_BINDINGS_MAX: Final = 5_000
 ROUTE_ENTRIES_MAX: Final = 1_000
 PAGE_QUEUES_MAX: Final = 500
 
@@ -74,7 +73,7 @@ class ExchangeHandlers:
             exchange=self._summary(exchange, len(bindings))
         )
         size = 0
-        for binding in bindings[request.skip : request.skip + PAGE_BINDINGS_MAX]:
+        async for binding in Pacer(self._clock).each(bindings[request.skip :]):
             response.bindings.append(described := _binding(binding))
             size += described.ByteSize()
             if size >= PAGE_BYTES:

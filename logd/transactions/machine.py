@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
@@ -297,10 +297,15 @@ class Transactions:
         """How many transactions are ongoing or not marked everywhere."""
         return len(self._deadlines) + len(self._owed)
 
-    def entries(self, *, only_open: bool) -> list[tuple[str, TransactionEntry]]:
-        """All ids, or those whose transaction is ongoing or not marked everywhere."""
-        names = self._deadlines | self._owed if only_open else self._entries
-        return [(name, self.entry(name)) for name in names]
+    def entries(self, *, only_open: bool) -> Iterator[tuple[str, TransactionEntry]]:
+        """All ids, or those whose transaction is ongoing or not marked everywhere.
+
+        They are sorted, and as of this call.
+        """
+        found = {} if only_open else self._entries.copy()
+        for name in self._deadlines | self._owed if only_open else self._marked:
+            found[name] = self.entry(name)
+        return ((name, found[name]) for name in sorted(found))
 
     def abort(self, name: str, wall_ms: int) -> Decision[Record, bool]:
         """Abort the ongoing transaction as its timeout would; replies whether there was one."""

@@ -46,6 +46,8 @@ _TURN_WORK: Final = 20
 _UNWRITTEN_MAX: Final = 32
 #: A purge waits for a commit after so many steps.
 _DROPS_PER_COMMIT: Final = 8
+#: The streams of a closed queue that end in one step of the loop.
+ENDED_AT_ONCE: Final = 128
 
 _Callers = list[asyncio.Future[LogdError | None]]
 
@@ -301,8 +303,10 @@ class Dispatcher:
         """Fail all links and callers with this error, and take no more turns."""
         self.closed, self._due_ms = error, math.inf
         self._set_timer(0)
-        for link in list(self._links.values()):
-            link.fail(error)
+        links = list(self._links.values())
+        for link in links:
+            link.fail(error, notifies=False)
+        self._notify(links)
         while self._uncommitted:
             _answer(self._uncommitted.popleft()[2], error)
         _answer(self._callers, error)
@@ -311,6 +315,12 @@ class Dispatcher:
         for listener in self._listeners:
             listener.on_closed()
         self._notify_watchers()
+
+    def _notify(self, links: list[Link]) -> None:
+        for link in links[:ENDED_AT_ONCE]:
+            link.on_news()
+        if rest := links[ENDED_AT_ONCE:]:
+            self._loop.call_soon(self._notify, rest)
 
     # --- callers -----------------------------------------------------------------------------
 

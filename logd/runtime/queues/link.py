@@ -243,8 +243,9 @@ class Link:
             self.fail(OverloadedError("the worker does not read its jobs", hint="attach again"))
         self.on_news()
 
-    def fail(self, error: LogdError) -> None:
-        """End the stream, not the session."""
+    def fail(self, error: LogdError, *, notifies: bool = True) -> None:
+        """End the stream, not the session. Unless it `notifies`, the caller calls `on_news`."""
         self._error = self._error or error
         self._leader.detach(self._session, broken=False)
-        self.on_news()
+        if notifies:
+            self.on_news()

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import heapq
 import itertools
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -31,6 +32,7 @@ from logd.model.transactions import (
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
 from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
+from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.partition import Partition
@@ -272,11 +274,12 @@ class TransactionCoordinator:
         if not self.is_in_use:
             return []
         await wait_loaded(self._coordinators.all_drivers, self._clock)
-        listed: list[tuple[str, TransactionEntry]] = []
+        listed, pacer = [], Pacer(self._clock, SMALL_ITEMS_AT_ONCE)
         for driver in self._coordinators.all_drivers():
             with contextlib.suppress(NotCoordinatorError):
-                listed += await driver.read(lambda machine: machine.entries(only_open=only_open))
-        return sorted(listed, key=lambda each: each[0])
+                entries = await driver.read(lambda machine: machine.entries(only_open=only_open))
+                listed.append([each async for each in pacer.each(entries)])
+        return [each async for each in pacer.each(heapq.merge(*listed))]
 
     @property
     def machines(self) -> list[Transactions]:

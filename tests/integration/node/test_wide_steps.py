@@ -3,14 +3,18 @@
 import asyncio
 import contextlib
 import sys
+from functools import partial
 
 import pytest
 from logd_wire.errors import InvalidRecordError, LogdError, OutcomeUnknownError
 
+from logd.model.work import WorkAttach, WorkRequest
 from logd.node.writer import BATCHES_AT_ONCE, Batch
 from logd.queues.queue import Queue
 from logd.runtime.pacing import ITEMS_AT_ONCE, gather_paced
 from logd.runtime.queues.arriving import ARRIVING_AT_ONCE, Arriving
+from logd.runtime.queues.dispatcher import ENDED_AT_ONCE
+from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.disk_queue import ROUND_CALLS_MAX
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
@@ -131,6 +135,19 @@ async def test_a_wide_topic_is_altered_checked_and_trimmed_in_steps(cluster):
     assert await calls_by_iteration(Reclaimer._retain, checking) == steps
     trimming = served.broker.logs.trim("t", dict.fromkeys(range(count), 0))
     assert await calls_by_iteration(Partitions.find, trimming) == steps
+
+
+@in_memory
+async def test_the_workers_of_a_closed_queue_hear_of_it_in_steps(cluster):
+    await Queues(cluster).create("q")
+    (driver,) = drivers_of(cluster.process)
+    dispatcher, told = driver.machine, set()
+    for session in range(1, ENDED_AT_ONCE + 2):
+        attach = WorkAttach(driver.partition.id.topic_id, 0, session, 1, 30_000)
+        link = dispatcher.attach(attach, WorkRequest(1), ByteBudget(1))
+        link.on_news = partial(told.add, session)
+    dispatcher.close(LogdError("it has moved"))
+    assert (len(told), await growth(told.__len__, 2)) == (ENDED_AT_ONCE, [1, 0])
 
 
 @in_memory
