@@ -188,7 +188,7 @@ def speed(directory: Path) -> Figures:
         f"speed: {made.bytes_in / 1e6:.0f} MB in, {made.keys:,} keys: {rates[0]:.0f} MB/s of input"
         f" by the clock, {rates[1]:.0f} MB/s of processor time ({CODEC} codec, goal 50)"
     )
-    return {"speed, MB/s": rates[0]}
+    return {"speed without a throttle, MB/s": rates[0]}
 
 
 def many_keys(directory: Path) -> Figures:

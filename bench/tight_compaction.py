@@ -108,8 +108,8 @@ def wrong_records(partition: Partition) -> int:
     return wrong
 
 
-async def measure(directory: Path, size: int, room: int) -> bool:
-    """Print the figures; return whether all went well."""
+async def measure(directory: Path, size: int, room: int) -> Run | None:
+    """Print the figures; return the run if all went well."""
     topic_id = await fill(directory, size)
     reserve = shutil.disk_usage(directory).free - room
     if reserve < 0:
@@ -128,7 +128,8 @@ async def measure(directory: Path, size: int, room: int) -> bool:
         f"least room: {run.least_room // MIB} MiB; produced: {run.produced_bytes // MIB} MiB; "
         f"refused writes: {run.refused}; removals by retention: {run.removals}"
     )
-    return meters.passes > 0 and run.least_room >= 0 and not run.refused and not wrong
+    is_good = meters.passes > 0 and run.least_room >= 0 and not run.refused and not wrong
+    return run if is_good else None
 
 
 def main() -> None:

@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import logging
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import Final
 
-from bench import cleaner, connections, group_node, growth, members, quorum, storage
+from logd_wire.limits import MIB
+
+from bench import (
+    cleaner,
+    connections,
+    group_node,
+    growth,
+    members,
+    quorum,
+    restart,
+    storage,
+    tight_compaction,
+)
 from bench.runner import Figures
 from bench.runs import RunError
 from logd.storage import RealFiles
@@ -41,6 +55,18 @@ def _partitions(folder: Path) -> Figures:
     }
 
 
+def _restart(folder: Path) -> Figures:
+    rows = restart.starts(folder, partitions=1_000, gib=4, seconds=25, rounds=3)
+    return {
+        f"start {words}, s": median(row["seconds"] for row in rows if row["after"] == after)
+        for after, words in (
+            ("a clean stop", "after a clean stop"),
+            ("a kill", "after SIGKILL under load"),
+            ("the fill", "after SIGKILL without recovery points"),
+        )
+    }
+
+
 def _recovery(folder: Path) -> Figures:
     files, figures = RealFiles(folder), {}
     for words, records, size in (("64 KiB", 64, 1024), ("one 100 B record", 1, 100)):
@@ -56,6 +82,16 @@ def _compaction(folder: Path) -> Figures:
         (folder / measure.__name__).mkdir()
         figures |= measure(folder / measure.__name__)
     return figures
+
+
+def _tight_compaction(folder: Path) -> Figures:
+    run = asyncio.run(tight_compaction.measure(folder, 4_096 * MIB, 512 * MIB))
+    if run is None:
+        raise RunError("the log was not compacted correctly within its room")
+    return {
+        "speed at the default throttle, MiB/s": 4_096 / run.seconds,
+        "least room, MiB": run.least_room / MIB,
+    }
 
 
 def _coordinator(folder: Path) -> Figures:
@@ -104,8 +140,10 @@ RUNS: Final[dict[str, Run]] = {
     **{port: partial(connections.cost, port) for port in connections.PORTS},
     **{f"stored-{gib}": partial(_stored, gib) for gib in growth.STORED_GIB},
     "partitions": _partitions,
+    "restart": _restart,
     "recovery": _recovery,
     "compaction": _compaction,
+    "tight-compaction": _tight_compaction,
     "groups": partial(group_node.run, group_node.arguments_of([])),
     **{f"member-{kind}": partial(members.cost, kind) for kind in members.KINDS},
     "coordinator": _coordinator,

@@ -14,8 +14,10 @@ _STORED = {"stored-1": "of 1 GiB", "stored-10": "of 10 GiB"}
 _SIMULATED = {"simulation-3000": "3 000 partitions", "simulation-30000": "30 000 partitions"}
 _CASES = {
     "partitions": "10 000 partitions on one node",
+    "restart": "1 000 partitions with 4 GiB of single records",
     "recovery": "recovery scan",
     "compaction": "compaction",
+    "tight-compaction": "compacting 4 GiB in 512 MiB of room",
     "groups": "1 000 groups with 5 000 members",
     "member-logd": "an idle `aio.Consumer`, among 200",
     "member-kafka": "an idle member of confluent-kafka, among 200",

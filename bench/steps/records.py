@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import os
 import time
@@ -11,6 +12,7 @@ from typing import Any
 
 from logd_client import aio
 from logd_wire import BatchBuilder, Compression, job_headers
+from logd_wire.errors import OutcomeUnknownError
 
 from bench.runs import RunError
 from bench.steps.rig import PATIENCE_MS, Rig, ask, expect, share, until
@@ -55,7 +57,9 @@ async def partitions(rig: Rig, count: int) -> None:
     rig.phase("alter")
     await rig.admin.alter_topic_config("wide", {"retention.ms": "1d"})
     rig.phase("trim")
-    await rig.admin.delete_records("wide", dict.fromkeys(range(count), 1))
+    # The leaders wait only ten seconds for their followers, who then go on by themselves.
+    with contextlib.suppress(OutcomeUnknownError):
+        await rig.admin.delete_records("wide", dict.fromkeys(range(count), 1))
     rig.phase("delete")
     await rig.admin.delete_topic("wide")
     await _files_gone(rig)
