@@ -80,3 +80,10 @@ def majority_time(votes: Sequence[int], nodes: int, present: int) -> int:
     """The median of `nodes` clocks. Silent nodes and ties count for the `present` value."""
     seats = max(nodes, len(votes)) | 1
     return median_low([*votes, *[present] * (seats - len(votes))])
+
+
+def certain_ms(doubted: range, first_ms: int | None, now_ms: int) -> int:
+    """The time by which to judge a line of deadlines that begins with `first_ms`."""
+    if first_ms is None or first_ms >= doubted.stop or now_ms >= doubted.stop + CONFIRM_MS:
+        return now_ms
+    return min(doubted.start - 1, now_ms)

@@ -1,4 +1,4 @@
-"""Which ended jobs `queue.keep.done` and `queue.keep.failed` may drop."""
+"""Which ended jobs `queue.keep_done` and `queue.keep_failed` may drop."""
 
 from __future__ import annotations
 

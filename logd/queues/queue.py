@@ -17,7 +17,7 @@ from functools import partial
 from itertools import chain, islice
 from typing import Final, TypeVar
 
-from logd.model.clocks import CONFIRM_MS
+from logd.model.clocks import CONFIRM_MS, certain_ms
 from logd.model.queue_config import QueueConfig
 from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
@@ -336,7 +336,7 @@ class Queue(Changes):
         if starting := self.state.dependencies.starting:
             self._do(open_flows.release(self.state, wall_ms, BULK_MAX))
         timers = self.state.timers
-        sure_ms = self._sure_ms(timers.next_due_ms, wall_ms) if self.doubted else wall_ms
+        sure_ms = certain_ms(self.doubted, timers.next_due_ms, wall_ms) if self.doubted else wall_ms
         if due := timers.count_due(sure_ms, BULK_MAX):
             self._do(steps.Due(due), wall_ms=wall_ms)
         self.is_cut_short = BULK_MAX in (due, returned) or bool(starting)
@@ -355,20 +355,13 @@ class Queue(Changes):
             self._lazy_until_ms = self._lazy_until_ms or now_ms + LAZY_MS
             self._urgent = self._lazy_until_ms <= now_ms
 
-    def _sure_ms(self, first_ms: int | None, wall_ms: int) -> int:
-        """The time by which to judge a line of deadlines that begins with `first_ms`."""
-        doubted = self.doubted
-        if first_ms is None or first_ms >= doubted.stop or wall_ms >= doubted.stop + CONFIRM_MS:
-            return wall_ms
-        return min(doubted.start - 1, wall_ms)
-
     def _has_expired(self, offset: int, wall_ms: int) -> bool:
         at_ms = self.state.expiries.get(offset)
-        return 0 < at_ms <= wall_ms and at_ms <= self._sure_ms(at_ms, wall_ms)
+        return 0 < at_ms <= wall_ms and at_ms <= certain_ms(self.doubted, at_ms, wall_ms)
 
     def _release_expired(self, wall_ms: int) -> None:
         known = self.state.deduplication
-        wall_ms = self._sure_ms(known.release_ms, wall_ms)
+        wall_ms = certain_ms(self.doubted, known.release_ms, wall_ms)
         if known.release_ms is not None and known.release_ms <= wall_ms:
             for _ in range(BULK_MAX // IDS_PER_STEP):
                 if expired := known.expired(wall_ms):
@@ -379,7 +372,7 @@ class Queue(Changes):
         for which, ended, keep in kept_jobs(self.state, self.config):
             sure_ms = wall_ms
             if self.doubted and ended.oldest_ms is not None:
-                sure_ms = self._sure_ms(ended.oldest_ms + keep.age_ms, wall_ms)
+                sure_ms = certain_ms(self.doubted, ended.oldest_ms + keep.age_ms, wall_ms)
             surplus = ended.surplus(keep, sure_ms, BULK_MAX)
             if surplus and self.state.forwards:
                 surplus = reported(self.state, ended, min(surplus, BULK_MAX + 1))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from logd.queues.queue import Queue
 from logd.queues.steps import ClockMark
 from logd.runtime.steady_clock import SteadyClock
 
@@ -15,6 +16,7 @@ class QueueClock:
         self._boot_time = steady.calendar.boot_time
         #: The part of the steady clock's steps that came before this queue.
         self._before_ms = self._guard.state.stepped_ms
+        self._informed_steps = self._guard.state.steps
 
     def resume(self, mark: ClockMark, *, is_restored: bool) -> None:
         """Go on from the queue's last turn."""
@@ -54,7 +56,19 @@ class QueueClock:
         """How far the calendar is ahead of it."""
         return self._steady.calendar_offset_ms() + self.lag_ms
 
-    def doubted(self) -> range:
+    def inform(self, queue: Queue) -> bool:
+        """Tell a queue how the clocks stand. Returns whether one was set since the last call."""
+        schedules, offset_ms = queue.state.schedules, self.calendar_offset_ms()
+        is_set = schedules.calendar_offset_ms != offset_ms
+        schedules.follow_calendar(offset_ms)
+        queue.doubted = self._doubted()
+        if self._informed_steps != (steps := self._guard.state.steps):
+            # A corrected downtime takes the calendar back without a change of the offset.
+            schedules.doubt_future_ticks(self.wall_ms())
+            self._informed_steps, is_set = steps, True
+        return is_set
+
+    def _doubted(self) -> range:
         """The times that have passed only if a single wall clock is right."""
         state = self._guard.state
         if not state.is_downtime_doubted:

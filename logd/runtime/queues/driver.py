@@ -145,7 +145,6 @@ class QueueDriver(Leadership[Dispatcher]):
         self._scheduler = scheduler
         self._led_ms = context.steady.wall_ms()
         self.clock = QueueClock(context.steady)
-        self._clock_steps = self.clock.mark().steps
         self._watch = watch
         self._on_loaded = on_loaded
         self.reader = JobReader(partition, context.disk)
@@ -213,7 +212,7 @@ class QueueDriver(Leadership[Dispatcher]):
             queue = Queue(self.config, state)
             if mark is not None:
                 clock.resume(mark, is_restored=state.frozen)
-            self._follow_calendar(queue)
+            self.clock.inform(queue)
             early = self._early = list[_Written]()
             written_end = partition.view.written_end_offset
             catch_up = partial(
@@ -333,7 +332,7 @@ class QueueDriver(Leadership[Dispatcher]):
     def _add_jobs(self, queue: Queue, first: int, options: Options) -> None:
         if self.partition.config.queue is not queue.config:
             queue.configure(self.config, self._context.clock.monotonic_ms())
-        if options.roles and self._follow_calendar(queue) and self._machine is not None:
+        if options.roles and self.clock.inform(queue) and self._machine is not None:
             self._machine.wake()
         wall_ms = self.clock.wall_ms()
         if options.dues:
@@ -431,7 +430,7 @@ class QueueDriver(Leadership[Dispatcher]):
             return
         self.reader.tick()
         machine.tick()
-        if self._follow_calendar(machine.queue):
+        if self.clock.inform(machine.queue):
             machine.wake()
         if machine.queue.state.flows.queues or machine.queue.state.dependencies.queues:
             self._notice_deleted_queues(machine)
@@ -448,17 +447,6 @@ class QueueDriver(Leadership[Dispatcher]):
                 self._checkpoint(machine, now_ms)
             except Exception as error:
                 self.on_failure(error)
-
-    def _follow_calendar(self, queue: Queue) -> bool:
-        """Whether the wall clock was set since the queue has heard of it."""
-        schedules, offset_ms = queue.state.schedules, self.clock.calendar_offset_ms()
-        before = schedules.calendar_offset_ms, self._clock_steps
-        schedules.follow_calendar(offset_ms)
-        queue.doubted, self._clock_steps = self.clock.doubted(), self.clock.mark().steps
-        if before[1] != self._clock_steps:
-            # A corrected downtime takes the calendar back without a change of the offset.
-            schedules.doubt_future_ticks(self.clock.wall_ms())
-        return before != (offset_ms, self._clock_steps)
 
     def _notice_deleted_queues(self, dispatcher: Dispatcher) -> None:
         """Every change of the metadata causes a tick."""
