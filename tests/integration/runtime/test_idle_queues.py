@@ -155,7 +155,7 @@ def test_a_delayed_job_of_a_resting_queue_is_due_in_time_after_a_suspend():
         (driver,) = drivers_of(cluster.process)
         await asyncio.sleep(10)
         awake_ms = cluster.clock.monotonic_ms
-        for clock in (cluster.clock, driver.machine.clock):
+        for clock in (cluster.clock, cluster.process.node.ports.clock, driver.machine.clock):
             clock.monotonic_ms = lambda: awake_ms() + 60_000
         await asyncio.sleep(29)
         assert not driver.machine.queue.state.waiting
