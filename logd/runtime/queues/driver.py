@@ -14,10 +14,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
 from functools import partial
-from itertools import islice
 from typing import Final
 
 from logd_wire import Buffer, read_header
@@ -39,6 +37,7 @@ from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.pacing import Pausing
 from logd.runtime.queues import loading
 from logd.runtime.queues.arriving import ARRIVING_AT_ONCE, Arriving
+from logd.runtime.queues.checkpoint_progress import CheckpointWriting, SinceCheckpoint
 from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.codec import encode_checkpoint, encode_turn
 from logd.runtime.queues.delivery import JobReader
@@ -87,42 +86,6 @@ _Written = tuple[Buffer, Appended, Options | None]
 WideSet.remover = staticmethod(remove_wide)
 
 
-@dataclass(slots=True)
-class _SinceCheckpoint:
-    """What decides when the next checkpoint is due."""
-
-    at_ms: int
-    #: `State.work` at that time.
-    work: int = 0
-    log_bytes: int = 0
-    under_way: bool = False
-    follows_purge: bool = False
-    #: How many jobs had left the queue by then, and whether a short disk waits for the next one.
-    gone: int = 0
-    is_wanted: bool = False
-    #: The latest `State.work`, and when a tick first saw it.
-    seen_work: int = 0
-    changed_ms: int = 0
-
-
-@dataclass(slots=True)
-class _Writing:
-    """A checkpoint that is being written."""
-
-    dispatcher: Dispatcher
-    #: Encodes each part when it is taken.
-    parts: Iterator[bytes]
-    #: How many parts are appended together; None: all.
-    at_once: int | None
-    #: Holds again if the checkpoint is given up.
-    before: _SinceCheckpoint
-    #: Of the parts that are committed.
-    offsets: list[int] = field(default_factory=list)
-
-    def next_parts(self) -> list[bytes]:
-        return list(islice(self.parts, self.at_once))
-
-
 def _jobs_gone(state: State) -> int:
     return state.totals.added - len(state.alive)
 
@@ -154,7 +117,7 @@ class QueueDriver(Leadership[Dispatcher]):
         self._early: list[_Written] | None = None
         self.arriving = Arriving(self._all_arrived)
         self._turn_batches: deque[bytes] = deque()
-        self._since = _SinceCheckpoint(0)
+        self._since = SinceCheckpoint(0)
         self._encoding: asyncio.Future[list[bytes]] | None = None
         #: The queue that is loaded, or has been until a moment ago.
         self._open: Dispatcher | None = None
@@ -229,7 +192,7 @@ class QueueDriver(Leadership[Dispatcher]):
         queue.lead(clock.monotonic_ms(), clock.wall_ms())
         # The age counts across leaders: each of them may lead for less than the interval.
         age_ms = max(min(age_ms, self._checkpoint_interval_ms() - _CHECKPOINT_GRACE_MS), 0)
-        self._since = _SinceCheckpoint(steady.monotonic_ms() - age_ms)
+        self._since = SinceCheckpoint(steady.monotonic_ms() - age_ms)
         led_ms = min(self._led_ms - clock.lag_ms, clock.wall_ms())
         self._open = Dispatcher(queue, self, clock, self.stir, led_ms, scheduler=self._scheduler)
         self._watch.loaded(partition, queue, self._context.clock.monotonic_ns() - began_ns)
@@ -499,19 +462,21 @@ class QueueDriver(Leadership[Dispatcher]):
         """Take a snapshot at once, and encode it on a thread while the queue goes on."""
         dispatcher.turn(everything=True)
         state, before = dispatcher.queue.state, self._since
-        self._since = _SinceCheckpoint(now_ms, state.work, under_way=True, gone=_jobs_gone(state))
+        self._since = SinceCheckpoint(now_ms, state.work, under_way=True, gone=_jobs_gone(state))
         self._since.follows_purge, dispatcher.purged_ms = dispatcher.purged_ms is not None, None
         compact = self._is_compact
         pieces = checkpoint.dump(state, compact=compact)
         parts = encode_checkpoint(pieces, self._context.clock.wall_ms(), numbered=compact)
         at_once = min(1 + state_bytes(state) // _STATE_BYTES_PER_PART, _PARTS_IN_FLIGHT_MAX)
-        self._encode(_Writing(dispatcher, parts, at_once if compact else None, before))
+        self._encode(CheckpointWriting(dispatcher, parts, at_once if compact else None, before))
 
-    def _encode(self, writing: _Writing) -> None:
+    def _encode(self, writing: CheckpointWriting) -> None:
         self._encoding = asyncio.ensure_future(self._context.disk.read(writing.next_parts))
         self._encoding.add_done_callback(partial(self._on_encoded, writing))
 
-    def _on_encoded(self, writing: _Writing, encoding: asyncio.Future[list[bytes]]) -> None:
+    def _on_encoded(
+        self, writing: CheckpointWriting, encoding: asyncio.Future[list[bytes]]
+    ) -> None:
         if encoding.cancelled() or self._machine is not writing.dispatcher:
             return
         self._encoding = None
@@ -525,7 +490,7 @@ class QueueDriver(Leadership[Dispatcher]):
         except Exception as error:
             self.on_failure(error)
 
-    def _append_parts(self, writing: _Writing, parts: list[bytes]) -> None:
+    def _append_parts(self, writing: CheckpointWriting, parts: list[bytes]) -> None:
         count = len(writing.offsets) + len(parts)
 
         def committed(offset: int) -> None:
@@ -536,7 +501,7 @@ class QueueDriver(Leadership[Dispatcher]):
         for part in parts:
             self._append_then(writing.dispatcher, QUEUE_CHECKPOINT, part, committed)
 
-    def _finish_checkpoint(self, writing: _Writing) -> None:
+    def _finish_checkpoint(self, writing: CheckpointWriting) -> None:
         self._since.under_way = False
         if self._since.follows_purge:
             self.partition.is_purged = True
