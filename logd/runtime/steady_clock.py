@@ -32,6 +32,8 @@ class SteadyClock:
         self.decides = False
         #: Set by a change that a crash must not forget.
         self.is_unsaved = asyncio.Event()
+        if self.guard.standing is Standing.NEW:
+            self.is_unsaved.set()
         self._offset_ms = 0
         self._reported = self.guard.state._replace(braked=False)
         self._is_outvoted = False

@@ -228,3 +228,15 @@ def test_delays_keep_their_length_when_a_jump_is_believed_after_a_day(jump_ms):
         assert await have_come(cluster, "q")
 
     run(scenario, config=CHECKS)
+
+
+def test_a_power_loss_before_the_first_retention_check_keeps_the_time():
+    async def scenario(cluster):
+        await timed_jobs(cluster, "q", DAY_MS)
+        await cluster.crash()
+        cluster.process.clock = Machine(cluster, 400 * DAY_MS, "second")
+        await cluster.restart()
+        await asyncio.sleep(3)
+        assert not await have_come(cluster, "q")
+
+    run(scenario)
