@@ -10,6 +10,8 @@ _CONTAINERS = (dict, list, set, frozenset, deque, tuple)
 _NOT_OF_THE_NODE = ("logd.testing", "logd.storage.memory_files")
 #: On one node. A season has about 15 busy days, so one entry for each of them is noticed.
 _NOISE = {"entries": 12, "files": 3, "bytes": 1_000}
+#: The metadata log rises and falls by up to six entries of 4 KB, which lie between two snapshots.
+_SWINGS = {"bytes in raft/log": 24_000, "files in raft/log": 8}
 #: What has a bound that this year does not reach.
 _BOUNDED = {
     "entries of HandleBudget._open": "the limit of open files",
@@ -73,7 +75,7 @@ def check_level(seasons, nodes):
     growing = []
     for name in sorted(seasons[-1].keys() - _BOUNDED.keys() - _OF_EPOCHS):
         sizes = [season[name] for season in seasons]
-        limit = sizes[1] * 1.25 + nodes * _NOISE[name.split()[0]]
+        limit = sizes[1] * 1.25 + nodes * _SWINGS.get(name, _NOISE[name.split()[0]])
         if sizes[-1] > limit and all(a < b for a, b in itertools.pairwise(sizes)):
             growing.append(f"{name} {sizes}")
     assert not growing, "\n".join(["grows:", *growing])
