@@ -27,6 +27,7 @@ from logd.metadata.records import (
 )
 from logd.metadata.schema_image import SchemaImage
 from logd.model.access import NO_SECRET, Mode, Operation, Resource, Rule, Secret, User
+from logd.model.edits import Edits, touched_since, with_edit
 from logd.model.ids import (
     ClusterId,
     DirectoryId,
@@ -44,8 +45,6 @@ from logd.model.vhost_access import VirtualHost
 DELETIONS_KEPT: Final = 4_096
 #: As many of other requests.
 REQUESTS_KEPT: Final = 4_096
-#: A follower that is more images behind compares all topics.
-_EDITS_KEPT: Final = 64
 #: A node as the cluster knows it: its latest registration, fenced or not.
 NodeImage = NodeRegistered
 
@@ -191,9 +190,7 @@ class ClusterImage:
         default_factory=lambda: MappingProxyType({})
     )
     schemas: SchemaImage = field(default_factory=SchemaImage)
-    #: The topics that each of the last replays has touched, newest first. A list's identity stands
-    #: for the state after it. An image that was made in another way has none.
-    _edits: tuple[list[TopicId], ...] = field(default=(), init=False, repr=False, compare=False)
+    _edits: Edits[TopicId] = field(default=(), init=False, repr=False, compare=False)
 
     @property
     def last_node_epoch(self) -> int:
@@ -230,17 +227,14 @@ class ClusterImage:
         """Note, of a new image, that only these topics may differ from those of `parent`."""
         edits = parent._edits
         if self.topics is not parent.topics:
-            edits = (list(touched), *edits[: _EDITS_KEPT - 1])
+            edits = with_edit(edits, touched)
         object.__setattr__(self, "_edits", edits)
 
     def topics_touched_since(self, before: ClusterImage) -> Iterable[TopicId]:
         """At least the topics that came, changed or went since another image, each once."""
         if self.topics is before.topics:
             return ()
-        for age, edit in enumerate(self._edits if before._edits else ()):
-            if edit is before._edits[0]:
-                return dict.fromkeys(chain.from_iterable(reversed(self._edits[:age])))
-        return dict.fromkeys(chain(self.topics, before.topics))
+        return touched_since(self._edits, before._edits, chain(self.topics, before.topics))
 
     def voter(self, node_id: NodeId) -> VoterImage | None:
         """The node as a voter; None when it does not vote."""

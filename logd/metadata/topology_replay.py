@@ -23,6 +23,7 @@ from logd.metadata.records import (
     TopologyRecord,
 )
 from logd.model.declarations import config_of, declaration_of, queue_type
+from logd.model.edits import with_edit
 from logd.model.ids import NodeId
 from logd.model.policies import Policy, choose_policy, policy_settings
 from logd.model.queue_config import QUEUE
@@ -62,14 +63,17 @@ class TopologyDraft:
         self._parts: dict[str, Any] = {name: getattr(topology, name) for name in _PARTS}
         #: The mappings that this draft has copied, by `id`.
         self._copies: dict[int, object] = {}
-        self._changed_queues: set[bytes] = set()
+        self._changed_queues: dict[bytes, None] = {}
 
     def changed_durable_queues(self) -> list[QueueRef]:
         queues = map(self._parts["queues_by_id"].get, self._changed_queues)
         return [queue for queue in queues if queue and queue.durable]
 
     def freeze(self) -> Topology:
-        return Topology(**self._parts) if self._copies else self._before
+        if not self._copies:
+            return self._before
+        edits = with_edit(self._before.queue_edits, self._changed_queues)
+        return Topology(**self._parts, queue_edits=edits)
 
     def apply(self, record: TopologyRecord) -> None:
         """Raises KeyError for a record that contradicts the topology."""
@@ -124,6 +128,7 @@ class TopologyDraft:
         queue: QueueRef | None = self._parts["queues_by_id"].get(queue_id)
         if queue is None:
             return
+        self._changed_queues[queue_id] = None
         self._remove("queues_by_id", queue_id)
         self._remove("queues", queue.name)
         if not queue.durable:
@@ -153,7 +158,7 @@ class TopologyDraft:
         self._store_queue(_under_policy(queue, policies.values()))
 
     def _store_queue(self, queue: QueueRef) -> None:
-        self._changed_queues.add(queue.queue_id)
+        self._changed_queues[queue.queue_id] = None
         self._own("queues")[queue.name] = self._own("queues_by_id")[queue.queue_id] = queue
 
     def _drop_exchange(self, name: str) -> list[Binding]:

@@ -5,7 +5,7 @@ Their names are full names (`vhosts`). Alternate and dead letter exchanges have 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field
 from itertools import chain
 from typing import Final, NamedTuple, NewType
@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, NewType
 from logd_wire.deferred import dataclass
 from logd_wire.errors import UnknownTopicError
 
+from logd.model.edits import Edits, touched_since
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.policies import ALTERNATE, EXCHANGE, Policy, choose_policy
 from logd.model.queue_config import DEFAULT_EXCHANGE, QueueConfig
@@ -160,12 +161,18 @@ class Topology:
     #: By virtual host and name.
     policies: Mapping[str, Mapping[str, Policy]] = field(default_factory=dict)
     routes: RouteCache = field(default_factory=RouteCache, compare=False, repr=False)
+    queue_edits: Edits[bytes] = field(default=(), compare=False, repr=False)
     _by_vhost: dict[str, list[str]] = field(
         default_factory=dict, init=False, compare=False, repr=False
     )
     _exchange_policies: dict[str, Policy | None] = field(
         default_factory=dict, init=False, compare=False, repr=False
     )
+
+    def queues_touched_since(self, before: Topology) -> Iterable[bytes]:
+        """At least the ids of the queues that came, changed or went, each once."""
+        both = chain(before.queues_by_id, self.queues_by_id)
+        return touched_since(self.queue_edits, before.queue_edits, both)
 
     def queues_by_vhost(self) -> Mapping[str, list[str]]:
         """Their full names."""

@@ -84,6 +84,8 @@ class Messages:
         self._expiries: dict[QueueExpiry, None] = {}
         self._deleting: set[bytes] = set()
         self._topology = metadata.image.topology
+        #: Queues that the next change of the topology checks, although it may not touch them.
+        self._unchecked = list(self._topology.queues_by_id)
         local.queues.add_load_listener(self._on_partition_loaded)
 
     def stop(self) -> None:
@@ -102,6 +104,8 @@ class Messages:
         producers = self._producers
         for queue_id in queue_ids:
             if queue_id not in producers:
+                # The queue may be gone already.
+                self._unchecked.append(queue_id)
                 producers[queue_id] = QueueProducer(
                     queue_id, self._relay, self._new_producer, self._publishes, self._encoder
                 )
@@ -213,33 +217,33 @@ class Messages:
         self._local.queues.follow(self._metadata.wait_followed)
         if self._expiries:
             self._relay.alarms.set(self._check_expiries)
-        topology, in_memory = image.topology, self._local.in_memory
-        if topology is self._topology:
-            return
-        self._topology = topology
-        for queue_id in [*self._producers, *self._subscriptions, *in_memory]:
-            queue = topology.queue_by_id(queue_id)
-            if queue is None or queue.partitions > 1:
-                for each in list(self._subscriptions.get(queue_id, ())):
-                    each.end(QueueGoneError())
-            if queue is None:
-                self._producers.pop(queue_id, None)
-                if queue_id in in_memory:
-                    in_memory.pop(queue_id).close(QueueGoneError())
-        for queue_id in chain.from_iterable(topology.in_memory.get(self._own_id, {}).values()):
-            config = topology.queues_by_id[queue_id].config
+        before, self._topology = self._topology, image.topology
+        if before is not image.topology:
+            unchecked, self._unchecked = self._unchecked, []
+            for queue_id in chain(unchecked, image.topology.queues_touched_since(before)):
+                self._follow_queue(queue_id, image.topology.queue_by_id(queue_id))
+
+    def _follow_queue(self, queue_id: bytes, queue: QueueRef | None) -> None:
+        in_memory = self._local.in_memory
+        if queue is None or queue.partitions > 1:
+            for each in list(self._subscriptions.get(queue_id, ())):
+                each.end(QueueGoneError())
+        if queue is None:
+            self._producers.pop(queue_id, None)
             if queue_id in in_memory:
-                in_memory[queue_id].configure(config)
-            else:
-                in_memory[queue_id] = MemoryQueue(
-                    config,
-                    self.memory,
-                    QueueClock(self._steady),
-                    scheduler=self._local.queues.scheduler,
-                    decoder=self._arrivals,
-                    encoder=self._encoder,
-                )
-                self._on_loaded(queue_id, in_memory[queue_id].dispatcher)
+                in_memory.pop(queue_id).close(QueueGoneError())
+        elif queue_id in in_memory:
+            in_memory[queue_id].configure(queue.config)
+        elif queue.node_id == self._own_id:
+            in_memory[queue_id] = MemoryQueue(
+                queue.config,
+                self.memory,
+                QueueClock(self._steady),
+                scheduler=self._local.queues.scheduler,
+                decoder=self._arrivals,
+                encoder=self._encoder,
+            )
+            self._on_loaded(queue_id, in_memory[queue_id].dispatcher)
 
     def _on_partition_loaded(self, partition: Partition, dispatcher: Dispatcher) -> None:
         dispatcher.add_listener(
@@ -254,7 +258,8 @@ class Messages:
             on_unused=partial(self._start_delete, queue_id),
             forget=lambda closed: self._expiries.pop(closed, None),
         )
-        self._expiries[expiry] = None
+        if queue_id not in self._local.in_memory:
+            self._expiries[expiry] = None
         dispatcher.add_listener(expiry)
         dispatcher.add_listener(
             DeadLetterMover(queue_id, dispatcher, self._relay, self._new_producer, self._metadata)

@@ -74,3 +74,10 @@ def test_single_changes_lead_to_the_same_topology_and_leave_earlier_ones_alone()
 def test_an_exchange_takes_each_binding_along_in_a_few_lines():
     large = after(EMPTY, *bound(range(COUNT)))
     assert lines_of(lambda: after(large, ExchangeDeleted("x"))) < 10 * COUNT
+
+
+def test_a_follower_compares_only_the_touched_queues():
+    declared = after(QUEUES, MemoryQueueDeclared(b"c", "c", 1, (), b""))
+    deleted = after(declared, MemoryQueueDeleted(b"a"))
+    assert list(deleted.queues_touched_since(QUEUES)) == [b"c", b"a"]
+    assert set(QUEUES.queues_touched_since(deleted)) == {b"a", b"b", b"c"}
