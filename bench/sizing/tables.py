@@ -13,17 +13,18 @@ _PORTS = {"gRPC": "gRPC", "Kafka": "Kafka", "AMQP": "AMQP"}
 _STORED = {"stored-1": "of 1 GiB", "stored-10": "of 10 GiB"}
 _SIMULATED = {"simulation-3000": "3 000 partitions", "simulation-30000": "30 000 partitions"}
 _CASES = {
-    "partitions": "10 000 partitions on one node",
-    "restart": "1 000 partitions with 4 GiB of single records",
-    "recovery": "recovery scan",
     "compaction": "compaction",
-    "tight-compaction": "compacting 4 GiB in 512 MiB of room",
     "groups": "1 000 groups with 5 000 members",
-    "member-logd": "an idle `aio.Consumer`, among 200",
-    "member-kafka": "an idle member of confluent-kafka, among 200",
     "coordinator": "coordinator killed, 100 000 commits in its log",
     "metadata": "metadata on three nodes",
 }
+_STARTS = {
+    "restart": "1 000 partitions with 4 GiB of single records",
+    "partitions": "10 000 partitions on one node",
+    "recovery": "recovery scan",
+}
+_COMPACTION = {"tight-compaction": "compacting 4 GiB in 512 MiB of room"}
+_MEMBERS = {"member-logd": "`aio.Consumer`", "member-kafka": "confluent-kafka"}
 
 
 def _shown(number: float) -> str:
@@ -39,15 +40,20 @@ def results(document: Document) -> Sheet:
         rows = [[name, *(_shown(each[name]) for each in found.values())] for name in names]
         return table([title, *found], rows)
 
-    cases = [
-        [words * (number == 0), name, _shown(value)]
-        for run, words in _CASES.items()
-        for number, (name, value) in enumerate(runs.get(run, {}).items())
-    ]
-    scale = [side_by_side("One partition", _STORED), table(["Case", "Figure", "Result"], cases, 2)]
+    def cases(chosen: Mapping[str, str]) -> str:
+        rows = [
+            [words * (number == 0), name, _shown(value)]
+            for run, words in chosen.items()
+            for number, (name, value) in enumerate(runs.get(run, {}).items())
+        ]
+        return table(["Case", "Figure", "Result"], rows, 2)
+
     sections = {
         "connections": [side_by_side("One idle connection", _PORTS)],
-        "scale": scale,
+        "scale": [side_by_side("One partition", _STORED), cases(_CASES)],
+        "starts": [cases(_STARTS)],
+        "compaction": [cases(_COMPACTION)],
+        "members": [side_by_side("One idle member", _MEMBERS)],
         "simulation": [side_by_side("30 nodes", _SIMULATED)],
     }
     return Sheet(document, sizing={name: each for name, each in sections.items() if any(each)})

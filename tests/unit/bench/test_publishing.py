@@ -25,7 +25,7 @@ def publish_sizing(folder, runs):
 
 def test_every_run_of_sizing_reaches_the_page(tmp_path):
     runs = {name: [{"figure": number}] for number, name in enumerate(RUNS, 700)}
-    assert len(publish_sizing(tmp_path, runs)) == 3
+    assert len(publish_sizing(tmp_path, runs)) == 6
     cells = re.findall(r"\| (\d[\d .]*) (?=\|)", (tmp_path / SIZING).read_text())
     assert cells == [str(rounds[0]["figure"]) for rounds in runs.values()]
 
