@@ -94,6 +94,10 @@ class Decisions:
         """Whether `flush` has a turn that cannot wait."""
         return self._urgent or bool(self._turns)
 
+    def force_turn(self) -> None:
+        """Let the next `flush` end a turn, even one without steps."""
+        self._urgent = True
+
     def flush(self, *, everything: bool = False) -> tuple[list[Turn], dict[Session, Reply]]:
         """`everything`: end the turn even if it has only plain arrivals."""
         if self._urgent or (everything and self._steps):

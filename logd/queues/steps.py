@@ -519,6 +519,7 @@ class ClockMark(NamedTuple):
     lag_ms: int = 0
     steps: int = 0
     stepped_ms: int = 0
+    behind_ms: int = 0
 
 
 class Turn(NamedTuple):

@@ -103,7 +103,7 @@ def node_problems(node: QuorumInfo) -> Problems:
     if abs(ahead_ms := node.clock_ahead_ms or 0) > _CLOCKS_APART_MS_MAX:
         words = (
             f"its clock is {abs(ahead_ms) // 1000} s {'ahead of' if ahead_ms > 0 else 'behind'}"
-            " this machine's, and schedules tick by it; set both clocks by NTP"
+            " this machine's; set both clocks by NTP"
         )
         problems = (*problems, ("clock_differs", words))
     if node.oldest_transaction_ms <= _TRANSACTION_MS_MAX:

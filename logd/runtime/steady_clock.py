@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from logd.model.clocks import AGREEMENT_MS, ClockReading, Standing
+from logd.model.clocks import AGREEMENT_MS, CONFIRM_MS, ClockReading, Standing
 from logd.model.units import rough_duration
 from logd.runtime.calendar_clock import CalendarClock
 from logd.storage import ClockGuard, Files, Moment, load_clock, store_clock
@@ -54,8 +54,8 @@ class SteadyClock:
             # Smaller steps also come from the guard, which leads this clock to the calendar.
             if abs(step_ms) >= 4 * NOISE_MS:
                 _logger.warning(
-                    "the wall clock was set %s by %s: schedules follow it, and delays and"
-                    " retention keep their lengths",
+                    "the wall clock was set %s by %s: schedules follow it, and no delay or"
+                    " retention ends early",
                     "forward" if step_ms > 0 else "back",
                     rough_duration(abs(step_ms)),
                 )
@@ -105,6 +105,13 @@ class SteadyClock:
             self.is_unsaved.set()
         elif before.braked and not state.braked:
             _logger.warning("the wall clock came back: retention by age goes on")
+        if state.is_downtime_doubted and state.resumed_ms != before.resumed_ms:
+            _logger.warning(
+                "no peer confirms a downtime of %s: delays and TTLs that ended in it wait for %s,"
+                " in case the clock is corrected",
+                rough_duration(state.downtime_ms),
+                rough_duration(CONFIRM_MS),
+            )
         if state.braked and not before.braked:
             _logger.error("%s", self._brake_in_words())
 

@@ -126,7 +126,7 @@ class NodeCertificates:
         if now_s >= self.expires_s:
             raise ConfigError(
                 f"{cert} expired on {date_of(self.expires_s)}",
-                hint="renew it, for example with `logd tls issue NAME --renew`",
+                hint="renew it, for example with `logd tls issue NAME --renew`, or set the clock",
             )
         if now_s < starts_s:
             raise ConfigError(

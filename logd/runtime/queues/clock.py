@@ -6,6 +6,9 @@ from logd.queues.queue import Queue
 from logd.queues.steps import ClockMark
 from logd.runtime.steady_clock import SteadyClock
 
+#: A smaller change of the distance to the calendar is not worth a turn.
+_UNLOGGED_MS_MAX = 1_000
+
 
 class QueueClock:
     """The steady clock without the steps that it has made in a queue's life, as a `ClockNow`."""
@@ -17,6 +20,8 @@ class QueueClock:
         #: The part of the steady clock's steps that came before this queue.
         self._before_ms = self._guard.state.stepped_ms
         self._informed_steps = self._guard.state.steps
+        #: How far the steady clock is behind the calendar, and the queue's time by its log.
+        self._behind_ms = self._logged_ms = 0
 
     def resume(self, mark: ClockMark, *, is_restored: bool) -> None:
         """Go on from the queue's last turn."""
@@ -24,10 +29,14 @@ class QueueClock:
         # The steps of another cluster's clock, or of a lost one, say nothing about this one's.
         is_foreign = is_restored or state.steps < mark.steps
         self._before_ms = (state.stepped_ms if is_foreign else mark.stepped_ms) - mark.lag_ms
+        if is_restored:
+            self._before_ms -= mark.behind_ms - max(self._steady.calendar_offset_ms(), 0)
+        self._logged_ms = mark.lag_ms + mark.behind_ms
 
     def mark(self) -> ClockMark:
         state = self._guard.saved.state
-        return ClockMark(state.stepped_ms - self._before_ms, state.steps, state.stepped_ms)
+        lag_ms = state.stepped_ms - self._before_ms
+        return ClockMark(lag_ms, state.steps, state.stepped_ms, self._behind_ms)
 
     @property
     def lag_ms(self) -> int:
@@ -45,6 +54,13 @@ class QueueClock:
             return self.wall_ms()
         appended_ms = max(appended_ms, self._guard.state.trusted_since_ms)
         return min(appended_ms - self.lag_ms, self.wall_ms())
+
+    def age_ms(self, appended_ms: int) -> int:
+        """The age of a record. One from before the last step counts as from before all steps."""
+        now_ms, since_ms = self._steady.wall_ms(), self._guard.state.trusted_since_ms
+        if not since_ms or since_ms <= appended_ms <= now_ms + _UNLOGGED_MS_MAX:
+            return max(now_ms - appended_ms, 0)
+        return max(self.wall_ms() - appended_ms, now_ms - since_ms)
 
     def earliest_append_ms(self, at_ms: int) -> int:
         """A lower bound for the append time of what happened at this time. Any thread."""
@@ -66,6 +82,11 @@ class QueueClock:
             # A corrected downtime takes the calendar back without a change of the offset.
             schedules.doubt_future_ticks(self.wall_ms())
             self._informed_steps, is_set = steps, True
+        self._behind_ms = max(offset_ms - (lag_ms := self.lag_ms), 0)
+        if abs(lag_ms + self._behind_ms - self._logged_ms) > _UNLOGGED_MS_MAX:
+            # A backup has the log, but not the clock.
+            queue.force_turn()
+            self._logged_ms, is_set = lag_ms + self._behind_ms, True
         return is_set
 
     def _doubted(self) -> range:

@@ -56,7 +56,8 @@ def encode_turn(turn: Turn, now_ms: int, clock: ClockMark | None = None) -> byte
         number=turn.number, seen_end=turn.seen_end, checkpoint=turn.checkpoint, steps=steps
     )
     if any(clock := clock or turn.clock):
-        message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms = clock
+        message.clock_lag_ms, message.clock_steps = clock.lag_ms, clock.steps
+        message.clock_stepped_ms, message.clock_behind_ms = clock.stepped_ms, clock.behind_ms
     return _control(QUEUE_TURN, message.SerializeToString(), now_ms)
 
 
@@ -77,7 +78,9 @@ def decode_turn(batches: Buffer, position: int = 0) -> Turn | None:
         raise InconsistentLogError(f"a turn cannot be decoded: {error}") from error
     if len(steps) < len(message.steps):
         raise InconsistentLogError(f"turn {message.number} has a step of a later release")
-    clock = ClockMark(message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms)
+    clock = ClockMark(
+        message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms, message.clock_behind_ms
+    )
     return Turn(message.number, message.seen_end, message.checkpoint, steps, clock)
 
 

@@ -104,8 +104,7 @@ class Inspection:
         if oldest is None:
             return 0
         added_ms = await self._disk.read(partial(_added_ms, self._partition.view, oldest))
-        clock = self._driver.clock
-        return max(clock.wall_ms() + clock.lag_ms - added_ms, 0) if added_ms > 0 else 0
+        return self._driver.clock.age_ms(added_ms) if added_ms > 0 else 0
 
     async def page(
         self, which: JobState, cursor: Cursor | None, limit: int, skip: int = 0

@@ -51,7 +51,8 @@ def check_timestamps(name: str, config: TopicConfig, header: BatchHeader, now_ms
             f"batch for {name} carries the timestamp {newest_ms}, more than"
             f" {config.message_timestamp_after_max_ms} ms in the future",
             code=ErrorCode.INVALID_TIMESTAMP,
-            hint="check the producer's clock; message.timestamp.after.max.ms sets the bound",
+            hint="check the clocks of producer and nodes; "
+            "message.timestamp.after.max.ms sets the bound",
         )
 
 

@@ -31,6 +31,7 @@ def check_ages(name: str, config: TopicConfig, batch: Buffer, clock: Callable[[]
                 f"record {index} of the batch for {name} carries the timestamp {record.timestamp},"
                 f" more than {age_ms_max} ms in the past",
                 code=ErrorCode.INVALID_TIMESTAMP,
-                hint="check the producer's clock; message.timestamp.before.max.ms sets the bound",
+                hint="check the clocks of producer and nodes; "
+                "message.timestamp.before.max.ms sets the bound",
                 next_offset=index,
             )

@@ -5,7 +5,12 @@ import asyncio
 import pytest
 
 from logd.model.clocks import CONFIRM_MS, HOUR_MS
+from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.ports import BootTime
+from logd.runtime.queues.clock import QueueClock
+from logd.runtime.queues.loading import freezing_turn
+from logd.runtime.steady_clock import SteadyClock
+from logd.storage import MemoryFiles
 from logd.testing import run
 from logd.testing.clock import SimClock
 from tests.integration.node.test_schedules import ticks
@@ -238,5 +243,22 @@ def test_a_power_loss_before_the_first_retention_check_keeps_the_time():
         await cluster.restart()
         await asyncio.sleep(3)
         assert not await have_come(cluster, "q")
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("jump_ms", [7 * DAY_MS, -7 * DAY_MS, HOUR_MS // 2, 4000 * DAY_MS])
+def test_an_idle_queue_keeps_its_ages_through_a_correction_and_its_time_in_a_restore(jump_ms):
+    async def scenario(cluster):
+        await timed_jobs(cluster, "q", 600_000)
+        cluster.clock.jump_wall(jump_ms)
+        await asyncio.sleep(5)
+        assert 6_000 < (await cluster.admin().queue("q").counts()).oldest_waiting_ms < 9_000
+        broker = cluster.process.node.broker
+        (partition,) = broker.local_partitions()
+        restored = QueueClock(SteadyClock(CalendarClock(cluster.clock), MemoryFiles()))
+        last = freezing_turn(partition.view, partition.high_watermark)
+        restored.resume(last.clock, is_restored=True)
+        assert abs(restored.wall_ms() - broker.queues.loaded_now(partition).clock.wall_ms()) < 100
 
     run(scenario)
