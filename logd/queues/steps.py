@@ -520,6 +520,7 @@ class ClockMark(NamedTuple):
     steps: int = 0
     stepped_ms: int = 0
     behind_ms: int = 0
+    cluster: bytes = b""
 
 
 class Turn(NamedTuple):

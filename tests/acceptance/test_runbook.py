@@ -142,6 +142,16 @@ def test_a_disk_is_full(operator, node):
     operator.step()
 
 
+def test_compaction_falls_behind(operator, node):
+    node.stop()
+    node.set("LOGD__LOG__CLEANER__ENABLE", "false")
+    node.set("LOGD__RETENTION__CHECK__INTERVAL__MS", "200")
+    node.start()
+    operator.aside("topic alter orders -c cleanup.policy=compact -c segment.ms=1s -y")
+    operator.commands[0] = operator.commands[0].split("#")[0] + "# log.cleaner.enable"
+    operator.diagnose(code=0)
+
+
 def test_a_node_is_down(operator, cluster):
     cluster.nodes[2].kill()
     operator.check_serves()

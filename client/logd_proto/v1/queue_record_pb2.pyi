@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class QueueTurn(_message.Message):
-    __slots__ = ("number", "seen_end", "checkpoint", "steps", "clock_lag_ms", "clock_steps", "clock_stepped_ms", "clock_behind_ms")
+    __slots__ = ("number", "seen_end", "checkpoint", "steps", "clock_lag_ms", "clock_steps", "clock_stepped_ms", "clock_behind_ms", "clock_cluster")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     SEEN_END_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -17,6 +17,7 @@ class QueueTurn(_message.Message):
     CLOCK_STEPS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_STEPPED_MS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_BEHIND_MS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     number: int
     seen_end: int
     checkpoint: int
@@ -25,7 +26,8 @@ class QueueTurn(_message.Message):
     clock_steps: int
     clock_stepped_ms: int
     clock_behind_ms: int
-    def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ..., clock_lag_ms: _Optional[int] = ..., clock_steps: _Optional[int] = ..., clock_stepped_ms: _Optional[int] = ..., clock_behind_ms: _Optional[int] = ...) -> None: ...
+    clock_cluster: bytes
+    def __init__(self, number: _Optional[int] = ..., seen_end: _Optional[int] = ..., checkpoint: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[QueueStep, _Mapping]]] = ..., clock_lag_ms: _Optional[int] = ..., clock_steps: _Optional[int] = ..., clock_stepped_ms: _Optional[int] = ..., clock_behind_ms: _Optional[int] = ..., clock_cluster: _Optional[bytes] = ...) -> None: ...
 
 class QueueStep(_message.Message):
     __slots__ = ("arrived", "due", "leased", "progressed", "settled", "retried", "returned", "failed", "revived", "discarded", "dropped", "paused", "moving", "moved", "throttled", "cancelled", "rescheduled", "declared", "chained", "unscheduled", "ticked", "staged", "reported", "orphaned", "forwarding", "forwarded", "adopted", "notified", "held", "released", "detached", "removed", "deduplicated", "deferred", "admitted", "replaced", "freed", "amended", "noted", "woken", "announced", "measured")

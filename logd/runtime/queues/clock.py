@@ -13,7 +13,8 @@ _UNLOGGED_MS_MAX = 1_000
 class QueueClock:
     """The steady clock without the steps that it has made in a queue's life, as a `ClockNow`."""
 
-    def __init__(self, steady: SteadyClock) -> None:
+    def __init__(self, steady: SteadyClock, cluster_id: bytes | None = None) -> None:
+        self._cluster = (cluster_id or b"")[:4]
         self._steady, self._guard = steady, steady.guard
         self.monotonic_ms = steady.monotonic_ms
         self._boot_time = steady.calendar.boot_time
@@ -23,20 +24,21 @@ class QueueClock:
         #: How far the steady clock is behind the calendar, and the queue's time by its log.
         self._behind_ms = self._logged_ms = 0
 
-    def resume(self, mark: ClockMark, *, is_restored: bool) -> None:
+    def resume(self, mark: ClockMark) -> None:
         """Go on from the queue's last turn."""
         state = self._guard.state
-        # The steps of another cluster's clock, or of a lost one, say nothing about this one's.
-        is_foreign = is_restored or state.steps < mark.steps
-        self._before_ms = (state.stepped_ms if is_foreign else mark.stepped_ms) - mark.lag_ms
-        if is_restored:
-            self._before_ms -= mark.behind_ms - max(self._steady.calendar_offset_ms(), 0)
+        if mark.cluster == self._cluster and mark.steps <= state.steps:
+            self._before_ms = mark.stepped_ms - mark.lag_ms
+        elif mark.cluster:
+            # The queue is restored, or its clock is lost. Only the calendar connects the two.
+            behind_ms = mark.behind_ms - max(self._steady.calendar_offset_ms(), 0)
+            self._before_ms = state.stepped_ms - mark.lag_ms - behind_ms
         self._logged_ms = mark.lag_ms + mark.behind_ms
 
     def mark(self) -> ClockMark:
         state = self._guard.saved.state
         lag_ms = state.stepped_ms - self._before_ms
-        return ClockMark(lag_ms, state.steps, state.stepped_ms, self._behind_ms)
+        return ClockMark(lag_ms, state.steps, state.stepped_ms, self._behind_ms, self._cluster)
 
     @property
     def lag_ms(self) -> int:
@@ -78,15 +80,16 @@ class QueueClock:
         is_set = schedules.calendar_offset_ms != offset_ms
         schedules.follow_calendar(offset_ms)
         queue.doubted = self._doubted()
-        if self._informed_steps != (steps := self._guard.state.steps):
+        if has_stepped := self._informed_steps != self._guard.state.steps:
+            self._informed_steps = self._guard.state.steps
             # A corrected downtime takes the calendar back without a change of the offset.
             schedules.doubt_future_ticks(self.wall_ms())
-            self._informed_steps, is_set = steps, True
         self._behind_ms = max(offset_ms - (lag_ms := self.lag_ms), 0)
-        if abs(lag_ms + self._behind_ms - self._logged_ms) > _UNLOGGED_MS_MAX:
-            # A backup has the log, but not the clock.
-            queue.force_turn()
+        if has_stepped or abs(lag_ms + self._behind_ms - self._logged_ms) > _UNLOGGED_MS_MAX:
             self._logged_ms, is_set = lag_ms + self._behind_ms, True
+            if queue.state.seen_end:
+                # A backup has the log, but not the clock.
+                queue.force_turn()
         return is_set
 
     def _doubted(self) -> range:

@@ -55,7 +55,9 @@ def encode_turn(turn: Turn, now_ms: int, clock: ClockMark | None = None) -> byte
     message = queue_record_pb2.QueueTurn(
         number=turn.number, seen_end=turn.seen_end, checkpoint=turn.checkpoint, steps=steps
     )
-    if any(clock := clock or turn.clock):
+    clock = clock or turn.clock
+    message.clock_cluster = clock.cluster
+    if any(clock[:-1]):
         message.clock_lag_ms, message.clock_steps = clock.lag_ms, clock.steps
         message.clock_stepped_ms, message.clock_behind_ms = clock.stepped_ms, clock.behind_ms
     return _control(QUEUE_TURN, message.SerializeToString(), now_ms)
@@ -79,7 +81,11 @@ def decode_turn(batches: Buffer, position: int = 0) -> Turn | None:
     if len(steps) < len(message.steps):
         raise InconsistentLogError(f"turn {message.number} has a step of a later release")
     clock = ClockMark(
-        message.clock_lag_ms, message.clock_steps, message.clock_stepped_ms, message.clock_behind_ms
+        message.clock_lag_ms,
+        message.clock_steps,
+        message.clock_stepped_ms,
+        message.clock_behind_ms,
+        message.clock_cluster,
     )
     return Turn(message.number, message.seen_end, message.checkpoint, steps, clock)
 

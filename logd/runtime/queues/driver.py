@@ -107,7 +107,7 @@ class QueueDriver(Leadership[Dispatcher]):
         self._image = image
         self._scheduler = scheduler
         self._led_ms = context.steady.wall_ms()
-        self.clock = QueueClock(context.steady)
+        self.clock = QueueClock(context.steady, image().cluster_id)
         self._watch = watch
         self._on_loaded = on_loaded
         self.reader = JobReader(partition, context.disk)
@@ -174,7 +174,7 @@ class QueueDriver(Leadership[Dispatcher]):
                 return None
             queue = Queue(self.config, state)
             if mark is not None:
-                clock.resume(mark, is_restored=state.frozen)
+                clock.resume(mark)
             self.clock.inform(queue)
             early = self._early = list[_Written]()
             written_end = partition.view.written_end_offset

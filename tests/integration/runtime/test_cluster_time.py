@@ -258,7 +258,7 @@ def test_an_idle_queue_keeps_its_ages_through_a_correction_and_its_time_in_a_res
         (partition,) = broker.local_partitions()
         restored = QueueClock(SteadyClock(CalendarClock(cluster.clock), MemoryFiles()))
         last = freezing_turn(partition.view, partition.high_watermark)
-        restored.resume(last.clock, is_restored=True)
+        restored.resume(last.clock)
         assert abs(restored.wall_ms() - broker.queues.loaded_now(partition).clock.wall_ms()) < 100
 
     run(scenario)

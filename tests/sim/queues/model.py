@@ -128,7 +128,9 @@ class World:
         context = LeaderContext("queue", lambda: True, log, self.clock, steady)
         is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
         level = CONTROLS_VERSION if is_old else driver.COMPACT_CHECKPOINTS_VERSION
-        image = SimpleNamespace(topics={log.id.topic_id}, topic_ids={log.topic}, level=level)
+        image = SimpleNamespace(
+            topics={log.id.topic_id}, topic_ids={log.topic}, level=level, cluster_id=None
+        )
         self._queues = coordinator.QueueCoordinator(context, lambda: image, self.spawn, _METRICS)
         self._workers, self._led_ms, self._pending = [], [], []
         #: By turn; and by dispatcher, when handlers started.

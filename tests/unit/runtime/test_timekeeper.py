@@ -43,10 +43,11 @@ def test_beside_an_older_controller_queues_keep_to_the_time_of_its_leaders():
 
 
 @pytest.mark.parametrize(
-    ("steps", "is_restored", "lag_ms"), [(1, False, 5_007), (1, True, 7), (3, False, 7)]
+    ("steps", "cluster", "lag_ms"),
+    [(1, b"ours", 5_007), (1, b"else", 37), (3, b"ours", 37), (0, b"", 0)],
 )
-def test_a_queue_leaves_out_only_the_later_steps_of_its_own_clock(steps, is_restored, lag_ms):
+def test_a_queue_leaves_out_only_the_later_steps_of_its_own_clock(steps, cluster, lag_ms):
     _, steady, _ = follower(ClockState(NOW, steps=2, stepped_ms=9_000))
-    queue = QueueClock(steady)
-    queue.resume(ClockMark(lag_ms=7, steps=steps, stepped_ms=4_000), is_restored=is_restored)
+    queue = QueueClock(steady, b"ours")
+    queue.resume(ClockMark(lag_ms=7, steps=steps, stepped_ms=4_000, behind_ms=30, cluster=cluster))
     assert steady.wall_ms() - queue.wall_ms() == lag_ms
