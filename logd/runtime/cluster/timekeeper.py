@@ -15,19 +15,27 @@ from typing import Final, NamedTuple
 from logd_wire.errors import LogdError
 
 from logd.model.addresses import PeerAddresses
-from logd.model.clocks import ClockReading, Standing, best_reading, calendar_at_start, majority_time
+from logd.model.clocks import (
+    CONFIRM_MS,
+    ClockReading,
+    Standing,
+    best_reading,
+    calendar_at_start,
+    majority_time,
+)
 from logd.model.ids import ClusterId, NodeId
 from logd.runtime.cluster.formation import IDENTIFY_TIMEOUT_MS, RETRY_MS
 from logd.runtime.peers import Identified, Identify, PeerTransport
 from logd.runtime.ports import Disk
 from logd.runtime.steady_clock import SteadyClock
-from logd.storage.clock_guard import CORRECTION_MS, NOISE_MS
+from logd.storage.clock_guard import NOISE_MS
 
 #: A node that has been silent for so long has no vote.
 _VOTE_MS: Final = 30_000
 #: The only voter must be able to start without its observers.
 _ATTEMPTS_MAX: Final = 3
-#: How often a node without heartbeats looks for a correction of its wall clock.
+#: How often a node without heartbeats looks for a correction of its wall clock at first. Later, the
+#: checks of retention and the cleaner find one.
 _WATCH_S: Final = 2
 
 
@@ -81,7 +89,7 @@ class Timekeeper:
                 answer = await transport.call(address, Identify(), timeout_ms=IDENTIFY_TIMEOUT_MS)
             except LogdError:
                 return
-            if isinstance(answer, Identified) and answer.identity.cluster_id == cluster_id:
+            if isinstance(answer, Identified) and answer.identity.cluster_id in (None, cluster_id):
                 heard.append((answer.clock, self._boot_ms()))
                 if answer.clock and answer.clock.standing is Standing.RUNNING:
                     # No answer can be better, so a silent peer need not delay the start.
@@ -99,7 +107,7 @@ class Timekeeper:
 
     async def keep(self, disk: Disk) -> None:
         """Save the clock when it is set, and notice a correction even without heartbeats."""
-        steady, until_ms = self._steady, self._boot_ms() + CORRECTION_MS
+        steady, until_ms = self._steady, self._boot_ms() + CONFIRM_MS
         while True:
             steady.check()
             if steady.is_unsaved.is_set():

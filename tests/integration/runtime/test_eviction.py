@@ -94,6 +94,8 @@ def test_a_sick_controller_is_evicted_and_named_and_returns(cause, words, fault)
 def test_nobody_is_evicted_or_fenced_when_most_disks_are_slow(slow, stall_ms):
     async def scenario(cluster):
         await cluster.create_topic("t", partitions=3)
+        # A follower whose disk hangs before it has begun to copy rightly leaves the in-sync set.
+        await write_to_all(cluster)
         before = cluster.processes[1].node.broker.quorum
         for node in slow:
             stall(cluster, node, stall_ms)
