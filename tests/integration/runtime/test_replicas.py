@@ -75,9 +75,18 @@ def test_a_node_that_closes_its_logs_copies_from_no_new_leader() -> None:
         node, other = cluster.processes[leaving].node, cluster.processes[next_leader].node
         await until(lambda: bool(node._partitions.all()))
         (log,) = node._partitions.all()
+        empty_journal, may_close = node._driver.empty_journal, asyncio.Event()
+        is_closing = asyncio.Event()
 
+        async def pause_the_close() -> None:
+            is_closing.set()
+            await may_close.wait()
+            await empty_journal()
+
+        node._driver.empty_journal = pause_the_close
         stopping = asyncio.ensure_future(cluster.stop(leaving))
         await until(lambda: other.broker.image.nodes[leaving].fenced)
+        await is_closing.wait()
         epoch = log.leader_epoch
         moved = await cluster.admin(node=next_leader).transfer_leader("t", 0, next_leader)
 
@@ -87,6 +96,7 @@ def test_a_node_that_closes_its_logs_copies_from_no_new_leader() -> None:
 
         await until(hears)
         assert not stopping.done(), "it hears of the new leader while it closes"
+        may_close.set()
         await stopping
         assert log.leader_epoch == epoch < moved.leader_epoch
 
