@@ -6,11 +6,12 @@ import asyncio
 import gc
 import traceback
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import zip_longest
 from unittest.mock import patch
 
-from logd.runtime.quorum import snapshot_taker
+from logd.model import edits
+from logd.runtime.quorum import raft_store, snapshot_taker
 from logd.testing.cluster import address_of
 from logd.testing.disk import DiskLatency
 from logd.testing.network import SimNetwork
@@ -254,9 +255,18 @@ def run_seed(seed, *, sink=None, faults=()):
     year = Year(seed, sink, faults)
     world, loop = year.world, year.world.loop
     began_ms = loop.true_ms()
-    # This year changes its metadata too seldom for the default.
+    # This year changes its metadata too seldom to reach the default bounds.
     snapshots = patch.object(snapshot_taker, "SNAPSHOT_ENTRIES", 2 * len(year.processes))
-    with silenced(), errors_as_problems(world.problems), short_periods(), snapshots:
+    segments = patch.object(raft_store, "_CONFIG", replace(raft_store._CONFIG, segment_bytes=4096))
+    notes = patch.object(edits, "_KEPT", 2)
+    with (
+        silenced(),
+        errors_as_problems(world.problems),
+        short_periods(),
+        snapshots,
+        segments,
+        notes,
+    ):
         try:
             loop.run(year.main(), limit_s=3600)
         except Exception as error:
