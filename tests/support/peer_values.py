@@ -45,6 +45,7 @@ from logd.model.access import (
     Secret,
     User,
 )
+from logd.model.clocks import ClockReading, ClockState, Standing
 from logd.model.ids import (
     ID_BYTES,
     NO_NODE,
@@ -224,6 +225,13 @@ def _vitals(how: Drawing) -> Any_:
     return st.builds(Vitals, delay, delay, links.map(tuple), number, flag, number, flag)
 
 
+def _clock(how: Drawing) -> Any_:
+    ms, flag = how.numbers(2**48), _plain(bool, "", how)
+    signed = ms | ms.map(int.__neg__)
+    state = st.builds(ClockState, ms, ms, ms, flag, ms, signed, ms, signed, ms, ms, flag)
+    return st.builds(ClockReading, st.sampled_from(list(Standing)[how.full :]), state, ms)
+
+
 def _overrides(how: Drawing) -> Any_:
     pairs = st.dictionaries(how.texts(), how.texts(), min_size=int(how.full), max_size=3)
     return pairs.map(lambda config: tuple(sorted(config.items())))
@@ -341,6 +349,7 @@ def _additions(how: Drawing) -> Any_:
 
 _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     Vitals: _vitals,
+    ClockReading: _clock,
     RestoreStep: lambda _: st.sampled_from(RestoreStep),
     SchemaType: lambda _: st.sampled_from(SchemaType),
     Compatibility: lambda _: st.sampled_from(Compatibility),
