@@ -16,8 +16,10 @@ from logd_client import (
     LogdError,
     UnknownTopicError,
 )
+from logd_client._engine.cluster import ASK_TIMEOUT_MS
 
 from logd.testing import run
+from logd.testing.disk import DiskLatency
 from tests.support.queue_metrics import add_failed, queue_samples
 
 
@@ -279,3 +281,15 @@ def test_queues_beyond_the_limit_share_their_series():
         assert ("added_total", "a") not in queue_samples(cluster)
 
     run(scenario, config={"metrics.partitions_max": "2"})
+
+
+def test_a_slow_purge_is_sent_once_and_counts_all_its_jobs():
+    async def scenario(cluster):
+        await cluster.app().queue("q").add("task", {})
+        queue = cluster.admin().queue("q")
+        assert (await queue.counts()).waiting == 1
+        cluster.process.set_latency(DiskLatency(stall_ms=ASK_TIMEOUT_MS + 500, stalled=("sync",)))
+        assert await queue.purge("waiting") == 1
+        cluster.process.set_latency(DiskLatency())
+
+    run(scenario)

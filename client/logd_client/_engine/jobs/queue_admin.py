@@ -329,6 +329,9 @@ class QueueCalls:
         left_ms = self._cluster.config.request_timeout_ms + wait_ms
         deadline_ms = self.clock.monotonic_ms() + left_ms
         attempt_ms, attempt, resent = ASK_TIMEOUT_MS, 0, False
+        if method == methods.QUEUE_CHANGE and request.action == "purge":
+            # A long one goes on, so a second would count only the rest and take newer jobs too.
+            attempt_ms = left_ms
         if self._cluster.metadata.topic(self._name) is None:
             await self._partitions(left_ms)
         while True:
