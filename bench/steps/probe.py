@@ -81,6 +81,17 @@ def _stack_of(frame: FrameType | None) -> Stack:
     return tuple(reversed(names))
 
 
+def _sample_of(thread: int) -> Stack:
+    # In CPython 3.11, a collection inside `f_back` lets the other thread free the frames in use.
+    collects = gc.isenabled()
+    gc.disable()
+    try:
+        return _stack_of(sys._current_frames().get(thread))
+    finally:
+        if collects:
+            gc.enable()
+
+
 class _Running:
     """A step that has begun on the current thread."""
 
@@ -148,7 +159,7 @@ class Probe:
             time.sleep(_SAMPLE_S)
             for thread, step in self._running.copy().items():
                 if time.monotonic() - step.began > 2 * _TICK_S:
-                    step.samples.append(_stack_of(sys._current_frames().get(thread)))
+                    step.samples.append(_sample_of(thread))
 
 
 def main() -> None:
