@@ -251,6 +251,12 @@ class Year:
         await self._work()
 
 
+async def _kill_nodes(year: Year) -> None:
+    """A coroutine, because a node that ends starts tasks, which need the running loop."""
+    for process in year.processes:
+        process.crash(power_loss=False)
+
+
 def run_seed(seed, *, sink=None, faults=()):
     year = Year(seed, sink, faults)
     world, loop = year.world, year.world.loop
@@ -281,8 +287,7 @@ def run_seed(seed, *, sink=None, faults=()):
             (loop.true_ms() - began_ms) // DAY,
             year.lifetimes.ended,
         )
-        for process in year.processes:
-            process.crash(power_loss=False)
+        loop.run(_kill_nodes(year))
         loop.finish()
         gc.collect()
     return outcome
