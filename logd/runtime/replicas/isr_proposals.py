@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -21,6 +22,8 @@ _logger = logging.getLogger("logd.replication")
 PROPOSE_TIMEOUT_MS: Final = 5_000
 #: How long to wait before repeating a proposal whose outcome is unknown.
 RETRY_MS: Final = 250
+#: The controller decides on all that arrive together in one step, and thousands can be due at once.
+IN_FLIGHT_MAX: Final = 32
 #: Answers after which the proposal may still be carried out.
 _NOT_KNOWN: Final = frozenset(
     {
@@ -64,6 +67,8 @@ class IsrProposals:
         self._metadata = metadata
         self._clock = clock
         self._spawn = spawn
+        self._waiting: deque[tuple[Replica, ChangePartition]] = deque()
+        self._in_flight = 0
 
     def __call__(self, partition: Replica, proposal: ProposeIsr) -> None:
         command = ChangePartition(
@@ -74,10 +79,19 @@ class IsrProposals:
             partition_epoch=proposal.partition_epoch,
             isr=tuple(Member(node, epoch) for node, epoch in proposal.isr),
         )
-        self._spawn(self._submit(partition, command), f"in-sync set of {partition.name}")
+        self._waiting.append((partition, command))
+        self._submit_next()
+
+    def _submit_next(self) -> None:
+        while self._waiting and self._in_flight < IN_FLIGHT_MAX:
+            partition, command = self._waiting.popleft()
+            # A leader drops its proposal when the partition changes.
+            if partition.state.partition_epoch <= command.partition_epoch:
+                self._in_flight += 1
+                self._spawn(self._submit(partition, command), f"in-sync set of {partition.name}")
 
     async def _submit(self, partition: Replica, command: ChangePartition) -> None:
-        refused = False
+        failure = None
         try:
             reply = await self._metadata.submit(
                 command, follow=False, timeout_ms=PROPOSE_TIMEOUT_MS
@@ -86,7 +100,11 @@ class IsrProposals:
         except LogdError as error:
             members = [member.node_id for member in command.isr]
             _logger.info("%s: in-sync set %s not changed: %s", partition.name, members, error)
-            refused = is_refusal(error)
+            failure = error
+        self._in_flight -= 1
+        self._submit_next()
+        refused = failure is not None and is_refusal(failure)
+        if failure is not None:
             await self._clock.sleep_ms(RETRY_MS)
         if partition.leader_epoch == command.leader_epoch:
             partition.proposal_answered(command.partition_epoch, refused=refused)
