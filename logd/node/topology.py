@@ -75,6 +75,10 @@ _RETRY_MS: Final = 250
 _LISTING_MS: Final = 2_000
 #: How often a queue is declared that others keep deleting.
 _DECLARATIONS_MAX: Final = 3
+#: Many connections may close together, and the controller deletes in one step all that reaches it.
+#: So many owners are released at a time, and one more that has over `_FEW_QUEUES` queues.
+_RELEASES_MAX: Final = 16
+_FEW_QUEUES: Final = 32
 _NONE: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
@@ -98,6 +102,8 @@ class TopologyService:
         self._broker = broker
         self._access = access
         self._clock = clock
+        self._small_releases = asyncio.Semaphore(_RELEASES_MAX)
+        self._large_release = asyncio.Semaphore(1)
 
     @property
     def current(self) -> Topology:
@@ -338,8 +344,11 @@ class TopologyService:
         """
         node_id = self._broker.identity.node_id
         while owner.may_have_queues and not self._broker.stopping:
+            count = len(self.current.in_memory.get(node_id, {}).get(owner.owner_id, ()))
             try:
-                await self._change(ReleaseOwner(node_id, owner.owner_id))
+                async with self._large_release if count > _FEW_QUEUES else self._small_releases:
+                    await self._submit(ReleaseOwner(node_id, owner.owner_id))
+                await self._broker.messages.wait_propagated()
             except LogdError as error:
                 if error.code is not ErrorCode.UNSUPPORTED_VERSION:
                     await self._clock.sleep_ms(_RETRY_MS)

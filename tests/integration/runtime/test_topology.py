@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
+from itertools import pairwise
 
 import pytest
 from logd_client import BindingInfo
@@ -87,6 +88,26 @@ def test_exclusive_queues_are_locked_and_released_through_an_outage():
         assert not service.current.queues
 
     run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize(("owners", "queues", "at_once"), [(3, 40, 40), (40, 1, 16)])
+def test_connections_that_close_together_are_released_in_turns(owners, queues, at_once):
+    async def scenario(cluster):
+        service, _ = connected(cluster)
+        closed = [service.new_owner() for _ in range(owners)]
+        for owner in closed * queues:
+            await service.declare_queue(ANN, owner, "", exclusive=True)
+        left = [owners * queues]
+
+        async def release(owner):
+            await service.release(owner)
+            left.append(len(service.current.queues))
+
+        await asyncio.gather(*map(release, closed))
+        assert left[-1] == 0
+        assert max(before - after for before, after in pairwise(left)) <= at_once
+
+    run(scenario)
 
 
 def test_refusals():
