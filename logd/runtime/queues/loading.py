@@ -80,15 +80,11 @@ def offsets_to_keep(view: LogView, end_offset: int) -> PinnedOffsets:
     return PinnedOffsets.of(runs, from_offset, end_offset)
 
 
-def restore(view: LogView, end_offset: int) -> State:
+def _restore(view: LogView, end_offset: int, last: Turn | None) -> State:
     """The state of the last checkpoint; `replay` goes on from its `seen_end`.
 
     If an operator has given that one up as lost, an earlier one serves, or the start of the log.
     """
-    return _restore(view, end_offset, last_turn(view, end_offset))
-
-
-def _restore(view: LogView, end_offset: int, last: Turn | None) -> State:
     state = State()
     state.checkpoint = last.checkpoint if last else 0
     while offset := state.checkpoint:

@@ -47,7 +47,7 @@ def replayed(state, view, offset):
 
 
 def loaded(view):
-    state = loading.restore(view, view.written_end_offset)
+    state = loading.restore_for_leader(view, view.written_end_offset, 0).state
     return replayed(state, view, state.seen_end)
 
 
