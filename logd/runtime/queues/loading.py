@@ -22,7 +22,7 @@ from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
 from logd.storage import LogView, PinnedOffsets
 
-__all__ = ["Needed", "catch_up", "needed", "offsets_to_keep", "read_turns", "replay", "restore"]
+__all__ = ["Needed", "catch_up", "needed", "offsets_to_keep", "read_turns", "replay"]
 
 CHUNK_BYTES: Final = MIB
 
