@@ -50,6 +50,7 @@ from logd.metadata import (
 from logd.metadata.levels import controller_too_old
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.model.protection import PROTECTION
+from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE
 from logd.runtime.peers import UNKNOWN_COMMAND, UNKNOWN_QUEUE_SETTINGS, Submitted
 from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.quorum.image_codec import decode_image, encode_image
@@ -305,6 +306,9 @@ class MetadataDriver:
         Raises NotLeaderError (nothing was done), what the machine refuses with, and
         OutcomeUnknownError.
         """
+        if len(getattr(command, "assignment", ())) > SMALL_ITEMS_AT_ONCE:
+            # Decoding it has taken as long as deciding will, so they get a step each.
+            await self._clock.sleep_ms(0)
         if not self._consensus.leads:
             raise self._not_leader()
         try:
