@@ -31,6 +31,7 @@
 # sql           transactions with a database; `_sql` has its parts, `migrations` its tables
 # aio           the same classes for asyncio
 # django        the backend for Django's tasks
+# health        `serve_health`; `_health` has its parts
 # otel          tracing
 # values        plain values, as are `*_values`, `transaction_info` and `version`
 # serializers   keys and values to bytes and back
@@ -169,6 +170,7 @@ if TYPE_CHECKING:
         GroupMemberInfo,
         OffsetChange,
     )
+    from logd_client.health import serve_health
     from logd_client.jobs import (
         Backoff,
         Breaker,
@@ -225,6 +227,7 @@ else:
         "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MemoryQueueInfo"
         " MessageRoute PolicyInfo",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
+        "health": "serve_health",
         "jobs": "Backoff Breaker Deduplication Fail InvalidJobError Job JobFailedError Message"
         " ProcessError Retry TimeLimitError exponential fixed",
         "on_error": "",
@@ -400,5 +403,6 @@ __all__ = [
     "json_deserializer",
     "json_serializer",
     "on_error",
+    "serve_health",
     "string_deserializer",
 ]

@@ -315,6 +315,11 @@ class Environment:
 _in_use: dict[Lifecycle[Any], None] = {}
 
 
+def open_engines() -> list[object]:
+    """The engines of this process's clients that are in use."""
+    return [life.engine for life in list(_in_use) if not life.closed]
+
+
 def _close_rest() -> None:
     """At the end of the process: what was sent still arrives, and groups are told."""
     mine = list(_in_use)

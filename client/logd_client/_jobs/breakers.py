@@ -51,6 +51,9 @@ class Breakers:
                 self._cooling[queue] = asyncio.create_task(self._cool(queue, circuit))
         return answer
 
+    def count_open(self) -> int:
+        return sum(circuit.state != "closed" for circuit in self._circuits.values())
+
     def close(self) -> None:
         for task in self._cooling.values():
             task.cancel()

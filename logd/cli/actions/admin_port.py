@@ -6,22 +6,23 @@ import asyncio
 import contextlib
 import threading
 from abc import abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
+from logd_client._health.endpoints import Endpoints, Reason
 from logd_wire.errors import ConfigError, LogdError
-from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
+from prometheus_client.exposition import generate_latest
 from prometheus_client.registry import Collector
 
-from logd.http.messages import Request, Response, json_response, text_response
+from logd.http.messages import Request, Response
 from logd.http.server import HttpServer
 from logd.model.addresses import parse_address
 
 
-class CommandEndpoints(Collector):
-    """A command's health and metrics, at the paths of a node's admin port."""
+class CommandEndpoints(Endpoints, Collector):
+    """A command's endpoints, with the metrics that its `collect` yields."""
 
     def __init__(self, name: str) -> None:
-        self._name = name
+        super().__init__(name)
         # A scrape may query a database, so only one runs at a time.
         self._scraping = asyncio.Lock()
 
@@ -29,22 +30,15 @@ class CommandEndpoints(Collector):
     def problems(self) -> dict[str, str]:
         """Why the command is not ready: a message for each code."""
 
+    def why_not_ready(self) -> Iterable[Reason]:
+        return self.problems().items()
+
+    async def metrics(self) -> bytes:
+        async with self._scraping:
+            return await asyncio.to_thread(generate_latest, self)
+
     async def __call__(self, request: Request) -> Response:
-        if request.method not in ("GET", "HEAD"):
-            return text_response(405, "read only: GET or HEAD", ("Allow", "GET, HEAD"))
-        if request.path in ("/healthz", "/livez"):
-            return json_response(200, {"status": "alive"})
-        if request.path == "/readyz":
-            reasons = [{"code": code, "message": text} for code, text in self.problems().items()]
-            return json_response(
-                503 if reasons else 200, {"ready": not reasons, "reasons": reasons}
-            )
-        if request.path == "/metrics":
-            async with self._scraping:
-                text = await asyncio.to_thread(generate_latest, self)
-            return Response(200, CONTENT_TYPE_PLAIN_0_0_4, text)
-        status = 200 if request.path == "/" else 404
-        return text_response(status, f"logd {self._name}: /healthz /livez /readyz /metrics")
+        return Response(*await self.respond(request.method, request.path))
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from importlib import import_module
@@ -32,6 +33,9 @@ Ctrl-C or SIGTERM returns the jobs that have not started, and lets the others fi
 signal, or the end of --stop-timeout, abandons the running jobs: they run again, and the exit code
 is 1.
 
+--admin serves /livez, /readyz and /metrics. A job that outlasts its time limit, or a blocked event
+loop, fails /livez. An outage of the cluster fails only /readyz, also when the worker starts.
+
 -b, --profile and -X take precedence over the arguments of App(). The environment and the current
 profile apply to an App() without an address.
 
@@ -40,6 +44,7 @@ Examples:
   logd worker run shop.jobs:app -c 32
   logd worker run shop.jobs:app --queue emails --stop-timeout 25s
   logd worker run shop.jobs:app --processes 4 --max-jobs 1000 --max-memory 500MB
+  logd worker run shop.jobs:app --admin 0.0.0.0:8080
   logd worker run shop.jobs:app --reload
 """
 
@@ -82,12 +87,13 @@ def run(
     reload: Annotated[
         bool, typer.Option("--reload", help="Restart when the code changes; for development.")
     ] = False,
+    admin: Annotated[
+        str, typer.Option(metavar="HOST:PORT", help="Serve health checks and metrics here.")
+    ] = "",
 ) -> None:
-    import logging
-
+    from logd_client import serve_health
     from logd_client._jobs import reloading
     from logd_client._jobs.process_pool import ProcessOptions, size_of
-    from logd_client._log_text import escape
 
     invocation = invocation_of(ctx)
     if invocation.timeout_seconds is not None:
@@ -98,6 +104,20 @@ def run(
     if reload and not reloading.is_supervised():
         raise typer.Exit(reloading.supervise([target.partition(":")[0]], complain))
     application = _load(target)
+    _show_log(invocation)
+    _connect(application, invocation)
+    with serve_health(admin) if admin.strip() else contextlib.nullcontext():
+        if not application._run_on_own_loop(
+            concurrency, queues, seconds, owns_process=True, processes=options
+        ):
+            raise typer.Exit(ExitCode.FAILED)
+
+
+def _show_log(invocation: Invocation) -> None:
+    import logging
+
+    from logd_client._log_text import escape
+
     # It has no effect if the application has set logging up.
     level = logging.WARNING if invocation.quiet else logging.INFO
     logging.basicConfig(level=level, format="%(asctime)s %(levelname)s %(message)s")
@@ -105,11 +125,6 @@ def run(
     logging.getLogger("asyncio").addFilter(escape)
     if invocation.verbose:
         logging.getLogger("logd.client").setLevel(logging.DEBUG)
-    _connect(application, invocation)
-    if not application._run_on_own_loop(
-        concurrency, queues, seconds, owns_process=True, processes=options
-    ):
-        raise typer.Exit(ExitCode.FAILED)
 
 
 def _load(target: str) -> BaseApp[Any]:

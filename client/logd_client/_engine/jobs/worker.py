@@ -80,6 +80,8 @@ class Worker:
         #: Whether a started run has been lost or cancelled; the reader clears it.
         self.lost = False
         self.errors: deque[tuple[str, LogdError]] = deque(maxlen=100)
+        #: The started runs that have ended, by queue and type of answer.
+        self.outcomes: Counter[tuple[str, type]] = Counter()
         self.news: Callable[[], None] = lambda: None
         #: Jobs went back unstarted. None are asked for until the reader clears this, and wakes.
         self.stalled = False
@@ -87,7 +89,7 @@ class Worker:
         self.ended = asyncio.Event()
         self._call_soon = call_soon
         self._queues, self._handlers = queues, handlers
-        self._timeout_ms, self._exact = timeout_ms, exact
+        self.timeout_ms, self._exact = timeout_ms, exact
         self.streams = WorkStreams(cluster, self._on_heard)
         self._links: dict[WorkSession, WorkLink] = {}
         #: The same by queue and partition.
@@ -205,6 +207,13 @@ class Worker:
             self._wanted = False
         return not self.ended.is_set()
 
+    def is_served(self, queue: str, silent_ms: float) -> bool:
+        """Whether each partition of `queue` has a session, whose leader is not silent so long."""
+        now_ms, sessions = self.now_ms(), [link.session for link in self._linked[queue].values()]
+        return bool(sessions) and all(
+            it.connected and it.attached and it.silent_ms(now_ms) < silent_ms for it in sessions
+        )
+
     def received(self, link: WorkLink, runs: list[Run], batch: bytes) -> None:
         session = link.session
         self._touched[session] = None
@@ -316,6 +325,7 @@ class Worker:
         if not answers:
             return
         self._unanswered -= len(answers)
+        self.outcomes.update([(run.session.queue, type(it)) for run, it in answers if run.started])
         for run, answer in answers:
             run.session.answer(run, answer)
             self._touched[run.session] = None
@@ -438,7 +448,7 @@ class Worker:
         for partition in state.partitions:
             if partition not in linked and not self.stopping:
                 session = WorkSession(
-                    self._session_number(), self._timeout_ms, name, partition, self._linger
+                    self._session_number(), self.timeout_ms, name, partition, self._linger
                 )
                 linked[partition] = self._links[session] = WorkLink(self, session, state.topic_id)
                 self._windows.add(session)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import re
 from argparse import ArgumentParser, ArgumentTypeError
@@ -18,6 +19,7 @@ from logd_client._log_text import escape
 from logd_client.django import _handlers
 from logd_client.django._api import task_backends
 from logd_client.django._backend import Backend
+from logd_client.health import serve_health
 
 _USAGE = 2
 
@@ -59,6 +61,7 @@ class Command(BaseCommand):  # type: ignore[misc]
         add("--processes", type=int, metavar="N", help="Child processes for tasks with `process`.")
         add("--max-jobs", type=int, metavar="N", help="Replace a child process after N tasks.")
         add("--max-memory", metavar="SIZE", help="Replace a child above this size, such as 500MB.")
+        add("--admin", default="", metavar="HOST:PORT", help="Serve health checks and metrics.")
         add("--reload", action="store_true", help="Start again when a Python file changes.")
         add("--skip-checks", action="store_true", help="Skip system checks.")
 
@@ -87,13 +90,15 @@ def _work(options: dict[str, Any]) -> bool:
         )
     queues = _handlers.register(backend, options["queue"])
     _show_log(options["verbosity"])
-    return backend.app._run_on_own_loop(
-        options["concurrency"],
-        queues,
-        options["stop_timeout"],
-        owns_process=True,
-        processes=ProcessOptions(options["processes"], options["max_jobs"], options["max_memory"]),
-    )
+    processes = ProcessOptions(options["processes"], options["max_jobs"], options["max_memory"])
+    with serve_health(options["admin"]) if options["admin"].strip() else contextlib.nullcontext():
+        return backend.app._run_on_own_loop(
+            options["concurrency"],
+            queues,
+            options["stop_timeout"],
+            owns_process=True,
+            processes=processes,
+        )
 
 
 def _show_log(verbosity: int) -> None:
