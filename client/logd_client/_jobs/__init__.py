@@ -14,6 +14,7 @@ event_stream        what both kinds of event stream share
 schedules           the options of schedules; `cron_lines` rewrites those of other schedulers
 schedule_plan       compares the declared schedules with the stored ones
 schedule_keeper     carries that plan out, through a deploy
+schedule_jobs       finds the unfinished job of a schedule that a deploy replaces
 runner              one `App.run`, from declaring its queues to the last answer
 slots               runs the handlers; a `slot` is one unit of concurrency
 handlers            which handler a record is for; `hooks` has the calls around it

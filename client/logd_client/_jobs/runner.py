@@ -155,7 +155,7 @@ class Runner:
             fetch = partial(self._failures, JobFailures(self._worker, name))
             self._reporting.append(asyncio.create_task(slots.report_failures(name, fetch)))
         with contextlib.suppress(ClosedError):
-            await arun(partial(self._keeper.watch, until=task))
+            await arun(partial(self._keeper.watch, until=task, is_stopping=self._stopped.is_set))
         if reporting := [each for each in self._reporting if not each.cancelling()]:
             await asyncio.wait(reporting)
 

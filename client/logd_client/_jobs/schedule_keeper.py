@@ -2,7 +2,7 @@
 
 A worker that starts brings its own schedules into force. After that, it undoes only what no
 connected worker declares, so the two releases of a rolling deploy do not fight, and the one that
-remains has its way.
+remains has its way. If both remain, each with its own queue, both keep their schedules.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import contextlib
 import logging
 import shlex
 import sys
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
@@ -27,7 +27,15 @@ from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.options import declaration_of
 from logd_client._jobs.queue import BaseQueue
-from logd_client._jobs.schedule_plan import FINGERPRINT_BYTES, Change, Code, Key, ScheduleEntry
+from logd_client._jobs.schedule_jobs import UnfinishedJobs
+from logd_client._jobs.schedule_plan import (
+    FINGERPRINT_BYTES,
+    Change,
+    Code,
+    Key,
+    Pause,
+    ScheduleEntry,
+)
 from logd_client._jobs.schedules import module_of
 from logd_client.queue_values import JobInfo
 
@@ -43,6 +51,9 @@ _PAUSE_MS: Final = 10
 #: one that was connected may be on its way to a new leader.
 _CONNECT_MS: Final = 2_000
 _RECONNECT_MS: Final = 5_000
+#: A worker that outlasts the move of its schedule by so long is not being replaced. Together with
+#: `_LOOK_MS` it is under the minute for which a leader makes up every tick.
+_YIELD_MS: Final = 25_000
 #: How long a worker's start waits for queues to list their schedules.
 _START_S: Final = 5
 _QUEUES_AT_ONCE: Final = 16
@@ -75,9 +86,12 @@ class ScheduleKeeper:
         #: Own schedules for whose predecessors all queues have been searched.
         self._sought: set[Key] = set()
         self._warned: set[Key] = set()
-        #: By fingerprint: those that a worker has wanted, and since when others lack one.
+        #: Own schedules that have ticked beside a counterpart.
+        self._coexisting: set[Key] = set()
+        self._unfinished = UnfinishedJobs()
+        #: By fingerprint: those that a worker has wanted, and since when others await a change.
         self._once_wanted: set[bytes] = set()
-        self._unwanted_ms: dict[bytes, float] = {}
+        self._pending_ms: dict[bytes, float] = {}
         own = sorted(each.fingerprint() for each in code.schedules.values())
         #: For `WorkAttach.schedules`. It is never empty, so the worker finds itself in a listing.
         self.announcement = b"".join(own[:_FINGERPRINTS_MAX]) or bytes(FINGERPRINT_BYTES)
@@ -91,25 +105,29 @@ class ScheduleKeeper:
         look = await self._look(engine, limit_s=_START_S)
         for change in filter(self._concerns, self._code.changes(look.stored)):
             if change.new is not None:
-                await self._apply(engine, change)
+                await self._apply(engine, change, look)
 
-    async def watch(self, engine: AppEngine, until: asyncio.Task[None]) -> None:
+    async def watch(
+        self, engine: AppEngine, until: asyncio.Task[None], is_stopping: Callable[[], bool]
+    ) -> None:
         """Undo what other releases leave behind, and return when the worker's task has ended."""
-        watching = asyncio.create_task(self._watch(engine), name="logd-client schedules")
+        watching = asyncio.create_task(
+            self._watch(engine, is_stopping), name="logd-client schedules"
+        )
         try:
             await engine.join(until)
         finally:
             watching.cancel()
             await asyncio.wait([watching])
 
-    async def _watch(self, engine: AppEngine) -> None:
+    async def _watch(self, engine: AppEngine, is_stopping: Callable[[], bool]) -> None:
         is_first, pause_ms = True, 0
         while True:
             await engine.clock.sleep_ms(max(pause_ms, _SOON_MS))
             look = await self._look(engine, everywhere=is_first and bool(self._code.app))
             changes = list(filter(self._may_undo, self._code.changes(look.stored)))
             changes = self._without_other_modules(changes, look)
-            if not (changes or self._code.schedules):
+            if is_stopping() or not (changes or self._code.schedules):
                 return
             is_first, pause_ms = False, _PAUSE_MS * (len(look.stored) + len(self._watched))
             try:
@@ -144,21 +162,42 @@ class ScheduleKeeper:
         # A node of an earlier release does not tell what workers declare.
         knows = all(self.announcement in look.announced.get(name, ()) for name in self._worked)
         wanted, now_ms = look.wanted(), engine.clock.monotonic_ms()
-        since_ms, self._unwanted_ms = self._unwanted_ms, {}
+        since_ms, self._pending_ms = self._pending_ms, {}
+
+        def has_lasted(mark: bytes, grace_ms: int) -> bool:
+            self._pending_ms[mark] = since_ms.get(mark, now_ms)
+            return now_ms - self._pending_ms[mark] >= grace_ms
+
         for change in changes:
-            old = change.old
+            old, new = change
             assert old is not None
             mark = old.fingerprint()
-            if change.new is None:
+            if new is None:
                 self._warn(old, "has left the code, and goes once no connected worker declares it")
-            if mark in wanted and not old.header(job_headers.RETIRED):
+            if new and old.key == new.key and old.pause == Pause.WAITING:
+                self._pending_ms[mark] = now_ms
+                await self._apply(engine, change, look)
+            elif mark in wanted and old.pause != Pause.MOVING:
                 self._once_wanted.add(mark)
-            elif knows:
-                self._unwanted_ms[mark] = since_ms.get(mark, now_ms)
-                grace_ms = _RECONNECT_MS if mark in self._once_wanted else _CONNECT_MS
-                if now_ms - self._unwanted_ms[mark] >= grace_ms:
-                    await self._apply(engine, change)
-        return _SOON_MS if self._unwanted_ms else _DEPLOY_MS if changes else _LOOK_MS
+                grace_ms = self._resumes_after_ms(new, old, look) if new else None
+                if new and grace_ms and has_lasted(new.fingerprint(), grace_ms):
+                    await self._resume(engine, new)
+            elif knows and has_lasted(
+                mark, _RECONNECT_MS if mark in self._once_wanted else _CONNECT_MS
+            ):
+                await self._apply(engine, change, look)
+        return _SOON_MS if self._pending_ms else _DEPLOY_MS if changes else _LOOK_MS
+
+    def _resumes_after_ms(
+        self, own: ScheduleEntry, other: ScheduleEntry, look: _Look
+    ) -> int | None:
+        """How long `own` gives way to what a connected worker declares; None: until that leaves."""
+        if other.key != own.key and not self._code.is_counterpart(other):
+            return None
+        if found := look.stored.get(own.key):
+            return _YIELD_MS if found.pause == Pause.YIELDED else None
+        # The counterpart's worker removes it if this one is cut off for some seconds.
+        return _CONNECT_MS if own.key in self._coexisting else None
 
     # --- reading -----------------------------------------------------------------------------
 
@@ -169,15 +208,27 @@ class ScheduleKeeper:
         look, code = _Look(), self._code
         await _read_all(engine, self._watched, look, limit_s)
         read = look.announced.keys() & self._worked
-        lacking = {key for key in code.schedules if key[0] in read and key not in look.stored}
+        ticking = {key for key, each in look.stored.items() if not each.pause}
+        lacking = {key for key in code.schedules if key[0] in read and key not in ticking}
         new = [code.schedules[key] for key in lacking - self._sought]
-        self._sought = lacking
         if new or everywhere:
             with contextlib.suppress(LogdError, TimeoutError):
                 async with asyncio.timeout(limit_s):
                     await _read_all(engine, await _queue_names(engine) - self._watched, look, None)
-        owned = {each.queue for each in look.stored.values() if code.owns(each)}
-        self._watched = {*code.queues, *owned, *(self._watched - look.announced.keys())}
+        # In the middle of a move, the successor is not stored yet.
+        moving = (old for old, _ in code.changes(look.stored) if old and old.pause == Pause.MOVING)
+        self._sought = lacking - {each.key for each in moving}
+        beside = {
+            it.name for it in look.stored.values() if not it.pause and code.is_counterpart(it)
+        }
+        self._coexisting |= {key for key in code.schedules.keys() & ticking if key[1] in beside}
+        skipping = [own for key in lacking if (own := code.schedules[key]).skips_overlap]
+        related = {
+            each.queue
+            for each in look.stored.values()
+            if code.owns(each) or any(code.must_not_overlap(own, each) for own in skipping)
+        }
+        self._watched = {*code.queues, *related, *(self._watched - look.announced.keys())}
         for each in code.doubtful(look.stored.values(), new):
             self._warn(each, "is not in this code, and stays because another program may own it")
         return look
@@ -192,17 +243,24 @@ class ScheduleKeeper:
 
     # --- changing ----------------------------------------------------------------------------
 
-    async def _apply(self, engine: AppEngine, change: Change) -> None:
+    async def _apply(self, engine: AppEngine, change: Change, look: _Look) -> None:
         old, new = change
-        if old is not None and new is not None and old.key != new.key:
-            await self._move(engine, old, new)
-        elif new is not None:
+        if new is None:
+            assert old is not None
+            await self._remove(engine, old, look)
+        elif old is None:
+            await self._begin(engine, new, {}, look)
+        elif old.key != new.key:
+            await self._move(engine, old, new, look)
+        elif old.pause == Pause.WAITING:
+            origin = old.header(job_headers.ORIGIN)
+            await self._begin(engine, new, {job_headers.ORIGIN: origin} if origin else {}, look)
+        else:
             await self._store(engine, new.job)
-        elif old is not None:
-            await engine.calls(old.queue).unschedule(old.name.encode())
-            logger.info("schedule %r of queue %s is removed", old.name, old.queue)
 
-    async def _move(self, engine: AppEngine, old: ScheduleEntry, new: ScheduleEntry) -> None:
+    async def _move(
+        self, engine: AppEngine, old: ScheduleEntry, new: ScheduleEntry, look: _Look
+    ) -> None:
         """Stop `old`, and let `new` begin with the first tick that `old` has not made.
 
         The retired record keeps that tick, so any worker can finish or undo a move that has
@@ -210,27 +268,74 @@ class ScheduleKeeper:
         """
         await engine.declare(self._declaration(new.queue))
         marks, calls = {job_headers.ORIGIN: old.queue}, engine.calls(old.queue)
+        pause = Pause.YIELDED if self._code.is_counterpart(old) else Pause.MOVING
+        retired = old.marked({job_headers.RETIRED: pause})
         try:
-            await self._store(engine, old.marked({job_headers.RETIRED: "1"}))
+            await self._store(engine, retired)
         except LogdError as error:
             logger.warning("schedule %r may repeat a tick as it moves: %s", old.name, error)
         else:
+            look.stored[old.key] = ScheduleEntry(retired)
             name = old.name.encode()
             pages = await calls.everywhere(lambda at: calls.jobs(at, state="scheduled", id=name))
             if due_ms := max((job.due_ms or 0 for jobs, _ in pages for job in jobs), default=0):
                 marks[job_headers.RESUME] = str(due_ms)
         try:
-            await self._store(engine, new.marked(marks))
+            is_waiting = await self._begin(engine, new, marks, look)
         except LogdError:
             with contextlib.suppress(LogdError):
                 await self._store(engine, old.marked({}))
             raise
+        if is_waiting or pause is Pause.YIELDED:
+            return
         try:
             await calls.unschedule(old.name.encode())
         except LogdError as error:
             self._warn(old, f"has moved to queue {new.queue}, and cannot be removed ({error})")
         else:
             logger.info("queue %s has handed schedule %r to queue %s as %r", *old.key, *new.key)
+
+    async def _begin(
+        self, engine: AppEngine, new: ScheduleEntry, marks: dict[str, str], look: _Look
+    ) -> bool:
+        """Store a schedule that does not tick yet. Returns whether it has to wait for a job."""
+        found = look.stored.get(new.key)
+        for other in look.stored.values() if new.skips_overlap else ():
+            if self._code.must_not_overlap(new, other) and await self._is_busy(engine, other, look):
+                if found is None or found.pause != Pause.WAITING:
+                    await self._store(
+                        engine, new.marked(marks | {job_headers.RETIRED: Pause.WAITING})
+                    )
+                    message = "queue %s holds schedule %r until queue %s has finished the job of %r"
+                    logger.info(message, *new.key, *other.key)
+                return True
+        await self._store(engine, new.marked(marks))
+        return False
+
+    async def _is_busy(self, engine: AppEngine, stored: ScheduleEntry, look: _Look) -> bool:
+        """A job that no worker can start does not count, because it may wait for ever."""
+        can_start = stored.fingerprint() in look.wanted() or self._code.has_task_of(stored)
+        calls = engine.calls(stored.queue)
+        return await self._unfinished.exist(calls, stored.name, only_running=not can_start)
+
+    async def _remove(self, engine: AppEngine, old: ScheduleEntry, look: _Look) -> None:
+        """Its record stays while a successor waits, because workers find the job through it."""
+        waiting = (each for each in look.stored.values() if each.pause == Pause.WAITING)
+        is_awaited = any(self._code.must_not_overlap(each, old) for each in waiting)
+        if not (is_awaited and await self._is_busy(engine, old, look)):
+            await engine.calls(old.queue).unschedule(old.name.encode())
+            logger.info("schedule %r of queue %s is removed", old.name, old.queue)
+
+    async def _resume(self, engine: AppEngine, own: ScheduleEntry) -> None:
+        """Let it tick beside its counterpart. The leader makes up the ticks of a pause."""
+        await self._store(engine, own.job)
+        logger.warning(
+            "schedule %r of queue %s resumes, though app %r also has it in another queue; "
+            "if both are meant to run, give each deployment its own App name",
+            own.name,
+            own.queue,
+            self._code.app,
+        )
 
     async def _store(self, engine: AppEngine, job: NewJob) -> None:
         await engine.schedule(self._declaration(job.envelope.queue), job)

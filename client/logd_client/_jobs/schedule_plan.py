@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from enum import StrEnum
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
@@ -21,6 +22,17 @@ _INCIDENTAL: Final = frozenset(
 Key = tuple[str, str]
 
 
+class Pause(StrEnum):
+    """Why a stored schedule does not tick: the values of `logd-retired`."""
+
+    #: It is being handed to its successor.
+    MOVING = "1"
+    #: A counterpart has taken over. It resumes if its own worker stays.
+    YIELDED = "yielded"
+    #: It has `overlap="skip"`, and a job of its predecessor is unfinished.
+    WAITING = "waiting"
+
+
 class ScheduleEntry(NamedTuple):
     """The record of one schedule, in the code or in its queue."""
 
@@ -37,6 +49,15 @@ class ScheduleEntry(NamedTuple):
     @property
     def key(self) -> Key:
         return self.queue, self.name
+
+    @property
+    def pause(self) -> str:
+        """A `Pause`; empty if it ticks."""
+        return self.header(job_headers.RETIRED)
+
+    @property
+    def skips_overlap(self) -> bool:
+        return self.header(job_headers.OVERLAP) == "skip"
 
     def header(self, name: str) -> str:
         return (dict(self.job.envelope.headers).get(name) or b"").decode(errors="replace")
@@ -112,8 +133,8 @@ class Code(NamedTuple):
         changes = []
         for key, own in self.schedules.items():
             found = stored.get(key)
-            if found and not found.header(job_headers.RETIRED):
-                if not _is_in_force(own, found):
+            if found and found.pause in ("", Pause.WAITING):
+                if found.pause or not _is_in_force(own, found):
                     changes.append(Change(found, own))
             elif earlier := self._predecessor(own, left):
                 left.remove(earlier)
@@ -138,8 +159,41 @@ class Code(NamedTuple):
         module = stored.header(job_headers.MODULE)
         if module not in ("", own.header(job_headers.MODULE)):
             return False
+        if self.is_counterpart(stored) and stored.header(job_headers.LIMIT):
+            # It may have to resume, and a pause would restart its count.
+            return False
         # Every script is `__main__`.
         return self.knows_queue_of(stored) or (stored.name == own.name and module != "__main__")
+
+    def is_counterpart(self, stored: ScheduleEntry) -> bool:
+        """Whether it is a schedule of this app and code, in a queue that the code does not have.
+
+        Either a deploy has changed the queue, or the app runs twice, as in two regions.
+        """
+        if not self.app or stored.queue in self.queues or not self.owns(stored):
+            return False
+        return any((queue, stored.name) in self.schedules for queue in self.queues)
+
+    def must_not_overlap(self, own: ScheduleEntry, stored: ScheduleEntry) -> bool:
+        """Whether the jobs of `stored` may do the work of the new schedule `own`.
+
+        This asks for less evidence than a move, because a mistake only delays the first tick.
+        """
+        module = stored.header(job_headers.MODULE)
+        if not own.skips_overlap or stored.key in self.schedules:
+            return False
+        if not (self.owns(stored) or (module and not stored.header(job_headers.APP))):
+            return False
+        same_module, same_name = module == own.header(job_headers.MODULE), stored.name == own.name
+        if stored.pause or (stored.skips_overlap and stored.queue in self.queues):
+            return same_module or same_name or stored.ticks_like(own)
+        is_alike = stored.skips_overlap and same_module and stored.ticks_like(own)
+        return is_alike and not self.is_counterpart(stored)
+
+    def has_task_of(self, stored: ScheduleEntry) -> bool:
+        """Whether this code may run the jobs of `stored`."""
+        task = stored.header(job_headers.NAME)
+        return stored.queue in self.queues and any(name == task for name, _ in self.tasks)
 
     def knows_queue_of(self, stored: ScheduleEntry) -> bool:
         """Whether the code has tasks in its queue, or in the one that it has moved from."""

@@ -60,7 +60,6 @@ def slow_stores(monkeypatch):
     ("name", "tasks", "where"),
     [
         (None, {"a/t": {}, "b/t": SECOND}, "b/t"),
-        ("shop", {"b/t": SECOND}, "b/t"),
         ("shop", {"a/t": {}, "a/renamed": SECOND}, "a/renamed"),
     ],
 )
@@ -276,3 +275,135 @@ async def test_a_worker_warns_of_a_limit_that_has_left_the_code(cluster, caplog)
             pass
     (warning,) = (each for each in caplog.messages if "does not declare" in each)
     assert "queue q has rate=1/" in warning and "declare rate=-1" in warning
+
+
+async def ticking(cluster, *queues):
+    app = cluster.app()
+    found = [each for name in queues for each in await app.queue(name).schedules()]
+    return [f"{each.queue}/{each.name}" for each in found if each.next]
+
+
+@pytest.mark.usefixtures("slow_stores")
+@in_memory
+async def test_a_move_out_of_a_dropped_queue_and_its_rollback_make_each_tick_once(cluster):
+    ticks = []
+    async with contextlib.AsyncExitStack() as running:
+        for where in ("a/t", "b/t", "a/t"):
+            async with running.pop_all():
+                app = release(cluster, ticks, {where: SECOND}, "shop")
+                await running.enter_async_context(cluster.worker(app))
+                await asyncio.sleep(22)
+                assert await ticking(cluster, "a", "b") == [where]
+            await asyncio.sleep(10)
+            assert await stored(cluster, "a", "b") == [where]
+    check_each_second_once(ticks, 96)
+
+
+@pytest.mark.parametrize("apart_s", [0, 3, 50])
+@in_memory
+async def test_each_region_keeps_its_schedule_and_all_its_ticks(cluster, apart_s):
+    ticks = {region: [] for region in "abc"}
+    async with contextlib.AsyncExitStack() as workers:
+        for count, region in enumerate(ticks, 1):
+            app = release(cluster, ticks[region], {f"{region}/t": SECOND}, "shop")
+            await workers.enter_async_context(cluster.worker(app))
+            await asyncio.sleep(apart_s)
+            assert len(await stored(cluster, *ticks)) == count
+        await asyncio.sleep(40)
+        assert await ticking(cluster, *ticks) == ["a/t", "b/t", "c/t"]
+    for each in ticks.values():
+        check_each_second_once(each, 39)
+
+
+@in_memory
+async def test_a_region_restores_its_schedule_until_it_leaves(cluster):
+    async with cluster.worker(release(cluster, [], {"a/t": SECOND}, "shop")):
+        async with cluster.worker(release(cluster, [], {"b/t": SECOND}, "shop")):
+            await asyncio.sleep(45)
+            await cluster.app().queue("a").unschedule("t")
+            await asyncio.sleep(10)
+            assert await ticking(cluster, "a", "b") == ["a/t", "b/t"]
+        await asyncio.sleep(10)
+        assert await stored(cluster, "a", "b") == ["a/t"]
+
+
+@in_memory
+async def test_another_region_does_not_restart_a_limit(cluster):
+    ticks, terms = [], {"every": 1, "limit": 2}
+    async with cluster.worker(release(cluster, ticks, {"a/t": terms}, "shop")):
+        await asyncio.sleep(5)
+        async with cluster.worker(release(cluster, ticks, {"b/t": terms}, "shop")):
+            await asyncio.sleep(45)
+    assert [where for _, where in ticks] == ["a/t", "a/t", "b/t", "b/t"]
+
+
+SKIPS = {"every": 2, "overlap": "skip"}
+
+
+def slow_release(cluster, name="shop"):
+    """An app whose task `a/t` takes a minute."""
+    app = cluster.app(name=name)
+
+    @app.queue("a", partitions=3).task(**SKIPS)
+    async def t():
+        await asyncio.sleep(60)
+
+    return app
+
+
+@pytest.mark.parametrize(
+    ("name", "tasks", "stops"),
+    [
+        ("shop", {"a/u": SKIPS}, True),
+        ("shop", {"a/u": SKIPS}, False),
+        ("shop", {"a/u": SKIPS | {"every": 3}}, True),
+        ("shop", {"b/t": SKIPS}, True),
+        ("shop", {"b/u": SKIPS}, True),
+        ("shop", {"b/t": SKIPS, "a/other": {}}, False),
+        (None, {"b/t": SKIPS, "a/t": {}}, False),
+        (None, {"a/u": SKIPS}, True),
+        (None, {"b/t": SKIPS}, True),
+    ],
+)
+@in_memory
+async def test_a_successor_waits_for_the_running_job(cluster, name, tasks, stops):
+    ticks, old, where = [], slow_release(cluster, name), next(iter(tasks))
+    async with cluster.worker(old):
+        await asyncio.sleep(3)
+        if stops:
+            old.stop()
+        async with cluster.worker(release(cluster, ticks, tasks, name)):
+            await asyncio.sleep(10)
+        async with cluster.worker(release(cluster, ticks, tasks, name)):
+            await asyncio.sleep(45)
+            assert not ticks
+            await asyncio.sleep(20)
+            assert {ran for _, ran in ticks} == {where}
+            if name:
+                assert await stored(cluster, "a", "b") == [where]
+
+
+@pytest.mark.parametrize("keeps_task", [False, True])
+@in_memory
+async def test_a_successor_waits_only_for_a_job_that_can_start(cluster, keeps_task):
+    ticks, queue = [], cluster.app().queue("a")
+    async with cluster.worker(release(cluster, ticks, {"a/t": SKIPS}, "shop")):
+        await queue.pause()
+        await asyncio.sleep(3)
+    tasks = {"b/t": SKIPS} | ({"a/t": {}} if keeps_task else {})
+    async with cluster.worker(release(cluster, ticks, tasks, "shop")):
+        await asyncio.sleep(10)
+        assert bool(ticks) != keeps_task
+        await queue.resume()
+        await asyncio.sleep(10)
+        assert ticks[-1][1] == "b/t"
+
+
+@in_memory
+async def test_a_region_does_not_wait_for_the_end_of_another_regions_job(cluster):
+    async with cluster.worker(slow_release(cluster)):
+        await asyncio.sleep(3)
+        async with cluster.worker(release(cluster, [], {"b/t": SKIPS}, "shop")):
+            await asyncio.sleep(40)
+            assert await ticking(cluster, "a", "b") == ["a/t", "b/t"]
+            assert (await cluster.app().queue("a").counts()).leased == 1
