@@ -12,8 +12,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import field
 from functools import lru_cache
 from importlib import import_module
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
+from logd_wire import deferred
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError
 
@@ -21,13 +22,24 @@ from logd_client._core import conflicts
 from logd_client._user_functions import NotRunError, check_function
 from logd_client.read_errors import ReadSerializationError
 
+if TYPE_CHECKING:
+    from logd_client._core import job_policy
+else:
+    # A consumer starts without the modules of jobs.
+    job_policy = deferred.module("logd_client._core.job_policy")
+
 _CONFLICT_PAUSE_S = 0.1
+#: The wait after `raise Retry()`, where the policy has no backoff.
+_RETRY_PAUSE_S = 1.0
 _cached_signature = lru_cache(maxsize=128)(inspect.signature)
 
 
 @dataclass(frozen=True, slots=True)
 class Retry:
-    """Call the handler again after `seconds`."""
+    """A policy's decision to call the handler again after `seconds`.
+
+    The exception that a handler raises is `logd_client.Retry`.
+    """
 
     seconds: float
 
@@ -87,11 +99,13 @@ class Retries:
     then: OnError = field(default_factory=lambda: Always(Stop()))
 
     def decide(self, failures: int, error: Exception | None = None) -> Action:
-        # A consumer starts without the modules of jobs.
-        fail = import_module("logd_client._core.job_policy").Fail
-        if failures > self.attempts or fail in _classes_of(error):
+        is_final = isinstance(error, job_policy.TimeLimitError) and error.is_final
+        if failures > self.attempts or is_final or job_policy.Fail in _classes_of(error):
             return _action_for(self.then, failures, error)
-        return Retry(min(self.backoff_max, self.backoff * 2.0 ** min(failures - 1, 30)))
+        return Retry(self._backoff_s(failures))
+
+    def _backoff_s(self, failures: int) -> float:
+        return min(self.backoff_max, self.backoff * 2.0 ** min(failures - 1, 30))
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,8 +115,10 @@ class ByException:
     policies: Mapping[type, OnError]
 
     def decide(self, failures: int, error: Exception | None = None) -> Action:
-        chosen = next(each for each in _classes_of(error) if each in self.policies)
-        return _action_for(self.policies[chosen], failures, error)
+        return _action_for(self.policies[self._class_for(error)], failures, error)
+
+    def _class_for(self, error: Exception | None) -> type:
+        return next(each for each in _classes_of(error) if each in self.policies)
 
 
 def stop() -> OnError:
@@ -128,6 +144,8 @@ def retry(
     attempts: int, backoff: float = 1.0, *, backoff_max: float = 60.0, then: OnError | None = None
 ) -> OnError:
     """Call the handler again, at most `attempts` times; the partition waits meanwhile.
+
+    The first call is not counted: `retry(3)` makes up to four, like a task with `attempts=4`.
 
     `backoff`: seconds before the first time, doubled each time up to `backoff_max`. `then`: what
     to do when that does not help; stop, if nothing is said. A handler that raises `Fail` goes
@@ -170,6 +188,37 @@ def _check_policy(name: str, policy: OnError) -> None:
             f"{name} is {policy!r}", hint="on_error.retry(3), on_error.skip(), with parentheses"
         )
     check_function(f"decide() of {name}", policy.decide, can_await=False)
+
+
+def _uses_attempt(error: Exception) -> bool:
+    return error.counts if isinstance(error, job_policy.Retry) else not conflicts.is_marked(error)
+
+
+def _asked_wait_s(error: Exception) -> float | None:
+    """The `after` of a handler's `Retry`."""
+    after_ms = error.after_ms if isinstance(error, job_policy.Retry) else None
+    return None if after_ms is None else after_ms / 1000
+
+
+def _decide(policy: OnError, failures: int, error: Exception) -> Action:
+    """What becomes of a record that has failed so often, this time with `error`.
+
+    As for a job, a handler's `Retry` is granted unless the attempts are limited and used up.
+    """
+    if not isinstance(error, job_policy.Retry):
+        return _action_for(policy, failures, error)
+    chosen: type = Exception
+    while isinstance(policy, ByException):
+        chosen = policy._class_for(error)
+        policy = policy.policies[chosen]
+    if error.counts and (chosen is not Exception or not isinstance(policy, Always)):
+        action = _action_for(policy, failures, error)
+    elif isinstance(policy, Retries):
+        action = Retry(policy._backoff_s(failures))
+    else:
+        action = Retry(_RETRY_PAUSE_S)
+    wait_s = _asked_wait_s(error)
+    return Retry(wait_s) if wait_s is not None and isinstance(action, Retry) else action
 
 
 def _action_for(policy: OnError, failures: int, error: Exception | None) -> Action:

@@ -1,4 +1,4 @@
-"""What both consumers share of `read_to_end`: finding the ends, and deciding when it is over."""
+"""`read_to_end` and `run(until_end=True)`: finding the ends, and deciding when it is over."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from logd_wire.errors import ConfigError, TimeoutError
+from logd_wire.errors import ConfigError, LogdError, TimeoutError
 
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState
 from logd_client._core.consumer.end_bound import EndBound, Extent
-from logd_client._core.consumer.partition_reader import PartitionReader, Reset
+from logd_client._core.consumer.group_member import Subscription
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.consumer.reading_watch import why_unserved
+from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.offsets import Spec
 from logd_client.read_errors import ReadError, ReadUnknownTopicError, located
 from logd_client.values import Record, TopicPartition
@@ -21,11 +23,13 @@ from logd_client.values import Record, TopicPartition
 #: Positions and assignments arrive without ending a wait, so waits are short.
 _WAIT_SECONDS_MIN: Final = 0.002
 _WAIT_SECONDS_MAX: Final = 0.1
-_GO_ON: Final = "another read_to_end() goes on from there"
+_GO_ON: Final = "another call goes on from there"
 
 
 class ReadToEnd:
     """One call of `read_to_end`. `find_ends` runs on the I/O thread, the rest on the reader's."""
+
+    _name = "read_to_end()"
 
     def __init__(
         self, state: ReadState, membership: Membership, clock_s: Callable[[], float]
@@ -49,19 +53,12 @@ class ReadToEnd:
 
     async def find_ends(self) -> None:
         """Ask for the offsets of every partition that the consumer has, or its group may assign."""
-        engine, cluster = self._engine, self._engine.cluster
+        engine = self._engine
         with self._fetcher.lock:
             engine.subscriptions.resets.clear()
         if engine.assignment_watch is not None:
             engine.assignment_watch.subscribed()
-        names = list(self._subscription.topics)
-        if self._subscription.pattern:
-            timeout_ms = cluster.config.request_timeout_ms
-            await cluster.refresh_until_heard((), all_topics=True, timeout_ms=timeout_ms)
-            matches = list(_matching(self._subscription.pattern, cluster.metadata.topics))
-            # Asking by name shows which of them have been deleted.
-            await cluster.refresh_until_heard(matches, timeout_ms=timeout_ms)
-            names += [name for name in matches if cluster.metadata.topics[name].error is None]
+        names = await subscribed_topics(engine, self._subscription)
         partitions = self._assigned or await engine.partitions_of(names)
         ends, starts = await asyncio.gather(
             engine.offsets(dict.fromkeys(partitions, Spec.latest())),
@@ -75,8 +72,7 @@ class ReadToEnd:
 
     def take(self) -> Record[Any, Any] | None:
         """The next record below its end, if there is one now. It finishes the one before."""
-        if self._membership.subscription != self._subscription:
-            raise _changed("subscription")
+        self._check_subscription()
         self._check_resets()
         record = self._fetcher.take_below(self._bound)
         if record is not None:
@@ -99,11 +95,9 @@ class ReadToEnd:
         if not unfinished and not is_interrupted and self._is_whole_share(partitions):
             return None
         active = [each for each in unfinished if not each.paused]
-        if unfinished and not active and not is_interrupted:
-            raise ConfigError(
-                f"read_to_end() cannot finish: {self._where(unfinished[0])} is paused",
-                hint=f"resume() it; {_GO_ON}",
-            )
+        if unfinished and not is_interrupted and self._waits_for_application(unfinished):
+            self._waiting_at = None
+            return now_s + _WAIT_SECONDS_MAX
         places = [(each.tp, each.position) for each in active]
         # Time spent in a slow rebalance callback, or suspended, is not the node's.
         step_s = min(now_s - self._looked_s, 2 * _WAIT_SECONDS_MAX)
@@ -116,6 +110,19 @@ class ReadToEnd:
         """Raise if `wakeup` has ended the last wait."""
         if self._fetcher.state.wakeups != self._wakeups:
             raise ReadError("wakeup() has interrupted read_to_end()", hint=_GO_ON)
+
+    def _waits_for_application(self, unfinished: list[PartitionReader]) -> bool:
+        """Whether the wait has no time limit. Raises if nothing could end it."""
+        if all(each.paused for each in unfinished):
+            raise ConfigError(
+                f"read_to_end() cannot finish: {self._where(unfinished[0])} is paused",
+                hint=f"resume() it; {_GO_ON}",
+            )
+        return False
+
+    def _check_subscription(self) -> None:
+        if self._membership.subscription != self._subscription:
+            raise self._changed("subscription")
 
     def _is_whole_share(self, partitions: set[TopicPartition]) -> bool:
         """Whether the group has no further partition for this member. It is asked if need be."""
@@ -140,12 +147,12 @@ class ReadToEnd:
 
     def _check_partitions(self, partitions: set[TopicPartition]) -> None:
         if self._assigned and not partitions <= self._extents.keys():
-            raise _changed("assignment")
+            raise self._changed("assignment")
         for tp in self._extents:
             if self._bound.is_deleted(tp):
                 raise located(
                     ReadUnknownTopicError,
-                    f"topic {tp.topic!r} was deleted during read_to_end()",
+                    f"topic {tp.topic!r} was deleted during {self._name}",
                     topic=tp.topic,
                     partition=tp.partition,
                     offset=-1,
@@ -157,7 +164,7 @@ class ReadToEnd:
         if active:
             if waited_s * 1000 > config.cluster.request_timeout_ms + config.fetch.max_wait_ms:
                 raise TimeoutError(
-                    f"read_to_end() has waited {waited_s:.0f} s for {self._where(active[0])}: "
+                    f"{self._name} has waited {waited_s:.0f} s for {self._where(active[0])}: "
                     f"{why_unserved(active[0])}",
                     hint=f"request_timeout_ms sets the wait; {_GO_ON}",
                 )
@@ -165,7 +172,7 @@ class ReadToEnd:
             waited_s * 1000 > group.session_timeout_ms + group.rebalance_timeout_ms
         ):
             raise TimeoutError(
-                f"read_to_end() has waited {waited_s:.0f} s for its group to assign partitions",
+                f"{self._name} has waited {waited_s:.0f} s for its group to assign partitions",
                 hint=f"see `logd group describe {group.group_id}`",
             )
 
@@ -178,11 +185,46 @@ class ReadToEnd:
             return f"{reader.tp.topic}[{reader.tp.partition}]"
         return f"{reader.where()} of {self._extents[reader.tp].end}"
 
+    def _changed(self, what: str) -> ConfigError:
+        return ConfigError(
+            f"the {what} has changed during {self._name}",
+            hint=f"call {self._name} again after that",
+        )
 
-def _changed(what: str) -> ConfigError:
-    return ConfigError(
-        f"the {what} has changed during read_to_end()", hint="call read_to_end() again after that"
-    )
+
+class RunToEnd(ReadToEnd):
+    """The ends of one `run(until_end=True)`, which also waits for retries and for `resume`."""
+
+    _name = "run(until_end=True)"
+
+    def take_batch(
+        self, max_records: int
+    ) -> tuple[PartitionReader, list[Record[Any, Any]], LogdError | None] | None:
+        """`Fetcher.take_batch`, below the ends."""
+        self._check_subscription()
+        self._check_resets()
+        with self._fetcher.lock:
+            self._bound.unpark_moved()
+        found = self._fetcher.take_batch(max_records, self._bound)
+        if found is not None:
+            self._waiting_at = None
+        return found
+
+    def _waits_for_application(self, unfinished: list[PartitionReader]) -> bool:
+        return all(each.paused or each.hold & Hold.RESTING for each in unfinished)
+
+
+async def subscribed_topics(engine: ConsumerEngine, subscription: Subscription) -> list[str]:
+    """The topics that it names, and those that its pattern may match; on the I/O thread."""
+    cluster, names = engine.cluster, list(subscription.topics)
+    if subscription.pattern:
+        timeout_ms = cluster.config.request_timeout_ms
+        await cluster.refresh_until_heard((), all_topics=True, timeout_ms=timeout_ms)
+        matches = list(_matching(subscription.pattern, cluster.metadata.topics))
+        # Asking by name shows which of them have been deleted.
+        await cluster.refresh_until_heard(matches, timeout_ms=timeout_ms)
+        names += [name for name in matches if cluster.metadata.topics[name].error is None]
+    return names
 
 
 def _matching(pattern: str, names: Iterable[str]) -> Iterable[str]:

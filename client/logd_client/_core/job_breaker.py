@@ -1,4 +1,4 @@
-"""A circuit breaker: when a worker stops taking the jobs of a queue, and when it resumes."""
+"""A circuit breaker: when a worker or a consumer stops calling its handler, and when it resumes."""
 
 from __future__ import annotations
 
@@ -17,10 +17,11 @@ COOLDOWN_MS_MAX: Final = 86_400_000
 
 @dataclass(frozen=True)
 class Breaker:
-    """The settings of a queue's circuit breaker. Raises ConfigError.
+    """The settings of a circuit breaker, for a queue or for `Consumer.run`. Raises ConfigError.
 
     A worker pauses the queue for `cooldown` when `failure_ratio` of its last `window` runs have
-    failed. Then it takes one job at a time until one succeeds.
+    failed. Then it takes one job at a time until one succeeds. A consumer does the same with the
+    calls of its handler.
     """
 
     failure_ratio: float = 0.5
@@ -41,7 +42,7 @@ class Breaker:
 
 
 class Circuit:
-    """The state machine of one worker's breaker for one queue.
+    """The state machine of a breaker: of one worker for one queue, or of one `Consumer.run`.
 
     The driver calls `cooled` when `cooldown_ms` have passed since the state became `open`.
     """
@@ -53,19 +54,20 @@ class Circuit:
         #: For each of the last runs, whether it has failed; and how many have.
         self._runs: deque[bool] = deque()
         self._failures = 0
-        self._trial: Run | None = None
+        #: The run that decides whether it closes.
+        self.trial: object = None
         self._failed_trials = 0
 
-    def admits(self, run: Run) -> bool:
+    def admits(self, run: object) -> bool:
         """Whether `run` may start. If so, `release` follows."""
-        if self.state == "half-open" and self._trial is None:
-            self._trial = run
+        if self.state == "half-open" and self.trial is None:
+            self.trial = run
             return True
         return self.state == "closed"
 
-    def release(self, run: Run) -> None:
-        if self._trial is run:
-            self._trial = None
+    def release(self, run: object) -> None:
+        if self.trial is run:
+            self.trial = None
 
     def cooled(self) -> None:
         self.state = "half-open"
@@ -75,23 +77,27 @@ class Circuit:
         has_failed = not isinstance(answer, bytes)
         if has_failed and not _may_be_an_outage(answer):
             return answer
-        if self.state == "closed":
-            self._count(has_failed)
-            return answer
-        is_trial = run is self._trial
-        if isinstance(answer, bytes):
-            if is_trial:
-                self.state, self._failed_trials = "closed", 0
+        was_closed, is_trial = self.state == "closed", run is self.trial
+        self.count(run, has_failed=has_failed)
+        if was_closed or isinstance(answer, bytes):
             return answer
         delay_ms = answer.delay_ms if isinstance(answer, Retried) else 0
         if is_trial:
             # The job itself may be at fault, so later trials must reach the jobs behind it.
-            self.state = "open"
-            self._failed_trials = min(self._failed_trials + 1, self._breaker.window)
             delay_ms = max(delay_ms, self._failed_trials * self.cooldown_ms)
         return Retried(delay_ms, counts=False, error=answer.error)
 
-    def _count(self, has_failed: bool) -> None:
+    def count(self, run: object, *, has_failed: bool) -> None:
+        """Count a success, or a failure that may be due to an outage."""
+        if self.state == "closed":
+            self._add_to_window(has_failed)
+        elif run is self.trial and has_failed:
+            self.state = "open"
+            self._failed_trials = min(self._failed_trials + 1, self._breaker.window)
+        elif run is self.trial:
+            self.state, self._failed_trials = "closed", 0
+
+    def _add_to_window(self, has_failed: bool) -> None:
         window = self._breaker.window
         self._runs.append(has_failed)
         self._failures += has_failed

@@ -41,7 +41,7 @@ def positive_ms(name: str, value: object) -> int:
 
 
 class Retry(Exception):
-    """Raised by a handler: run the job again `after` so long, by default after its backoff.
+    """Raised by a handler: try the job or record again `after` so long, or after its backoff.
 
     The run counts as a failure, and towards `attempts` where those are set, unless `counts=False`.
     """
@@ -61,7 +61,7 @@ class InvalidJobError(Fail):
 
 
 class TimeLimitError(Exception):
-    """What hooks and callbacks get for a run that has exceeded its `time_limit`."""
+    """What hooks, callbacks and `on_error` get for a run that has exceeded its `time_limit`."""
 
     #: The limit has stopped nothing, so another attempt would repeat finished work.
     is_final = False

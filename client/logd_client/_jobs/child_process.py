@@ -32,7 +32,7 @@ from logd_client._jobs.child_messages import (
     Stop,
     framed,
 )
-from logd_client._jobs.time_limit import exceeded
+from logd_client._time_limit import exceeded
 
 logger = logging.getLogger("logd.client.worker")
 

@@ -48,7 +48,7 @@ class EndBound:
         """Drop what `reader` has beyond its end. True: it may hand out nothing more."""
         if self._is_at_end(reader) or self.is_deleted(reader.tp):
             self._drop_fetched(reader)
-            reader.hold |= Hold.RESTING
+            reader.hold |= Hold.AT_END
             self._parked[reader] = reader.position
             return True
         end = self.extents[reader.tp].end
@@ -67,10 +67,14 @@ class EndBound:
 
     def unfinished(self) -> list[PartitionReader]:
         """The readers that are not at their ends. Those that a seek has moved are fetched again."""
+        self.unpark_moved()
+        return [each for each in self._state.readers.values() if not self._is_at_end(each)]
+
+    def unpark_moved(self) -> None:
+        """Fetch those again that a seek or a retry has moved away from their ends."""
         for reader, position in list(self._parked.items()):
             if reader.position != position:
                 self._unpark(reader)
-        return [each for each in self._state.readers.values() if not self._is_at_end(each)]
 
     def is_deleted(self, tp: TopicPartition) -> bool:
         """Whether the topic is gone, or another one has its name. Needs no lock."""
@@ -102,5 +106,5 @@ class EndBound:
 
     def _unpark(self, reader: PartitionReader) -> None:
         del self._parked[reader]
-        reader.hold &= ~Hold.RESTING
+        reader.hold &= ~Hold.AT_END
         self._state.attend(reader)

@@ -416,14 +416,14 @@ class Fetcher:
         return False
 
     def take_batch(
-        self, max_records: int
+        self, max_records: int, bound: EndBound | None = None
     ) -> tuple[PartitionReader, list[Record[Any, Any]], LogdError | None] | None:
         """Records of one partition as they came, without the deserializer, or what stopped it.
 
         Whoever takes them says itself what is finished (`finish`); other takes say nothing here.
         """
         with self._reading:
-            self._check()
+            self._check(bound)
             with self.lock:
                 self.shut_outlet()
                 self.state.reads += 1

@@ -40,10 +40,12 @@ class Hold(IntFlag):
     ASSIGNING = 1
     #: It is given up.
     REVOKING = 2
-    #: It waits for a retry of its handler, or `read_to_end` has reached its end.
+    #: It waits for a retry of its handler, or for a circuit breaker.
     RESTING = 4
     #: A concurrent `run` has as many of its records waiting as it may.
     FULL = 8
+    #: A read up to fixed ends has reached its end.
+    AT_END = 16
 
 
 class Frame(NamedTuple):
