@@ -8,6 +8,7 @@ run             the bookkeeping of `run`: which batches are taken, done and fail
 span            the same where batches take effect in transactions
 concurrent_run  the same where several records are handled at once
 handler_pool    the threads and tasks that handle those
+cancellations   a CancelledError of a handler or listener as its failure
 sigterm         ending every `run` before SIGTERM ends the process
 calls           the calls that block; generated from `aio._consumer.calls`
 run_loop        the loops of `run`; generated likewise

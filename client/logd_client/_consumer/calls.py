@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
 
+from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.run_loop import RunLoop, RunnableConsumer
 from logd_client._consumer.sigterm import sigterm
@@ -253,8 +254,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
             callback = self._membership.callbacks.of(announcement.news)
             try:
                 if callback is not None:
-                    answer = callback(list(announcement.partitions))
-                    check_result("a rebalance listener", answer)
+                    self._call_listener(callback, announcement.partitions)
             except BaseException as problem:
                 reading.not_announced(announcement, problem)
                 raise
@@ -270,8 +270,14 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)
         if partitions and callback is not None:
-            answer = callback(list(partitions))
-            check_result("a rebalance listener", answer)
+            self._call_listener(callback, partitions)
+
+    def _call_listener(
+        self, listener: Callable[..., object], partitions: Iterable[TopicPartition]
+    ) -> None:
+        with CancellationGuard("a rebalance listener"):
+            answer = listener(list(partitions))
+        check_result("a rebalance listener", answer)
 
     # ---- handlers --------------------------------------------------------------------------
 

@@ -8,11 +8,13 @@ import contextvars
 import inspect
 import queue
 import threading
+from _queue import SimpleQueue
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from logd_client import _threads
+from logd_client._consumer.cancellations import stray_failure
 from logd_client._user_functions import awaited, check_result, is_coroutine_function
 from logd_client.values import Record
 
@@ -47,6 +49,7 @@ class HandlerPool:
         self._tasks: dict[asyncio.Task[BaseException | None], None] = {}
         self._work: queue.Queue[Callable[[], None] | None] = queue.Queue()
         self._threads = 0
+        self._is_cancelled = False
         #: The calls that have not ended.
         self.calls: set[Report] = set()
 
@@ -70,6 +73,7 @@ class HandlerPool:
 
     def cancel(self) -> None:
         """Cancel the coroutines. Functions run to their end."""
+        self._is_cancelled = True
         if self._owns_loop and self._loop is not None:
             self._loop.call_soon_threadsafe(self._cancel_tasks)
         else:
@@ -82,6 +86,8 @@ class HandlerPool:
             self._loop.call_soon_threadsafe(self._loop.stop)
 
     def _ended(self, report: Report, error: BaseException | None) -> None:
+        if isinstance(error, asyncio.CancelledError) and not self._is_cancelled:
+            error = stray_failure("the handler", error)
         self.calls.discard(report)
         report(error)
 
@@ -109,8 +115,7 @@ class HandlerPool:
     def _running_loop(self) -> asyncio.AbstractEventLoop:
         with self._loop_lock:
             if self._loop is None:
-                self._loop = asyncio.new_event_loop()
-                _threads.thread(partial(_run_loop, self._loop), "logd-handler-loop").start()
+                self._loop = _start_loop()
             return self._loop
 
     def _start_task(self, call: Callable[[], object], report: Report) -> None:
@@ -138,6 +143,20 @@ class HandlerPool:
             task.cancel()
 
 
-def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
-    with contextlib.closing(asyncio.Runner(loop_factory=lambda: loop)) as runner:
-        runner.get_loop().run_forever()
+def _start_loop() -> asyncio.AbstractEventLoop:
+    """The loop's own thread makes it, because gevent ties sockets to the thread that made them."""
+    made: SimpleQueue[asyncio.AbstractEventLoop | Exception] = SimpleQueue()
+
+    def run() -> None:
+        with contextlib.closing(asyncio.Runner(loop_factory=asyncio.new_event_loop)) as runner:
+            try:
+                made.put(runner.get_loop())
+            except Exception as error:
+                made.put(error)
+            else:
+                runner.get_loop().run_forever()
+
+    _threads.thread(run, "logd-handler-loop").start()
+    if isinstance(loop := made.get(), Exception):
+        raise loop
+    return loop

@@ -12,6 +12,7 @@ from logd_wire import deferred
 from logd_wire.errors import ClosedError
 
 from logd_client._consumer.base import BaseConsumer
+from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, Run, Work
 from logd_client._consumer.sigterm import is_inside_run, sigterm
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
@@ -168,7 +169,8 @@ class RunLoop:
         try:
             if work.error is not None:
                 raise work.error
-            handler(batch)
+            with CancellationGuard("the handler"):
+                handler(batch)
         except Exception as error:
             if run.is_stale(work):
                 logger.info("%s went while its handler failed: %r", work.reader.tp, error)

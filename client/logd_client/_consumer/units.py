@@ -22,6 +22,7 @@ from logd_wire.errors import (
     TransactionAbortedError,
 )
 
+from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.run import BatchView, Work
 from logd_client._consumer.span import Fault, Places, Reached, SpanRun
@@ -283,7 +284,8 @@ class UnitDriver:
         batch = self._batch_type(self._life, work.reader, work.records)
         self.run.handling(work, batch)
         try:
-            handler(batch)
+            with CancellationGuard("the handler"):
+                handler(batch)
         except Exception:
             self._record_fault = Fault.RECORD
             self.run.blame(work, batch)

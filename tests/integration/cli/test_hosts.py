@@ -104,6 +104,25 @@ with socket.socket() as deaf:
         producer.send(TOPIC, "unclosed")
 """
 
+GREEN_COROUTINES = """
+from gevent import monkey; monkey.patch_all()
+import asyncio
+from logd_client import Consumer, Producer
+
+with Producer(ADDRESS) as producer:
+    producer.send_many(TOPIC, ["tea"] * 2000)
+handled = set()
+
+async def handle(record):
+    await asyncio.sleep(0.001)
+    handled.add(await asyncio.to_thread(lambda: (record.partition, record.offset)))
+    if len(handled) == 2000:
+        consumer.wakeup()
+
+with Consumer(TOPIC, bootstrap_servers=ADDRESS, auto_offset_reset="earliest") as consumer:
+    consumer.run(handle, concurrency=32)
+"""
+
 
 def sent_by(node: Shell, folder: Path, topic: str, code: str) -> list[str]:
     program = folder / "program.py"
@@ -125,6 +144,10 @@ def test_a_logging_handler_may_send_and_wait(node: Shell, tmp_path: Path, green:
     lines = sent_by(node, tmp_path, f"shipped-{green}", patch + SHIPPING)
     assert lines.count("first") == lines.count("from a callback") == 1
     assert len(lines) > 2, "what hpack logs on the I/O thread arrives too"
+
+
+def test_coroutines_run_concurrently_under_gevent(node: Shell, tmp_path: Path) -> None:
+    assert len(sent_by(node, tmp_path, "green-coroutines", GREEN_COROUTINES)) == 2000
 
 
 def test_greenlets_share_clients_and_wait_for_each_other(node: Shell, tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
 
+from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
@@ -268,8 +269,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
             callback = self._membership.callbacks.of(announcement.news)
             try:
                 if callback is not None:
-                    answer = await _result(callback(list(announcement.partitions)))
-                    check_result("a rebalance listener", answer)
+                    await self._call_listener(callback, announcement.partitions)
             except BaseException as problem:
                 reading.not_announced(announcement, problem)
                 raise
@@ -285,8 +285,14 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         await self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)
         if partitions and callback is not None:
-            answer = await _result(callback(list(partitions)))
-            check_result("a rebalance listener", answer)
+            await self._call_listener(callback, partitions)
+
+    async def _call_listener(
+        self, listener: Callable[..., object], partitions: Iterable[TopicPartition]
+    ) -> None:
+        with CancellationGuard("a rebalance listener"):
+            answer = await _result(listener(list(partitions)))
+        check_result("a rebalance listener", answer)
 
     # ---- handlers --------------------------------------------------------------------------
 
