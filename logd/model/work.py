@@ -36,9 +36,10 @@ class JobRetry(NamedTuple):
     delay_ms: int = 0
     counts: bool = True
     error: str = ""
-    #: These two are only in a worker's frame, and never in a step.
+    #: These three are only in a worker's frame, and never in a step.
     awaits: bool = False
     child: bytes = b""
+    unstarted: bool = False
 
     def bounded(self) -> JobRetry:
         delay_ms = min(max(self.delay_ms, 0), DELAY_MS_MAX)

@@ -18,7 +18,7 @@ flows       parents and children, and when a hold ends
 open_flows  flows that take children at run time; `dependencies` has their data
 forwards    the ticks, children and reports that are owed to queues
 sessions    who is connected, and until when
-rate        the limit on starts
+rate        the limit on starts; `charges` has what each lease uses of it
 lengths     the limits on waiting jobs
 unreported  the dead letters that no worker knows of
 listing     counts and pages of jobs

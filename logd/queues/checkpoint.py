@@ -32,7 +32,7 @@ from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies, Dependency, Family, Start, Terms, Tie
 from logd.queues.flows import Flows, Parent
 from logd.queues.forwards import Forwards, Move, PendingForward
-from logd.queues.jobs import Holder
+from logd.queues.jobs import Charge, Holder
 from logd.queues.key_columns import dump_keys, restore_keys
 from logd.queues.minutes import Minutes
 from logd.queues.offsets import OffsetSet
@@ -94,6 +94,7 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield dump_texts("ids", state.ids.packed.by_offset, compact)
     yield dump_dict("progress", state.progress)
     yield "starts", packed(chain.from_iterable(state.starts))
+    yield packed_later("charges", (n for at, it in state.charges.copy().items() for n in (at, *it)))
     yield dump_map("sizes", waiting.sizes, compact)
     yield "mover", packed(state.mover)
     if state.move is not None:
@@ -272,6 +273,7 @@ def restore(state: State, pieces: Iterable[Piece]) -> None:
         state.leased += size
     state.progress = columns.texts("progress")
     state.starts.extend((row[0], row[1]) for row in columns.rows("starts", 2))
+    state.charges = {row[0]: Charge(*row[1:]) for row in columns.rows("charges", 3)}
     _restore_moves(state, columns)
     state.throttled_until_ms = sum(columns.numbers("throttled"))
     state.cancelled = set(columns.numbers("cancelled"))

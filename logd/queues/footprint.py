@@ -40,6 +40,7 @@ def state_bytes(state: Jobs) -> int:
         + state.alive.nbytes
         + _sampled(waiting.by_rank, lambda ranked: _RANK_BYTES + ranked.nbytes)
         + _ENTRY_BYTES * state.leased
+        + _ENTRY_BYTES * len(state.charges)
         + _sampled(state.progress, lambda value: _OBJECT_BYTES + len(value))
         + 2 * _OBJECT_BYTES * len(state.schedules.by_offset)
         + _of_flows(state)

@@ -15,7 +15,7 @@ from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from operator import sub
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from logd.model.work import Placement
 from logd.queues import steps
@@ -54,6 +54,15 @@ class Holder:
     attempt: int = 0
     timeout_ms: int = 0
     jobs: dict[int, int] = field(default_factory=dict)
+
+
+class Charge(NamedTuple):
+    """What a leased job has used of the rates. A field is 0 if its rate does not apply."""
+
+    #: Its entry in `Jobs.starts`.
+    until_ms: int
+    #: Its entry in `KeyStarts`.
+    stamp: int
 
 
 class Jobs:
@@ -101,6 +110,8 @@ class Jobs:
         self.removals = OffsetTexts()
         #: Until when how many leases count against the rate.
         self.starts: deque[tuple[int, int]] = deque()
+        #: By leased job, under a rate.
+        self.charges: dict[int, Charge] = {}
         #: The reasons of the failed jobs that are to go to the dead letter exchange, oldest first.
         self.pending_dead_letters = PendingDeadLetters()
         #: The move that is under way, and producer id and epoch of the latest one.
@@ -197,6 +208,7 @@ class Jobs:
             del self.holders[session]
         self.leased -= len(offsets)
         discard_keys(self.progress, offsets)
+        discard_keys(self.charges, offsets)
         if self.cancelled:
             self.cancelled.difference_update(offsets)
 

@@ -92,8 +92,7 @@ class Queue(Changes):
         if self.state.seen_end:
             self.sessions.complete_ms = now_ms + RETURN_MS
         if rate := self.config.rate:
-            left = [(until_ms - wall_ms, jobs) for until_ms, jobs in self.state.starts]
-            self._limiter.inherit(left, rate.period_ms, now_ms)
+            self._limiter.inherit(self.state.starts, rate.period_ms, now_ms, wall_ms)
         self._key_limiter.inherit(now_ms, wall_ms)
 
     def configure(self, config: QueueConfig, now_ms: int) -> None:
@@ -176,9 +175,20 @@ class Queue(Changes):
         """Jobs that never reached their worker wait again, uncounted."""
         held = self._held(session)
         missed = tuple(at for at, lease in held.items() if lease > received or at not in named)
+        self._refund(missed, session, wall_ms)
         self._fail_cancelled(missed, session, wall_ms)
         if missed := tuple(filter(held.__contains__, missed)):
             self._do(steps.Returned(wall_ms, missed, session.id, lost=False))
+
+    def _refund(self, unstarted: Iterable[int], session: Session, wall_ms: int) -> None:
+        """Give back what these jobs have used of the rates, before their leases end."""
+        held, charges = self._held(session), self.state.charges
+        charged = filter(charges.__contains__, unstarted)
+        while some := tuple(islice(charged, BULK_MAX)):
+            for offset in some:
+                self._limiter.refund(held[offset], charges[offset].until_ms)
+            self._do(steps.Returned(wall_ms, (), session.id, lost=False, unstarted=some))
+            self._key_limiter.drop_spent_leases()
 
     def _fail_cancelled(
         self, offsets: Iterable[int], session: Session, wall_ms: int, *, lost: bool = False
@@ -198,11 +208,11 @@ class Queue(Changes):
             session.pull += frame.pull
             self.sessions.used_ms = now_ms
         self.sessions.with_capacity[session] = None
-        self._limiter.started(session.id, frame.received, now_ms)
-        self._key_limiter.started(session.id, frame.received, now_ms)
         answers = frame.settled or frame.retried or frame.failed or frame.progress
         if answers:
             self._take_answers(session, frame, wall_ms)
+        self._limiter.started(session.id, frame.received, now_ms)
+        self._key_limiter.started(session.id, frame.received, now_ms)
         if answers or frame.pull:
             self._reply(session).confirmed = frame.sequence
         if frame.leave:
@@ -244,6 +254,8 @@ class Queue(Changes):
             kept = self.config.keep_done.jobs != 0 or children.has_any(done)
             self._do(steps.Settled(wall_ms, done, session.id, results, kept, started_ms))
         if frame.retried:
+            unstarted = (job.offset for job in own(frame.retried) if job.unstarted)
+            self._refund(unstarted, session, wall_ms)
             self._fail_cancelled((job.offset for job in own(frame.retried)), session, wall_ms)
             counted = (job.offset for job in own(frame.retried) if job.counts)
             self._fail(self._delivered_enough(counted), wall_ms, session.id)

@@ -12,13 +12,12 @@ from typing import Any, Final
 
 from logd.model.machines import InconsistentLogError
 from logd.model.work import Placement
-from logd.queues import chains, open_flows, steps
+from logd.queues import chains, charges, open_flows, steps
 from logd.queues.deduplication import Holding
 from logd.queues.dependencies import Terms
 from logd.queues.flows import Parent
 from logd.queues.forwards import DUPLICATE, PendingForward
 from logd.queues.jobs import INDEX_WORK, Holder, Jobs, discard_keys
-from logd.queues.rate import START_MS
 from logd.queues.schedules import CHAIN, Schedule
 from logd.queues.steps import UNCHANGED, JobState, Kind, Step, Turn
 
@@ -278,8 +277,7 @@ class State(Jobs):
         self.waiting.lease(offsets)
         if self.waiting.by_key:
             self.work += _KEY_WORK * len(offsets)
-        if step.counts_for_keys:
-            self.waiting.key_starts.add(map(self.waiting.keys.get, offsets), step.at_ms)
+        charges.charge(self, step)
         holder = self.holders.get(step.session) or self.holders.setdefault(step.session, Holder())
         holder.attempt, holder.timeout_ms = step.attempt, step.timeout_ms
         self.lease += 1
@@ -287,10 +285,6 @@ class State(Jobs):
         self.leased += len(offsets)
         self.totals.leased += len(offsets)
         self.work += len(offsets)
-        while self.starts and self.starts[0][0] + START_MS < step.at_ms:
-            self.starts.popleft()
-        if step.period_ms:
-            self.starts.append((step.at_ms + step.period_ms, len(offsets)))
 
     def _progressed(self, step: steps.Progressed) -> None:
         self.progress.update({at: value for at, value, is_log in step.jobs if not is_log})
@@ -318,6 +312,7 @@ class State(Jobs):
         self._wait(offsets, step.at_ms, [job.delay_ms for job in step.jobs])
 
     def _returned(self, step: steps.Returned) -> None:
+        charges.refund(self, step.unstarted)
         self._release(step.session, step.offsets)
         if step.lost:
             self._count(step.offsets, step.at_ms, lost=True)

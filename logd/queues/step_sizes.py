@@ -72,7 +72,7 @@ def _bytes_of_move(step: Moving | Moved | Forwarding) -> int:
 #: By the type of a step, the size of its fields of variable length.
 _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     **dict.fromkeys(
-        (Leased, Returned, Cancelled, Rescheduled, Woken),
+        (Leased, Cancelled, Rescheduled, Woken),
         lambda step: 10 * len(step.offsets),
     ),
     **dict.fromkeys((Revived, Discarded), lambda step: 20 * len(step.offsets)),
@@ -95,6 +95,7 @@ _COLUMN_BYTES: Final[dict[type, Callable[[Any], int]]] = {
     Staged: lambda step: 4 * len(step.policies) + sum(map(len, step.policies)),
     Reported: lambda step: sum([48 + 4 * len(report.error) for report in step.reports]),
     Forwarded: lambda step: 10 * len(step.refused),
+    Returned: lambda step: 10 * (len(step.offsets) + len(step.unstarted)),
     Removed: lambda step: 10 * len(step.offsets),
     Deduplicated: lambda step: len(step.id),
     Deferred: lambda step: len(step.id) + bytes_of(step.jobs[0]),

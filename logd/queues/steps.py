@@ -144,6 +144,8 @@ class Returned(NamedTuple):
     offsets: tuple[int, ...]
     session: int
     lost: bool
+    #: In place of `offsets`: jobs that stay leased, and whose charges are refunded.
+    unstarted: tuple[int, ...] = ()
 
 
 class Failed(NamedTuple):

@@ -46,13 +46,20 @@ export type Message = { note?: Buffer; placement?: string; removal?: string } & 
       counts: boolean;
       error: string;
       awaits?: boolean;
+      unstarted?: boolean;
       child?: Buffer;
     }
   | { kind: "failed"; reason: string; error: string; traceback: string }
   | { kind: "progress"; value: Buffer; isLog: boolean }
 );
 
-export const RETURNED: Message = { kind: "retried", delayMs: 0, counts: false, error: "" };
+export const RETURNED: Message = {
+  kind: "retried",
+  delayMs: 0,
+  counts: false,
+  error: "",
+  unstarted: true,
+};
 
 interface Entry {
   run: Run;

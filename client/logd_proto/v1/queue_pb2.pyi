@@ -68,20 +68,22 @@ class WorkAttach(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., session: _Optional[int] = ..., attempt: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., held: _Optional[_Iterable[int]] = ..., batch_bytes_max: _Optional[int] = ..., worker: _Optional[str] = ..., patient: bool = ..., knows_kin: bool = ..., schedules: _Optional[bytes] = ...) -> None: ...
 
 class JobRetry(_message.Message):
-    __slots__ = ("offset", "delay_ms", "counts", "error", "awaits", "child")
+    __slots__ = ("offset", "delay_ms", "counts", "error", "unstarted", "awaits", "child")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    UNSTARTED_FIELD_NUMBER: _ClassVar[int]
     AWAITS_FIELD_NUMBER: _ClassVar[int]
     CHILD_FIELD_NUMBER: _ClassVar[int]
     offset: int
     delay_ms: int
     counts: bool
     error: str
+    unstarted: bool
     awaits: bool
     child: bytes
-    def __init__(self, offset: _Optional[int] = ..., delay_ms: _Optional[int] = ..., counts: bool = ..., error: _Optional[str] = ..., awaits: bool = ..., child: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, offset: _Optional[int] = ..., delay_ms: _Optional[int] = ..., counts: bool = ..., error: _Optional[str] = ..., unstarted: bool = ..., awaits: bool = ..., child: _Optional[bytes] = ...) -> None: ...
 
 class JobKin(_message.Message):
     __slots__ = ("offset", "failed_child", "parent_note")
@@ -462,7 +464,7 @@ class JobEvent(_message.Message):
     def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[str] = ..., detail: _Optional[str] = ...) -> None: ...
 
 class ChangeQueueRequest(_message.Message):
-    __slots__ = ("queue", "partition", "action", "offsets", "states", "delay_ms", "priority", "name", "report", "notes", "event", "minutes")
+    __slots__ = ("queue", "partition", "action", "offsets", "states", "delay_ms", "priority", "name", "report", "notes", "event", "minutes", "key", "cursor")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
@@ -475,6 +477,8 @@ class ChangeQueueRequest(_message.Message):
     NOTES_FIELD_NUMBER: _ClassVar[int]
     EVENT_FIELD_NUMBER: _ClassVar[int]
     MINUTES_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     action: str
@@ -487,13 +491,17 @@ class ChangeQueueRequest(_message.Message):
     notes: _containers.RepeatedCompositeFieldContainer[JobNote]
     event: bytes
     minutes: int
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., priority: _Optional[int] = ..., name: _Optional[bytes] = ..., report: _Optional[_Union[JobProgress, _Mapping]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ..., event: _Optional[bytes] = ..., minutes: _Optional[int] = ...) -> None: ...
+    key: bytes
+    cursor: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ..., states: _Optional[_Iterable[str]] = ..., delay_ms: _Optional[int] = ..., priority: _Optional[int] = ..., name: _Optional[bytes] = ..., report: _Optional[_Union[JobProgress, _Mapping]] = ..., notes: _Optional[_Iterable[_Union[JobNote, _Mapping]]] = ..., event: _Optional[bytes] = ..., minutes: _Optional[int] = ..., key: _Optional[bytes] = ..., cursor: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ChangeQueueResponse(_message.Message):
-    __slots__ = ("count",)
+    __slots__ = ("count", "cursor")
     COUNT_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
     count: int
-    def __init__(self, count: _Optional[int] = ...) -> None: ...
+    cursor: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, count: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AwaitRequest(_message.Message):
     __slots__ = ("queue", "partition", "offsets", "max_wait_ms", "moved")

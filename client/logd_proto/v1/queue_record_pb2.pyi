@@ -146,16 +146,18 @@ class QueueStep(_message.Message):
         session: int
         def __init__(self, at_ms: _Optional[int] = ..., jobs: _Optional[_Iterable[_Union[_queue_pb2.JobRetry, _Mapping]]] = ..., session: _Optional[int] = ...) -> None: ...
     class Returned(_message.Message):
-        __slots__ = ("at_ms", "offsets", "session", "lost")
+        __slots__ = ("at_ms", "offsets", "session", "lost", "unstarted")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
         SESSION_FIELD_NUMBER: _ClassVar[int]
         LOST_FIELD_NUMBER: _ClassVar[int]
+        UNSTARTED_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         offsets: _containers.RepeatedScalarFieldContainer[int]
         session: int
         lost: bool
-        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., lost: bool = ...) -> None: ...
+        unstarted: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, at_ms: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., session: _Optional[int] = ..., lost: bool = ..., unstarted: _Optional[_Iterable[int]] = ...) -> None: ...
     class Failed(_message.Message):
         __slots__ = ("at_ms", "jobs", "session", "lost", "owed")
         AT_MS_FIELD_NUMBER: _ClassVar[int]

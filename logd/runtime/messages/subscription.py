@@ -194,7 +194,8 @@ class Subscription:
 
     def give_back(self, deliveries: Iterable[Delivered]) -> None:
         """The client has not seen these."""
-        self._answers |= {at: JobRetry(at, counts=False) for at in self._release(deliveries)}
+        for offset in self._release(deliveries):
+            self._answers[offset] = JobRetry(offset, counts=False, unstarted=True)
         self._flush_soon()
 
     def give_back_inbox(self) -> None:

@@ -20,7 +20,7 @@ def _request_of(frame):
         frame.window,
         settled=tuple(frame.settled),
         results=tuple(frame.settled.values()),
-        retried=tuple([JobRetry(offset, *each) for offset, each in frame.retried.items()]),
+        retried=tuple([JobRetry(at, **each._asdict()) for at, each in frame.retried.items()]),
         failed=tuple([JobFailure(offset, *each) for offset, each in frame.failed.items()]),
         progress=tuple(
             JobProgress(at, *each) for at, some in frame.progress.items() for each in some

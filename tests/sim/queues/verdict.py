@@ -96,6 +96,7 @@ class Verdict:
             assert runs.setdefault(self.lease_of(ran), ran) is ran, f"run-without-lease: {ran}"
         for job in jobs.values():
             for lease in job.leases:
+                assert not (lease.is_refunded and lease in runs), f"rate: {lease} has run for free"
                 if lease.end:
                     _check_lease(job.offset, lease, runs.get(lease), may_be_lost)
 

@@ -19,6 +19,12 @@ def check_rate(times, rate):
         assert last - first >= rate.period_ms, f"rate: more than {rate} from {first} to {last}"
 
 
+def forget_start(times, at_ms):
+    """A change of the settings may have done that."""
+    if at_ms in times:
+        times.remove(at_ms)
+
+
 class KeyTwin:
     def __init__(self, seen):
         self._seen = seen
@@ -59,6 +65,10 @@ class KeyTwin:
             self._starts[key].append(at_ms)
             self._checked[key].append(at_ms)
             check_rate(self._checked[key], rate)
+
+    def refunded(self, job, leased_ms):
+        forget_start(self._starts[job.sent.key], leased_ms)
+        forget_start(self._checked[job.sent.key], leased_ms)
 
     def _check_turn(self, job, free, config):
         """A line waits for the rest of one round, and its place in the next.

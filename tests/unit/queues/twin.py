@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from logd.queues import listing
 from logd.queues.steps import JobState
-from tests.unit.queues.key_twin import KeyTwin, check_rate, rank_of
+from tests.unit.queues.key_twin import KeyTwin, check_rate, forget_start, rank_of
 
 #: A job may start this long after its ttl, because a ttl of 0 has to survive one slow write.
 TTL_SLACK_MS = 1_000
@@ -39,6 +39,7 @@ class Lease:
     turn: int
     #: Failures and losses before it.
     tries: tuple[int, int]
+    is_refunded: bool = False
     #: `done`, `retried` or `failed` with the worker's text; `given back`, `missed` or `lost`.
     end: tuple[str, str] | None = None
     end_ms: int = 0
@@ -247,6 +248,13 @@ class Twin:
             self._wait(self._release(step, each.offset, *how), step.at_ms, each.delay_ms)
 
     def _returned(self, step):
+        for offset in step.unstarted:
+            job = self._job(offset, "leased")
+            lease = job.leases[-1]
+            assert not lease.is_refunded, f"rate: {offset} is refunded twice"
+            lease.is_refunded = True
+            forget_start(self.starts, lease.at_ms)
+            self.key_rules.refunded(job, lease.at_ms)
         for offset in step.offsets:
             assert not (step.lost and self.is_last_try(self.jobs[offset])), f"losses: {step}"
             self._wait(self._release(step, offset, "lost" if step.lost else "missed"))

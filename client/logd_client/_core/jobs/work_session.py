@@ -44,6 +44,8 @@ class Retried(NamedTuple):
     delay_ms: int = 0
     counts: bool = True
     error: str = ""
+    #: Set by the session. The leader then counts the run against no rate.
+    unstarted: bool = False
 
 
 class Failed(NamedTuple):
@@ -246,9 +248,11 @@ class WorkSession:
         offset = run.offset
         if self.held.get(offset) is run:
             del self.held[offset]
-            self._answers[offset] = answer
             if not isinstance(answer, bytes):
                 self._linger_until_ms = -math.inf
+                if self.limited and isinstance(answer, Retried) and not run.started:
+                    answer = answer._replace(unstarted=True)
+            self._answers[offset] = answer
 
     def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
         """Note the progress of `run`, or a line of its log."""
@@ -382,7 +386,7 @@ class WorkSession:
             self._linger_until_ms = self._linger.until_ms
         offsets = response.offsets[:]
         if self._leaving or now_ms >= self.trusted_until_ms:
-            self._answers.update(dict.fromkeys(offsets, RETURNED))
+            self._answers.update(dict.fromkeys(offsets, RETURNED._replace(unstarted=self.limited)))
             return []
         counts = (response.failures or repeat(0), response.losses or repeat(0))
         runs = list(
