@@ -15,7 +15,7 @@ from logd.model.access import Operation
 from logd.model.ids import TopicPartitionId
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
-from logd.node.audit import Audit
+from logd.node.audit import Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range, one_of
@@ -32,6 +32,7 @@ from logd.runtime.queues.children import JobChild
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.event_reader import NOW, EventPage
 from logd.runtime.queues.inspection import Inspection
+from logd.runtime.queues.key_purge import KeyPurge
 from logd.runtime.queues.link import FRAME_BYTES, Budget
 from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
@@ -354,6 +355,31 @@ class QueueService:
         check_may_remove(self._access, caller, led.topic)
         if self._broker.image.level < CONTROLS_VERSION:
             await reach_level(self._broker, CONTROLS_VERSION)
+
+    async def purge_key(
+        self,
+        caller: Caller,
+        name: str,
+        partition: int,
+        key: bytes,
+        *,
+        states: Sequence[str],
+        cursor: Sequence[int],
+    ) -> tuple[int, Sequence[int]]:
+        """Discard some jobs of a key. Returns how many, and the cursor of the next call."""
+        led = self._partition(caller, Operation.DELETE, name, partition)
+        which = [JobState(one_of("state", state, _UNLEASED)) for state in dict.fromkeys(states)]
+        _check_cursor(cursor)
+        check_range("cursor", min(cursor, default=0), 0, INT64_MAX)
+        shown = key[:200].decode(errors="replace")
+        what = f"purged key {shown!r} of queue {name}[{partition}] ({listed(map(str, which))})"
+        with self._audit.changing(caller, what) as audited:
+            await check_may_destroy(self._broker, led.id.topic_id, "purged")
+            dispatcher = await self._writable(led, 0)
+            purge = KeyPurge(dispatcher, await self._broker.queues.inspect(led), key, which)
+            rest = await purge.run(range(*cursor or [dispatcher.queue.state.seen_end]))
+            audited.what += f": {counted(purge.count, 'job')}"
+        return purge.count, (rest.start, rest.stop) if rest else ()
 
     async def change(
         self,

@@ -152,6 +152,11 @@ class QueueHandlers:
         if request.action == "measure":
             await self._queues.measure(*where, request.minutes)
             return queue_pb2.ChangeQueueResponse()
+        if request.action == "purge_key":
+            count, cursor = await self._queues.purge_key(
+                *where, request.key, states=request.states[:], cursor=request.cursor[:]
+            )
+            return queue_pb2.ChangeQueueResponse(count=count, cursor=cursor)
         count = await self._queues.change(
             *where,
             request.action,

@@ -18,6 +18,7 @@ _OF_ACTION: Final = {
     "discard_failed": ("offsets",),
     "measure": ("minutes",),
     "purge": ("states",),
+    "purge_key": ("states", "key", "cursor"),
     "release": ("name", "offsets"),
     "report": ("report",),
     "reschedule": ("offsets", "delay_ms", "priority", "notes"),

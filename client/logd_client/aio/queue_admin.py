@@ -262,13 +262,22 @@ class QueueAdmin:
         calls = await self._calls()
         await self._life.arun(calls.change_all("resume"))
 
-    async def purge(self, *states: JobState) -> int:
+    async def purge(self, *states: JobState, key: str | bytes | None = None) -> int:
         """Discard all jobs in `states`, by default the waiting and delayed ones. Returns how many
-        they were, or fewer if a leader changes during the call."""
+        they were, or fewer if a leader changes during the call.
+
+        With `key`, only the jobs with that key go. Those that are added during the call may stay.
+        """
+        if not isinstance(key, str | bytes | None):
+            raise ConfigError(f"key is {key!r:.80}", hint="give str or bytes, such as str(17)")
+        try:
+            raw_key = key.encode(errors="surrogateescape") if isinstance(key, str) else key
+        except UnicodeError:
+            raise ConfigError(f"key {key!a:.80} is not valid Unicode", hint="give bytes") from None
         for state in states:
             choice("the state to purge", state, ("waiting", "delayed", "held", "failed", "done"))
         calls = await self._calls()
-        call = calls.change_all("purge", states=states or ("waiting", "delayed"))
+        call = calls.purge(states or ("waiting", "delayed"), raw_key)
         return await self._life.arun(call)
 
     def _stored(self, job: JobInfo) -> StoredJob:

@@ -421,6 +421,11 @@ def discard(
             until=mark.text,
         )
     report_change(invocation, name, "discarded", count)
+    if any(each.partition("=")[0].strip() == "key" for each in where or ()):
+        invocation.say(
+            "--where covers only failed jobs; "
+            f"`logd queue purge {name} --key KEY` discards the waiting and delayed jobs of a key"
+        )
 
 
 def _change_each(

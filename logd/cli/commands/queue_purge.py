@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import AuthError
+from logd_wire.words import counted
 
 from logd.cli.commands.queue_jobs import Name, State, admin_for, report_change
 from logd.cli.exits import UsageProblem
@@ -24,9 +25,12 @@ Jobs that a worker holds (leased jobs) are kept. It asks for confirmation only i
 skips that. Jobs that enter these states while the prompt waits are kept too, unless there are more
 than 100 000 jobs or you lack the right to read them. The prompt warns you in those cases.
 
+With --key it discards only the jobs of that key, including those that arrive until you answer.
+
 \b
 Examples:
   logd queue purge emails
+  logd queue purge emails --key customer-17
   logd queue purge emails --state failed -y
 """
 
@@ -39,6 +43,10 @@ def purge(
         list[State] | None,
         typer.Option("--state", "-s", metavar="STATE", help="Any state except leased; repeatable."),
     ] = None,
+    keys: Annotated[
+        list[str] | None,
+        typer.Option("--key", metavar="KEY", help="Only the jobs with this key; repeatable."),
+    ] = None,
 ) -> None:
     invocation = invocation_of(ctx)
     chosen = list(dict.fromkeys(states or [State.WAITING, State.DELAYED]))
@@ -46,11 +54,32 @@ def purge(
         raise UsageProblem("leased jobs cannot be purged: stop their workers first")
     with admin_for(invocation, name) as admin:
         queue = admin.queue(name)
-        if will_ask(invocation):
+        if keys:
+            count = _purge_keys(invocation, queue, chosen, keys)
+        elif will_ask(invocation):
             count = _purge_after_question(invocation, queue, chosen)
         else:
             count = queue.purge(*(state.value for state in chosen))
+        if not (count or states or keys):
+            _point_to_ended_jobs(invocation, queue)
     report_change(invocation, name, "discarded", count)
+
+
+def _purge_keys(
+    invocation: Invocation, queue: QueueAdmin, states: list[State], keys: list[str]
+) -> int:
+    if will_ask(invocation):
+        what, whose = " and ".join(states), " or ".join(map(repr, keys))
+        confirm(invocation, f"Discard all {what} jobs of {queue.name} with the key {whose}?")
+    return sum(queue.purge(*(state.value for state in states), key=key) for key in keys)
+
+
+def _point_to_ended_jobs(invocation: Invocation, queue: QueueAdmin) -> None:
+    counts = queue.counts()
+    for state in (State.DONE, State.FAILED):
+        if kept := getattr(counts, state):
+            jobs = counted(kept, f"{state} job")
+            invocation.say(f"{queue.name} keeps {jobs}, which only --state {state} discards")
 
 
 def _purge_after_question(invocation: Invocation, queue: QueueAdmin, states: list[State]) -> int:

@@ -18,6 +18,7 @@ ROUTES: Final = [
     post("/queues/{name}/operations/{id}/stop", failures.stop),
     post("/queues/{name}/pause", actions.pause),
     post("/queues/{name}/resume", actions.resume),
+    post("/queues/{name}/keys/purge", actions.purge_key),
     post("/queues/{name}/add", actions.add),
     post("/queues/{name}/schedules/{schedule}/run", actions.run_schedule),
     post("/queues/{name}/schedules/{schedule}/remove", actions.remove_schedule),

@@ -42,6 +42,19 @@ async def resume(request: PageRequest) -> Response:
     return request.done(f"Resumed {queue.name}.", to=queue.url(), command=queue.line("resume"))
 
 
+async def purge_key(request: PageRequest) -> Response:
+    queue, key = NamedQueue(request), request.required("key")
+    await queue.counts()
+    await queue.require("DELETE")
+    line = queue.line("purge", options=["--key", key])
+    question = f"Discard all waiting and delayed jobs with the key {key!r}?"
+    text = "That includes those that arrive until you answer. Jobs that a worker holds stay."
+    if ask := request.confirm(question, text, command=line, button="Purge"):
+        return ask
+    message = f"Discarded {counted(await queue.admin.purge(key=key), 'job')} with the key {key!r}."
+    return request.done(message, to=queue.url(), command=line)
+
+
 async def add(request: PageRequest) -> Response:
     queue, task = NamedQueue(request), request.required("task")
     try:

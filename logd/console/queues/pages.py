@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from logd_client import ConfigEntry
 from logd_client.exchange_values import MemoryQueueInfo
-from logd_client.queue_values import KeyCount, QueueCounts
+from logd_client.queue_values import KeyCount, QueueCounts, WorkerInfo
 from logd_wire.errors import AuthError, ErrorCode, LogdError
 
 from logd.console.charts import chart, sparkline
@@ -24,6 +24,7 @@ from logd.reports.activity import Activity, is_queue
 _QUEUES_A_PAGE: Final = 40
 #: How long the list waits for a leader before it shows that queue without numbers.
 _COUNTS_S: Final = 3.0
+_LIMITS: Final = ("queue.rate", "queue.rate_per_key", "queue.per_key", "queue.concurrency")
 
 
 async def queue_names(request: PageRequest) -> tuple[list[str], Activity]:
@@ -94,12 +95,24 @@ async def queue(request: PageRequest) -> Response:
         counts=counts,
         rates=seen.queues.get(named.name),
         settings=settings,
+        limits=_holding_limits(counts, settings, context.get("workers", ())),
         charts=[chart("Jobs per second", series, unit="/s"), chart("Waiting jobs", backlog)],
         running=[each for each in operations if each.state == "running" and each.kind != "count"],
         tones=TONES,
         by=grouped_by(request),
         **context,
     )
+
+
+def _holding_limits(
+    counts: QueueCounts, settings: Sequence[ConfigEntry], workers: Sequence[WorkerInfo]
+) -> list[str]:
+    """The queue's limits, if nothing else explains why jobs wait beside a worker with room."""
+    has_room = any(each.connected and each.leased < each.window for each in workers)
+    if not (counts.waiting and has_room) or counts.paused or counts.throttled_ms:
+        return []
+    limits = (each for each in settings if each.name in _LIMITS)
+    return [f"{each.name}={each.value}" for each in limits if each.value not in ("", "-1")]
 
 
 async def _settings(request: PageRequest, name: str) -> list[ConfigEntry]:

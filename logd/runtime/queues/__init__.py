@@ -23,6 +23,7 @@ flows        checks a flow, and makes the records that are sent on and reported
 fields       the headers of one such record
 children     reads the outcomes of children from the log
 codec        turns and checkpoints as control batches
+key_purge    discards the jobs of one key
 state_budget refuses new jobs when the states of the queues take too much memory
 watch        metrics
 """

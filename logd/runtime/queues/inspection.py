@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -81,15 +81,18 @@ class Inspection:
         if not self._dispatcher.queue.config.uses_keys:
             return None
         waiting = {offset: jobs for jobs, offset in self._state.waiting.busiest_keys(count)}
-        offsets, found = list(waiting), {}
-        while page := await self._completed(
-            [JobDescription(offset, JobState.WAITING) for offset in offsets], records=True
-        ):
+        return {key: waiting[offset] async for offset, key in self.keys_of(waiting)}
+
+    async def keys_of(self, offsets: Iterable[int]) -> AsyncIterator[tuple[int, bytes]]:
+        """Offset and key of those of the jobs whose record is readable and has a key."""
+        left = list(offsets)
+        while left:
+            jobs = [JobDescription(offset, JobState.WAITING) for offset in left]
+            page = await self._completed(jobs, records=True)
             for job in page:
                 if job.record and job.record.key is not None:
-                    found[job.record.key] = waiting[job.offset]
-            del offsets[: len(page)]
-        return found
+                    yield job.offset, job.record.key
+            del left[: len(page)]
 
     def minutes(self, which: JobState) -> Minutes | None:
         """The ends of one kind by minute, if the queue counts them."""

@@ -75,13 +75,13 @@ def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = 
     has_options = _OPTION.search(area) or (is_quorum and _QUORUM_OPTION.search(area))
     options = _from_headers(batch, size, is_quorum) if has_options else Options(size)
     if config.uses_keys:
-        options.keys = [_hashed(key) for _, key, _ in iter_keys(batch)]
+        options.keys = [key_hash(key) for _, key, _ in iter_keys(batch)]
     if config.max_length_bytes >= 0:
         options.sizes = list(map(body_bytes, iter_records(batch)))
     return options
 
 
-def _hashed(key: bytes | None) -> int:
+def key_hash(key: bytes | None) -> int:
     """Two keys with one hash share their limit, which breaks no order."""
     if key is None:
         return 0

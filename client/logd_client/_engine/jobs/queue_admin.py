@@ -47,6 +47,7 @@ _PARTITIONS_AT_ONCE: Final = 16
 _POSITION: Final = re.compile(r"([0-9]{1,9})-([0-9]{1,18})")
 _PAGE_MAX: Final = 1_000
 _DISCARD_FAILED: Final = "discard_failed"
+_PURGE_KEY: Final = "purge_key"
 _STAGED: Final = "staged"
 #: The changes and states that a node before cluster level 12 does not know.
 _PREPARING: Final = ("prepare", "prepare_controls")
@@ -234,7 +235,7 @@ class QueueCalls:
 
     async def cancel_many(self, partition: int, offsets: Sequence[int]) -> int:
         """Returns how many of the jobs had not ended."""
-        count, resent = await self._change(partition, "cancel", offsets=offsets)
+        count, resent = await self._change_jobs(partition, "cancel", offsets)
         return len(offsets) if resent else count
 
     async def check_topic(self, topic_id: bytes) -> None:
@@ -267,7 +268,7 @@ class QueueCalls:
 
     async def revive(self, partition: int, offsets: Sequence[int], state: str) -> int:
         """Let those jobs wait again that are still in `state`; returns how many they were."""
-        count, resent = await self._change(partition, "retry", offsets=offsets, states=[state])
+        count, resent = await self._change_jobs(partition, "retry", offsets, states=[state])
         # A request whose answer was lost may have left nothing for the next one.
         return len(offsets) if resent and not count else count
 
@@ -278,12 +279,12 @@ class QueueCalls:
 
     async def discard_unleased(self, partition: int, offsets: Sequence[int]) -> int:
         """Discard those jobs that no worker holds; returns how many they were."""
-        count, resent = await self._change(partition, "discard", offsets=offsets)
+        count, resent = await self._change_jobs(partition, "discard", offsets)
         return len(offsets) if resent and not count else count
 
     async def discard_failed(self, partition: int, offsets: Sequence[int]) -> int:
         """Discard those jobs that are still failed; returns how many they were."""
-        count, resent = await self._change(partition, _DISCARD_FAILED, offsets=offsets)
+        count, resent = await self._change_jobs(partition, _DISCARD_FAILED, offsets)
         return len(offsets) if resent and not count else count
 
     async def _state_of(self, job: JobInfo) -> str:
@@ -293,15 +294,45 @@ class QueueCalls:
     def _refusal(self, job: JobInfo, state: str, hint: str) -> JobStateError:
         return JobStateError(f"job {job.id!r} of {self._name} is {state}", hint=hint)
 
+    async def purge(self, states: Sequence[str], key: bytes | None) -> int:
+        """A long purge goes on, so a second would count only the rest and take newer jobs too."""
+        if key is None:
+            return await self.change_all("purge", attempt_ms=self.timeout_ms, states=states)
+        return sum(await self.everywhere(lambda part: self._purge_key(part, states, key)))
+
+    async def _purge_key(self, partition: int, states: Sequence[str], key: bytes) -> int:
+        """It is an action of its own, because an old node would ignore a key in `purge`."""
+        request = queue_pb2.ChangeQueueRequest(
+            queue=self._name, partition=partition, action=_PURGE_KEY, states=states, key=key
+        )
+        count = 0
+        while True:
+            answer, _ = await self._at_leader(
+                methods.QUEUE_CHANGE, request, attempt_ms=self.timeout_ms
+            )
+            count += answer.count
+            if not answer.cursor:
+                return count
+            request.cursor[:] = answer.cursor
+
     async def change_all(self, action: str, **fields: Any) -> int:
         changes = await self.everywhere(lambda part: self._change(part, action, **fields))
         return sum(count for count, _ in changes)
 
-    async def _change(self, partition: int, action: str, **fields: Any) -> tuple[int, bool]:
+    async def _change_jobs(
+        self, partition: int, action: str, offsets: Sequence[int], **fields: Any
+    ) -> tuple[int, bool]:
+        """A change of several jobs may be slow, which is no reason to send it again."""
+        attempt_ms = self.timeout_ms if len(offsets) > 1 else ASK_TIMEOUT_MS
+        return await self._change(partition, action, attempt_ms, offsets=offsets, **fields)
+
+    async def _change(
+        self, partition: int, action: str, attempt_ms: float = ASK_TIMEOUT_MS, **fields: Any
+    ) -> tuple[int, bool]:
         request = queue_pb2.ChangeQueueRequest(
             queue=self._name, partition=partition, action=action, **fields
         )
-        answer, resent = await self._at_leader(methods.QUEUE_CHANGE, request)
+        answer, resent = await self._at_leader(methods.QUEUE_CHANGE, request, attempt_ms=attempt_ms)
         return answer.count, resent
 
     async def everywhere(self, call: Callable[[int], Awaitable[T]]) -> list[T]:
@@ -324,14 +355,16 @@ class QueueCalls:
             raise topic.error
         return sorted(topic.partitions)
 
-    async def _at_leader(self, method: str, request: Any, wait_ms: int = 0) -> tuple[Any, bool]:
-        """The answer, and whether an earlier try may have been carried out."""
+    async def _at_leader(
+        self, method: str, request: Any, wait_ms: int = 0, *, attempt_ms: float = ASK_TIMEOUT_MS
+    ) -> tuple[Any, bool]:
+        """The answer, and whether an earlier try may have been carried out.
+
+        The request is sent again if the leader is silent for `attempt_ms` beyond `wait_ms`.
+        """
         left_ms = self._cluster.config.request_timeout_ms + wait_ms
         deadline_ms = self.clock.monotonic_ms() + left_ms
-        attempt_ms, attempt, resent = ASK_TIMEOUT_MS, 0, False
-        if method == methods.QUEUE_CHANGE and request.action == "purge":
-            # A long one goes on, so a second would count only the rest and take newer jobs too.
-            attempt_ms = left_ms
+        attempt, resent = 0, False
         if self._cluster.metadata.topic(self._name) is None:
             await self._partitions(left_ms)
         while True:
@@ -388,9 +421,11 @@ def _is_too_old(request: Any, error: LogdError) -> bool:
     field = "action" if isinstance(request, queue_pb2.ChangeQueueRequest) else "state"
     word = getattr(request, field, "")
     if isinstance(error, AuthError):
-        return word in (*_PREPARING, _DISCARD_FAILED) and "may not ALTER" in error.message
+        return (
+            word in (*_PREPARING, _DISCARD_FAILED, _PURGE_KEY) and "may not ALTER" in error.message
+        )
     is_unknown = error.message.startswith(f"{field} is {word!r}")
-    is_newer = word in _NEWER or word in (_DISCARD_FAILED, _STAGED)
+    is_newer = word in _NEWER or word in (_DISCARD_FAILED, _PURGE_KEY, _STAGED)
     return is_newer and is_unknown and isinstance(error, InvalidRequestError)
 
 
@@ -399,6 +434,8 @@ def _too_old(request: Any, error: LogdError) -> LogdError:
     what = "events" if is_events else "schedules, flows, cancel and reschedule"
     if getattr(request, "action", "") == _DISCARD_FAILED:
         what = "discarding by condition"
+    elif getattr(request, "action", "") == _PURGE_KEY:
+        what = "purging by key"
     elif getattr(request, "state", "") == _STAGED:
         what = "listing or cancelling a whole flow"
     elif getattr(request, "action", "") == "prepare_controls":
