@@ -18,6 +18,7 @@ from logd_wire.errors import (
 from logd_wire.shield import shield, wake
 
 from logd_client import _fork, _threads
+from logd_client._core.sends import Claim, current_sends, is_stored
 from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
 
@@ -27,6 +28,24 @@ if TYPE_CHECKING:
 
 #: Called once with (error, metadata), one of them None, as confluent-kafka does.
 OnDelivery = Callable[[LogdError | None, RecordMetadata | None], object]
+
+
+class _Claiming:
+    """A wait for a send's result, by which the program takes charge of its failure."""
+
+    __slots__ = ("_batches", "_key")
+
+    def __init__(self, batches: list[ProducerBatch], key: object) -> None:
+        self._batches, self._key = batches, key
+
+    def __enter__(self) -> None:
+        for batch in self._batches:
+            batch.claims[self._key] = Claim.AWAITED
+
+    def __exit__(self, kind: object, _error: object, _traceback: object) -> None:
+        if kind is not None and (sends := current_sends()) and sends.progress is not None:
+            for batch in self._batches:
+                batch.claims[self._key] = Claim.ABANDONED
 
 
 class DeliveryHandle(Receipt):
@@ -60,7 +79,9 @@ class Delivery(DeliveryHandle):
 
         TimeoutError means *outcome unknown*: the record stays under way.
         """
-        wait_for_batches([self._batch], timeout)
+        if not is_stored(self._batch):
+            with _Claiming([self._batch], self._index):
+                wait_for_batches([self._batch], timeout)
         return self._outcome()
 
 
@@ -71,8 +92,10 @@ class AsyncDelivery(DeliveryHandle):
 
     def __await__(self) -> Generator[object, None, RecordMetadata]:
         """Return where the record is, or raise why it is not."""
-        if not self._batch.done:
-            yield from await_batch(self._batch).__await__()
+        if not is_stored(self._batch):
+            with _Claiming([self._batch], self._index):
+                if not self._batch.done:
+                    yield from await_batch(self._batch).__await__()
         return self._outcome()
 
 
@@ -98,10 +121,11 @@ def answered_on(loan: Loan, delivery: AsyncDelivery) -> Awaitable[None]:
 class BulkHandle:
     """Handle of one `send_many`."""
 
-    __slots__ = ("_distinct", "_runs")
+    __slots__ = ("_distinct", "_key", "_runs")
 
     def __init__(self, runs: Runs) -> None:
         self._runs = runs
+        self._key = object()
         self._distinct: list[ProducerBatch] | None = None
 
     def __len__(self) -> int:
@@ -158,13 +182,17 @@ class BulkDelivery(BulkHandle):
 
         Raises the first failure; TimeoutError means *outcome unknown*.
         """
-        wait_for_batches(self._batches(), timeout)
+        self._wait(timeout)
         return self._metadata()
 
     def outcomes(self, timeout: float | None = None) -> list[RecordMetadata | LogdError]:
         """Like `result`, but a record that has failed has its error in its place."""
-        wait_for_batches(self._batches(), timeout)
+        self._wait(timeout)
         return self._outcomes()
+
+    def _wait(self, timeout: float | None) -> None:
+        with _Claiming(self._batches(), self._key):
+            wait_for_batches(self._batches(), timeout)
 
 
 def by_batch(delivery: BulkDelivery) -> list[tuple[RecordMetadata, int]]:
@@ -199,9 +227,10 @@ class AsyncBulkDelivery(BulkHandle):
         return self._outcomes()
 
     async def _wait(self) -> None:
-        for batch in self._batches():
-            if not batch.done:
-                await await_batch(batch)
+        with _Claiming(self._batches(), self._key):
+            for batch in self._batches():
+                if not batch.done:
+                    await await_batch(batch)
 
 
 def wait_for_batches(

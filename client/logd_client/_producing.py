@@ -17,6 +17,7 @@ from logd_client._config import Acks, CompressionName, cluster_config, producer_
 from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import TopicQueues
+from logd_client._core.sends import BulkSend, current_sends
 from logd_client._delivery import place_of
 from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import Loan, LoneRecord
@@ -44,6 +45,7 @@ else:
 CHUNK_RECORDS: Final = 512
 
 R = TypeVar("R", bound=Receipt)
+B = TypeVar("B", bound=BulkSend)
 
 
 class BaseProducer:
@@ -150,6 +152,8 @@ class Appender:
         if is_secured and config.acks == 0:
             config = replace(config, asks_for_right=True)
         self.config = config
+        #: Whether a handler's record or job waits for its sends. A transaction reports its own.
+        self.is_awaited = config.acks != 0 and not config.transactional_id
         self._wall_ms = environment.clock.wall_ms
         self.partitioner = partitioner
         self._key_serializer = key_serializer
@@ -358,6 +362,19 @@ class Appender:
                 batch, index, timestamp_ms = place_of(made)
                 runs += (batch, index, 1, timestamp_ms)
                 position += 1
+
+    def noted(self, receipt: R, callback: object) -> R:
+        """Tell the calling handler's `Sends` of a record that the intake has declined."""
+        if (sends := current_sends()) is not None and self.is_awaited:
+            sends.prune()
+            sends.note(receipt, callback)
+        return receipt
+
+    def noted_bulk(self, bulk: B) -> B:
+        """Tell the calling handler's `Sends` of a `send_many`."""
+        if (sends := current_sends()) is not None and self.is_awaited:
+            sends.note_bulk(bulk)
+        return bulk
 
     def _all_converted(self, topic: TopicQueues, values: Iterable[Any]) -> Iterator[object]:
         converted = self.converted

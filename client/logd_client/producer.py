@@ -13,6 +13,7 @@ from logd_wire.errors import LogdError, RecordTooLargeError
 from logd_client import _fork, _threads
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
+from logd_client._core.sends import current_sends
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._transaction import TransactionCalls
@@ -131,8 +132,11 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         delivery = add(value, Delivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if delivery is not None:
+            if (sends := current_sends()) is not None and appender.is_awaited:
+                sends.note(delivery, on_delivery)
             return delivery
-        return self._append(queues, (value, key, headers, partition, timestamp, on_delivery))
+        fields = value, key, headers, partition, timestamp, on_delivery
+        return appender.noted(self._append(queues, fields), on_delivery)
 
     def _append(self, queues: TopicQueues, fields: tuple[Any, ...]) -> Delivery:
         appender = self._appender
@@ -193,10 +197,11 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
                 if not queues.accumulator.has_room():
                     self._wait_room()
         except BaseException:
+            sent = self._appender.noted_bulk(BulkDelivery(runs))
             if on_partial is not None:
-                check_result("on_partial", on_partial(BulkDelivery(runs)))
+                check_result("on_partial", on_partial(sent))
             raise
-        return BulkDelivery(runs)
+        return self._appender.noted_bulk(BulkDelivery(runs))
 
     def _topic(self, topic: str) -> TopicQueues:
         engine = self._appender.use()

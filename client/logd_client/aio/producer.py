@@ -17,6 +17,7 @@ from logd_wire.shield import shield
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
+from logd_client._core.sends import current_sends
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
 from logd_client._user_functions import awaited, check_function, check_result
 from logd_client.aio._time_slices import SharesLoop
@@ -123,10 +124,13 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         made = add(value, AsyncDelivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if made is not None:
+            if (sends := current_sends()) is not None and appender.is_awaited:
+                sends.note(made, on_delivery)
             return made
         if not is_admitted:
             queues = await self._admitted(topic)
-        return await self._append(queues, (value, key, headers, partition, timestamp, on_delivery))
+        fields = value, key, headers, partition, timestamp, on_delivery
+        return appender.noted(await self._append(queues, fields), on_delivery)
 
     async def _append(self, queues: TopicQueues, fields: tuple[Any, ...]) -> AsyncDelivery:
         appender = self._appender
@@ -201,10 +205,11 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
                 if runs:
                     await self._admitted(topic)
         except BaseException:
+            sent = self._appender.noted_bulk(AsyncBulkDelivery(runs))
             if on_partial is not None:
-                check_result("on_partial", await awaited(on_partial(AsyncBulkDelivery(runs))))
+                check_result("on_partial", await awaited(on_partial(sent)))
             raise
-        return AsyncBulkDelivery(runs)
+        return self._appender.noted_bulk(AsyncBulkDelivery(runs))
 
     async def _topic(self, topic: str) -> TopicQueues:
         engine = self._appender.use()

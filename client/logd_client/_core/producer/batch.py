@@ -14,6 +14,7 @@ from logd_wire.limits import BASE_RECORD_BYTES_MAX, PRODUCER_WINDOW_BATCHES
 
 from logd_client._core.ports import Lock, OwnedLock
 from logd_client._core.producer.linger import Linger
+from logd_client._core.sends import Claim
 from logd_client.values import RecordMetadata
 
 #: A compiled builder adds a record, or refuses it once it is closed, without letting go of the
@@ -61,6 +62,7 @@ class ProducerBatch:
         "callbacks",
         "calls",
         "charged_bytes",
+        "claims",
         "compression",
         "count",
         "created_ms",
@@ -127,6 +129,8 @@ class ProducerBatch:
         self.callbacks: list[DoneCallback] = []
         #: Whatever a facade keeps to wait with; one for all its waiting threads.
         self.waiter: object = None
+        #: The sends whose result the program has asked for, by index or `BulkSend._key`.
+        self.claims: dict[object, Claim] = {}
         # dividing
         #: Its records are stored together or not at all, so it is never divided.
         self.is_atomic = False

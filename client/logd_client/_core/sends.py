@@ -1,0 +1,189 @@
+"""What a handler has sent, and what has become of it.
+
+Producers note each send in the `Sends` of the current context. Whoever has called the handler asks
+that whether the record or job is finished.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import ContextVar
+from enum import Enum
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from logd_wire import Receipt
+from logd_wire.errors import LogdError
+
+if TYPE_CHECKING:
+    from logd_client._core.producer.batch import ProducerBatch
+
+#: A call forgets its stored sends once its notes have so many items.
+_PRUNE_ITEMS_MIN: Final = 3 * 2048
+
+
+class Claim(Enum):
+    """How a program has taken charge of a send's result. Its failure is not the handler's then."""
+
+    AWAITED = "awaited"
+    #: The handler has stopped waiting, and knows that the outcome is open. Nothing waits for it.
+    ABANDONED = "abandoned"
+
+
+class BulkSend(Protocol):
+    """The handle of one `send_many`."""
+
+    #: Stands for its records in the `claims` of their batches.
+    _key: object
+
+    def _batches(self) -> list[ProducerBatch]: ...
+
+    def _records(self) -> Iterator[tuple[ProducerBatch, int, int]]: ...
+
+
+class Progress(Protocol):
+    """How far a handler is with its batch."""
+
+    resolved_offset: int | None
+
+
+class _NoProgress:
+    resolved_offset: int | None = None
+
+
+_NO_PROGRESS: Final = _NoProgress()
+
+#: Records of a producer's batch: an index, those of a `send_many`, or None for one with a callback.
+Which = int | BulkSend | None
+#: The handler's `resolved_offset` at the time of a send, which tells whose send it is.
+Mark = int | None
+
+
+class Sends:
+    """The sends of one call of a handler. Any thread may note and ask."""
+
+    __slots__ = ("_distinct", "_prune_at", "notes", "progress")
+
+    def __init__(self, progress: Progress = _NO_PROGRESS) -> None:
+        #: None once the call has ended. Tasks that it has left behind still have its context.
+        self.progress: Progress | None = progress
+        #: Three items a send: batch, `Which` and `Mark`. Objects would burden the collector.
+        self.notes: list[Any] = []
+        self._prune_at = [_PRUNE_ITEMS_MIN]
+        self._distinct: Iterable[ProducerBatch] | None = None
+
+    def note(self, receipt: Receipt, callback: object) -> None:
+        if (progress := self.progress) is not None:
+            which = receipt._index if callback is None else None
+            self.notes.extend((receipt._batch, which, progress.resolved_offset))
+
+    def note_bulk(self, bulk: BulkSend) -> None:
+        if (progress := self.progress) is not None:
+            self.prune()
+            for batch in bulk._batches():
+                self.notes.extend((batch, bulk, progress.resolved_offset))
+
+    def prune(self) -> None:
+        """Forget what is stored, so that a call may send without end."""
+        try:
+            # Taking the threshold keeps other threads out, which meanwhile only append.
+            threshold = self._prune_at.pop()
+        except IndexError:
+            return
+        if (count := len(self.notes)) >= threshold:
+            batches = self.notes[:count:3]
+            first = next((each for each in dict.fromkeys(batches) if not is_stored(each)), None)
+            del self.notes[: count if first is None else 3 * batches.index(first)]
+            threshold = max(_PRUNE_ITEMS_MIN, 2 * len(self.notes))
+        self._prune_at.append(threshold)
+
+    def close(self) -> None:
+        """The call has ended."""
+        self.progress = None
+
+    def discard(self, mark: Mark) -> None:
+        """Forget the last sends of a closed call, as far as they have this mark."""
+        while self.notes and self.notes[-1] == mark:
+            del self.notes[-3:]
+        self._distinct = None
+
+    def pending(self) -> list[ProducerBatch]:
+        """The batches whose outcomes are still needed."""
+        found = []
+        for batch in self._batches():
+            if not batch.done:
+                if batch.claims:
+                    return list(dict.fromkeys(each for each, _ in self._pending()))
+                found.append(batch)
+        return found
+
+    def _batches(self) -> Iterable[ProducerBatch]:
+        if self._distinct is not None:
+            return self._distinct
+        is_closed = self.progress is None
+        found = dict.fromkeys(self.notes[::3])
+        if is_closed:
+            self._distinct = found
+        return found
+
+    def _pending(self) -> Iterator[tuple[ProducerBatch, Mark]]:
+        for batch, which, mark in self._each():
+            if not batch.done and _claim_on(batch, which) is not Claim.ABANDONED:
+                yield batch, mark
+
+    def failures(self) -> dict[Mark, LogdError]:
+        """The first failure that the program does not handle itself, for each mark with one."""
+        found: dict[Mark, LogdError] = {}
+        if all(map(is_stored, self._batches())):
+            return found
+        for batch, which, mark in self._each():
+            if batch.done and mark not in found and (error := _failure(batch, which)):
+                found[mark] = error
+        return found
+
+    def error(self) -> LogdError | None:
+        return next(iter(self.failures().values()), None)
+
+    def unstored(self) -> set[Mark]:
+        """The marks of the sends that are pending or have failed."""
+        # In this order, a send that fails meanwhile is not missed.
+        return {mark for _, mark in self._pending()}.union(self.failures())
+
+    def _each(self) -> Iterator[tuple[ProducerBatch, Which, Mark]]:
+        items = iter(self.notes.copy())
+        return zip(items, items, items, strict=True)
+
+
+def when_done(batches: list[ProducerBatch], callback: Callable[[], object]) -> None:
+    """Call back once all have their outcome: at once, or on the I/O thread. It empties the list."""
+    while batches:
+        if not (batch := batches.pop()).done:
+            lock = batch.queue.topic.accumulator.lock
+            batch.add_done_callback(lambda _: when_done(batches, callback), lock)
+            return
+    callback()
+
+
+def is_stored(batch: ProducerBatch) -> bool:
+    return batch.done and batch.error is None and batch.outcomes is None
+
+
+def _claim_on(batch: ProducerBatch, which: Which) -> Claim | None:
+    if which is None:
+        return Claim.AWAITED
+    return batch.claims.get(which if isinstance(which, int) else which._key)
+
+
+def _failure(batch: ProducerBatch, which: Which) -> LogdError | None:
+    if which is None or is_stored(batch) or _claim_on(batch, which):
+        return None
+    if batch.outcomes is None:
+        return batch.error
+    if isinstance(which, int):
+        outcomes = [batch.outcomes[which]]
+    else:
+        outcomes = [batch.outcomes[index] for each, index, _ in which._records() if each is batch]
+    return next((each for each in outcomes if isinstance(each, LogdError)), None)
+
+
+SENDS: Final[ContextVar[Sends | None]] = ContextVar("logd_sends", default=None)
+current_sends: Final = SENDS.get
