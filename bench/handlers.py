@@ -3,21 +3,28 @@
 waiting  a handler that waits 50 ms, with and without the option
 no-op    a handler that does nothing, with and without the option
 stuck    the consumer's memory while the first record's handler hangs, and after its release
+sends    a handler that forwards with `send`, and one that sends nothing, beside `--baseline`
 """
 
 from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import multiprocessing
+import os
+import subprocess
 import time
 from collections.abc import Callable
 from contextlib import closing
+from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
 from logd_client import Admin, Consumer, Producer, ProducerRecord, Record, TopicPartition, aio
 
+from bench import interpreters
+from bench.drivers.forwarding import OUTPUT, Order
 from bench.drivers.worker import memory_bytes
 from bench.fleet import Fleet, Setup
 from bench.runner import at_least, parser_of
@@ -29,6 +36,8 @@ TOPIC = "handlers"
 VALUE = b"v" * 100
 WAIT_S = 0.05
 PARTS = ("waiting", "no-op", "stuck")
+#: The records of a turn of `sends`, by its concurrency.
+SENDS_RECORDS = {1: 300_000, 32: 20_000}
 
 
 class Lane(NamedTuple):
@@ -181,6 +190,60 @@ def _memory(address: str, seconds: float, records: int, keys: int) -> str:
     return table(["moment", "s", "handled", "resident MiB", "peak MiB"], stuck.rows)
 
 
+def _driver(python: interpreters.Interpreter) -> subprocess.Popen[str]:
+    return subprocess.Popen(
+        python.command("bench.drivers.forwarding"),
+        env=os.environ | python.environment(),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+
+
+def _ask(driver: subprocess.Popen[str], order: Order) -> list[float]:
+    assert driver.stdout is not None
+    print(json.dumps(order), file=driver.stdin, flush=True)
+    if not (line := driver.stdout.readline()):
+        raise RunError(f"the driver has failed at {order}")
+    return list(json.loads(line))
+
+
+def _compared(drivers: list[subprocess.Popen[str]], order: Order, rounds: int) -> list[str]:
+    """A row of the table. The baseline is the first driver, and begins every other round."""
+    found = []
+    for number in range(rounds):
+        rates = {each: _ask(each, order) for each in drivers[:: -1 if number % 2 else 1]}
+        (base, base_cpu), (own, own_cpu) = (rates[each] for each in drivers)
+        found.append((base, own, own_cpu / base_cpu, own / base))
+    base, own, by_cpu, ratio = map(median, zip(*found, strict=True))
+    return [
+        "`aio.Consumer`" if order.is_asyncio else "`Consumer`",
+        "forwards" if order.forwards else "sends nothing",
+        str(order.concurrency),
+        rounded(base),
+        rounded(own),
+        f"{by_cpu:.2f}",
+        f"{min(each[-1] for each in found):.2f} to {max(each[-1] for each in found):.2f}",
+        *judged(ratio, "≥", 0.8 if order.forwards else 1),
+    ]
+
+
+def _sends(address: str, baseline: Path, records: int, rounds: int) -> str:
+    with Admin(address) as admin:
+        admin.create_topic(OUTPUT, partitions=1)
+    orders = [
+        Order(address, TOPIC, min(records, most), is_asyncio, concurrency, forwards)
+        for forwards in (True, False)
+        for concurrency, most in SENDS_RECORDS.items()
+        for is_asyncio in (False, True)
+    ]
+    other = interpreters.driving_checkout(baseline)
+    with _driver(other) as base, _driver(interpreters.own()) as own:
+        rows = [_compared([base, own], order, rounds) for order in orders]
+    heads = "baseline's records/s", "records/s", "ratio by CPU time", "ratios of the rounds"
+    return goal_table([*HEADS, *heads], rows)
+
+
 def _report(title: str, measure: Callable[..., str], *arguments: object) -> None:
     """Measure in a new process, which has no freed memory to reuse."""
     with multiprocessing.get_context("spawn").Pool(1) as pool:
@@ -188,13 +251,17 @@ def _report(title: str, measure: Callable[..., str], *arguments: object) -> None
 
 
 def main() -> None:
-    parser = parser_of("bench.handlers", __doc__, rounds=3, out=False)
+    about = "another revision; with it, `sends` is the default part"
+    parser = parser_of("bench.handlers", __doc__, rounds=3, out=False, baseline=about)
     add = parser.add_argument
-    add("--only", nargs="+", choices=PARTS, default=PARTS)
+    add("--only", nargs="+", choices=[*PARTS, "sends"])
     add("--records", type=at_least(1), default=1_000_000, help="behind the stuck one")
     add("--keys", type=at_least(1), default=1_000, help="the goals are for the default")
     add("--seconds", type=at_least(0.01, float), default=2.0, help="of a turn")
     options = parser.parse_args()
+    options.only = options.only or (["sends"] if options.baseline else PARTS)
+    if "sends" in options.only and not options.baseline:
+        parser.error("--only sends needs --baseline CHECKOUT")
     seconds, records, rounds = options.seconds, options.records + 1, options.rounds
     with closing(Fleet(None, None)) as fleet:
         address = fleet.get(Setup("logd", "default", 1)).address
@@ -205,6 +272,8 @@ def main() -> None:
             _report("A handler that does nothing", _rates, address, 0, seconds / 2, records, rounds)
         if "stuck" in options.only:
             _report("One stuck record", _memory, address, seconds, records, options.keys)
+        if "sends" in options.only:
+            print(_sends(address, options.baseline, options.records, rounds))
 
 
 if __name__ == "__main__":
