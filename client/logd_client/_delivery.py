@@ -18,7 +18,7 @@ from logd_wire.errors import (
 from logd_wire.shield import shield, wake
 
 from logd_client import _fork, _threads
-from logd_client._core.sends import Claim, current_sends, is_stored
+from logd_client._core.sends import Claim, current_sends, is_stored, when_done
 from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
 
@@ -301,6 +301,15 @@ async def await_batch(batch: ProducerBatch, timeout_s: float | None = None) -> N
             future.add_done_callback(lambda _: timer.cancel())
     # Shielded: one waiter that is cancelled must not cancel the others.
     await shield(future)
+
+
+async def await_outcomes(batches: list[ProducerBatch]) -> None:
+    """Wait on the running loop until all are done. They may be those of a synchronous producer."""
+    if batches:
+        loop = asyncio.get_running_loop()
+        future = loop.create_future()
+        when_done(batches, lambda: _resolve_on(loop, future))
+        await future
 
 
 def _resolve_on(loop: asyncio.AbstractEventLoop, future: asyncio.Future[None]) -> None:

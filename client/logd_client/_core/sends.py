@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from enum import Enum
+from itertools import chain, compress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import Receipt
@@ -91,8 +92,9 @@ class Sends:
             return
         if (count := len(self.notes)) >= threshold:
             batches = self.notes[:count:3]
-            first = next((each for each in dict.fromkeys(batches) if not is_stored(each)), None)
-            del self.notes[: count if first is None else 3 * batches.index(first)]
+            unstored = {each for each in set(batches) if not is_stored(each)}
+            kept = compress(self._each(), map(unstored.__contains__, batches))
+            self.notes[:count] = list(chain.from_iterable(kept))
             threshold = max(_PRUNE_ITEMS_MIN, 2 * len(self.notes))
         self._prune_at.append(threshold)
 

@@ -134,6 +134,8 @@ class _Handlers(Handlers):
 class _Slots(Slots):
     """The slot of a child. Time limits, callbacks and the log of failures are the parent's."""
 
+    _frees_slots_early = False
+
     def __init__(
         self, parent: Parent, queues: dict[str, Handlers], hooks: Hooks, thread: MainThread
     ) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from logd_client._core.jobs.work_session import Run, RunResult
+from logd_client._core.sends import Sends
 from logd_client._jobs.executor_calls import ExecutorCalls
 from logd_client._jobs.handler_thread import HandlerThread
 
@@ -29,6 +30,8 @@ class Slot:
         self.run: Run | None = None
         #: The run that it has started last.
         self.latest: Run | None = None
+        #: What that run has sent.
+        self.sends = Sends()
         #: The calls in threads of a run that is under way or stopped.
         self.calls: ExecutorCalls | None = None
         #: For a task with `process=True`: how to run the job, and the child's answer.

@@ -19,6 +19,8 @@ from typing import Any, Final
 
 from logd_client._core.job_policy import Policy, Retry, TimeLimitError
 from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Run, RunResult
+from logd_client._core.sends import SENDS, Sends
+from logd_client._delivery import await_outcomes
 from logd_client._engine.jobs.job_failures import Failure
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import django_connections
@@ -31,6 +33,7 @@ from logd_client._jobs.loop_guard import CATCHER
 from logd_client._jobs.outcomes import answer_of, log_failure, named
 from logd_client._jobs.process_pool import ProcessPool
 from logd_client._jobs.slot import InChild, Outcome, RunCatcher, Slot, log_stray
+from logd_client._jobs.storing import StoringJobs
 from logd_client._jobs.time_limit import TimedRun
 from logd_client._runtime import until_done
 from logd_client._user_functions import awaited
@@ -59,6 +62,9 @@ _REFUSAL: Final = Handler("", _refuse, Policy())
 class Slots:
     """The pool of slots that runs a worker's jobs. Make it in the task that runs the worker."""
 
+    #: Whether a slot may take the next job while the sends of the last are under way.
+    _frees_slots_early = True
+
     def __init__(
         self,
         worker: Worker,
@@ -81,6 +87,7 @@ class Slots:
         self._slots: list[Slot] = []
         self._idle: list[asyncio.Future[None]] = []
         self._reporting: asyncio.Task[None] | None = None
+        self._storing = StoringJobs(worker, self._on_io_thread)
         self._closed = False
         worker.news = self._on_io_thread
 
@@ -104,7 +111,8 @@ class Slots:
         if worker.stalled:
             worker.stalled = False
             worker.wake()
-        if worker.errors and (self._reporting is None or self._reporting.done()):
+        has_errors = worker.errors or self._storing.failed
+        if has_errors and (self._reporting is None or self._reporting.done()):
             self._reporting = self._loop.create_task(
                 self._report_errors(), context=self._context.copy()
             )
@@ -142,6 +150,7 @@ class Slots:
             slot.thread.close()
         if tasks:
             await asyncio.wait(tasks, timeout=timeout_s)
+        self._storing.give_back()
 
     def give_up(self) -> Future[None]:
         """After `close`: tell the runs whose threads go on. The future is done when those end."""
@@ -186,7 +195,7 @@ class Slots:
                 await self._supervise(slot, call)
             elif worker.start(run):
                 value, error = await self._attempt(slot, call)
-                if error is not None or not self._settle(run, value):
+                if error is not None or not self._settle(call, value, slot.sends):
                     await self._conclude(slot, call, value, error)
             if task.cancelling() or not _is_current(self._context):
                 return False
@@ -201,6 +210,10 @@ class Slots:
         run, handler, data = call
         slot.run = run if handler.is_coroutine or coroutine else None
         token = CATCHER.set(catcher := RunCatcher(slot, run))
+        sends_token = SENDS.set(sends := Sends())
+        if coroutine is not None:
+            sends.notes = slot.sends.notes
+        slot.sends = sends
         try:
             if coroutine is None:
                 is_plain = not (
@@ -218,6 +231,8 @@ class Slots:
             outcome = catcher.outcome(None, raised)
         slot.run = None
         CATCHER.reset(token)
+        SENDS.reset(sends_token)
+        sends.close()
         if not (catcher.calls and await self._await_threads(slot, run)):
             slot.calls = None
         return outcome
@@ -326,11 +341,16 @@ class Slots:
                 slot.latest, function = run, handler.function
                 if django_connections.is_used():
                     function = partial(django_connections.refreshed, function)
+                context = self._context.copy()
+                slot.sends = sends = Sends()
+                context.run(SENDS.set, sends)
                 try:
-                    value = self._context.copy().run(function, **data)
+                    value = context.run(function, **data)
                 except BaseException as error:
                     return call, (None, error)
-                if not self._settle(run, value):
+                finally:
+                    sends.close()
+                if not self._settle(call, value, sends):
                     return call, (value, None)
             call = self._next()
         return call, None
@@ -348,15 +368,33 @@ class Slots:
             data["job"] = Job(run, self._worker)
         return run, handler, data
 
-    def _settle(self, run: Run, value: object) -> bool:
+    def _settle(self, call: JobCall, value: object, sends: Sends) -> bool:
         """The usual end of a run; False if it takes `_conclude`."""
+        run = call[0]
         if run.cancelled or (run.lost and self._closed) or self._queues[run.session.queue].on_done:
             return False
         try:
-            self._worker.answer(run, b"" if value is None else encoded_result(value))
+            result = b"" if value is None else encoded_result(value)
         except Exception:
             return False
+        if not sends.notes:
+            self._worker.answer(run, result)
+        elif self._frees_slots_early:
+            self._storing.add(run, call[1], result, sends)
+        else:
+            return False
         return True
+
+    async def _await_sends(self, slot: Slot, run: Run) -> BaseException | None:
+        """Wait in the slot for what the run has sent. Return why that is not stored."""
+        slot.run = run
+        try:
+            await await_outcomes(slot.sends.pending())
+        except asyncio.CancelledError as cancelled:
+            return cancelled
+        finally:
+            slot.run = None
+        return slot.sends.error()
 
     async def _conclude(
         self, slot: Slot, call: JobCall, value: Any, error: BaseException | None
@@ -366,6 +404,8 @@ class Slots:
         if inspect.iscoroutine(value):
             # A decorator has hidden that the handler is a coroutine.
             value, error = await self._attempt(slot, call, _with_django(value))
+        if error is None and slot.sends.notes:
+            error = await self._await_sends(slot, run)
         if slot.calls and self._is_over():
             all_done(slot.calls).add_done_callback(lambda _: self._worker.answer(run, RETURNED))
         elif run.cancelled and (error is not None or (value is None and run.saw_cancel)):
@@ -410,7 +450,11 @@ class Slots:
 
     async def _report_errors(self) -> None:
         with contextlib.closing(HandlerThread(in_place=not self._threads)) as thread:
-            while self._worker.errors:
+            while self._worker.errors or self._storing.failed:
+                if self._storing.failed:
+                    run, handler, error = self._storing.failed.popleft()
+                    await self._conclude(Slot(thread), (run, handler, {}), None, error)
+                    continue
                 queue, error = self._worker.errors.popleft()
                 await self._notify(thread, self._queues[queue].on_error, None, error)
 
