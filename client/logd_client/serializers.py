@@ -9,15 +9,29 @@ from typing import Any
 from logd_wire import Headers
 from logd_wire.errors import InvalidRecordError, SerializationError
 
+from logd_client._core.jobs.job_types import plain_value
 from logd_client._user_functions import NotRunError, check_result
 from logd_client.values import HeadersLike
 
 _parse_json = json.JSONDecoder().raw_decode
+_write_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
 
 
 def json_serializer(value: Any) -> bytes:
-    """Compact JSON in UTF-8. Raises TypeError or ValueError for what JSON cannot hold."""
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
+    """Compact JSON in UTF-8. Raises TypeError or ValueError for what JSON cannot hold.
+
+    It writes what a job's arguments may be, as jobs do: also dataclasses, pydantic models, enums,
+    dates, times, timedeltas, UUIDs, Decimals and paths.
+    """
+    try:
+        return _write_json(value).encode()
+    except TypeError:
+        pass
+    # A `default` of the encoder would not see the keys of dicts.
+    try:
+        return _write_json(plain_value(value)).encode()
+    except RecursionError:
+        raise ValueError("the value is nested too deeply, or contains itself") from None
 
 
 def json_deserializer(data: bytes) -> Any:

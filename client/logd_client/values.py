@@ -21,8 +21,8 @@ T_co = TypeVar("T_co", covariant=True)
 #: What `headers=` accepts: pairs (names may repeat) or a mapping; text is encoded as UTF-8.
 HeadersLike = Mapping[str, bytes | str | None] | Sequence[tuple[str, bytes | str | None]]
 
-#: Turns a key or value into bytes; None stays null without being passed to it.
-Serializer = Callable[[T_contra], bytes]
+#: Turns a key or value into bytes, or text for UTF-8; None stays null without being passed to it.
+Serializer = Callable[[T_contra], bytes | str | bytearray | memoryview]
 #: Turns bytes into a key or value; a null stays None without being passed to it.
 Deserializer = Callable[[bytes], T_co]
 

@@ -292,3 +292,14 @@ async def asynchronous() -> None:
         assert_type(await consumer.position(tp), int)
     async with aio.Admin() as client:
         assert_type(await client.describe_topic("t"), TopicInfo)
+
+
+def order_to_text(order: Order) -> str:
+    return str(order.number)
+
+
+def text_and_json() -> None:
+    Producer(value_serializer=order_to_text).send("orders", Order(1))
+    for record in Consumer("orders", value_deserializer=json_deserializer):
+        if record.value is not None:
+            assert_type(record.value["item"], Any)

@@ -10,7 +10,7 @@ import typing
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from enum import Enum
-from functools import partial
+from functools import lru_cache, partial
 from operator import attrgetter, methodcaller
 from types import NoneType, UnionType
 from typing import Any, Final, Literal, NamedTuple, Union
@@ -203,6 +203,30 @@ class Codecs:
             return kind(**inner.read(value))
 
         return NEVER if inner is NEVER else Codec(write, read, is_exact=False)
+
+
+def plain_value(value: object) -> Any:
+    """A value without an annotation as JSON values, by its own type. Raises one of UNFIT."""
+    if isinstance(value, str | int | float | None):
+        return value
+    if isinstance(value, dict):
+        return {plain_value(key): plain_value(each) for key, each in value.items()}
+    if isinstance(value, list | tuple):
+        return tuple(map(plain_value, value))
+    kind: type = type(value)
+    return _codec_of_class(kind).write_same(value)
+
+
+@lru_cache(maxsize=1024)
+def _codec_of_class(kind: type) -> Codec:
+    # An annotation may name a base class, as Path is of PosixPath.
+    for base in [kind] if dataclasses.is_dataclass(kind) else kind.__mro__:
+        if base.__module__ != "collections.abc" and (codec := Codecs().of(base)) not in (
+            ANY,
+            NEVER,
+        ):
+            return codec
+    raise TypeError(f"Object of type {kind.__name__} is not JSON serializable")
 
 
 def _required_keys(kind: Any) -> set[str]:
