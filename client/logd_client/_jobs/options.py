@@ -74,7 +74,7 @@ class TaskOptions(RunOptions, total=False):
 
     #: Whether the handler runs in a child process of the worker.
     process: bool | None
-    #: The name of the argument whose value is the key of a job, unless the job is given a `key`.
+    #: The argument, or a field as in "order.customer", that is the key of a job without a `key`.
     key_from: str | None
 
 

@@ -4,8 +4,10 @@ import asyncio
 import enum
 import uuid
 from collections import defaultdict
+from dataclasses import dataclass
 from typing import Annotated
 
+import pydantic
 import pytest
 from logd_client import Acl, App, AuthError, ConfigError, Job, KeyCount, SerializationError
 from logd_client._transport.methods import QUEUE_DESCRIBE
@@ -17,6 +19,16 @@ from tests.integration.jobs.scenes import in_memory, leader_of, now, results
 
 class Plan(enum.Enum):
     FREE = "free"
+
+
+class Account(pydantic.BaseModel):
+    id: int
+    tags: list[str] = []
+
+
+@dataclass
+class Customer:
+    account: Account | None
 
 
 def keyed_by(hint, key_from="customer"):
@@ -44,7 +56,38 @@ def test_the_key_is_the_text_of_the_argument(hint, value, key):
     assert task.job(value).envelope.key == task.job(customer=value).envelope.key == key
 
 
-@pytest.mark.parametrize("name", ["client", "job", "", ["customer"]])
+@pytest.mark.parametrize(
+    ("hint", "value", "key"),
+    [
+        (Customer, Customer(Account(id=7)), b"7"),
+        (Customer, Customer(None), None),
+        (dict, {"account": {"id": "ann"}}, b"ann"),
+    ],
+)
+def test_the_key_may_be_a_field(hint, value, key):
+    assert keyed_by(hint, "customer.account.id").job(value).envelope.key == key
+
+
+@pytest.mark.parametrize(
+    ("path", "fault"),
+    [
+        ("acount", "Customer has no field 'acount'"),
+        ("account.number", "Account has no field 'number'"),
+        ("account.id.x", "int has no field 'x'"),
+        ("account.tags", "a list"),
+    ],
+)
+def test_a_field_that_cannot_be_a_key_is_refused_at_the_declaration(path, fault):
+    with pytest.raises(ConfigError, match=fault):
+        keyed_by(Customer, f"customer.{path}")
+
+
+def test_a_dict_without_the_field_is_not_sent():
+    with pytest.raises(SerializationError, match=r"'customer\.account\.id' is missing"):
+        keyed_by(dict, "customer.account.id").job({})
+
+
+@pytest.mark.parametrize("name", ["client", "job", "", "customer.", ["customer"]])
 def test_key_from_has_to_name_an_argument(name):
     with pytest.raises(ConfigError, match=r"not an argument of task 'export'.*takes customer"):
         keyed_by(str, name)
