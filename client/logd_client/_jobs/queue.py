@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
 from functools import partial
@@ -139,7 +140,8 @@ class BaseQueue:
             policy = policy._replace(attempts=integer("attempts", chosen["attempts"], 1, COUNT_MAX))
         name = getattr(function, "__name__", "") if name is None else name
         key = text_of("the name of a task", name)
-        if key in self._handlers.by_name:
+        earlier = self._handlers.by_name.get(key)
+        if earlier and not _redefines(function, earlier.function):
             raise ConfigError(
                 f"queue {self.name!r} has a task {name!r} already",
                 hint='give one of them another name: @queue.task(name="…")',
@@ -150,8 +152,11 @@ class BaseQueue:
             supplied = "job" if handler.signature.takes_job else None
             handler.key_argument = KeyArgument(name, chosen["key_from"], function, supplied)
         self._supervise(handler, chosen.get("time_limit"), chosen.get("process", False))
+        outdated = [each for each in self._schedules if each.envelope.id == name] if earlier else []
         if timing:
             self._schedule_in_code(handler, handler.name, None, timing)
+        for each in outdated:
+            self._schedules.remove(each)
         self._kept_handlers().by_name[key] = handler
         self._app._connection.result_types[self.name, name] = handler.signature.result
         return handler
@@ -385,6 +390,18 @@ def checked_timeout(seconds: float | None, name: str = "timeout") -> float | Non
 
 def mixed_jobs() -> ConfigError:
     return ConfigError("only some of the jobs have the option tx", hint="add them in two calls")
+
+
+def _redefines(function: Callable[..., object], earlier: Callable[..., object]) -> bool:
+    """Whether a definition has run again, as in a notebook. Two in one file are a mistake."""
+    new, old = inspect.unwrap(function), inspect.unwrap(earlier)
+    if not (inspect.isfunction(new) and inspect.isfunction(old)) or new.__name__ == "<lambda>":
+        return False
+    code, old_code = new.__code__, old.__code__
+    if (new.__module__, new.__qualname__) != (old.__module__, old.__qualname__) or code is old_code:
+        return False
+    is_in_file = "__file__" in new.__globals__ and code.co_filename == old_code.co_filename
+    return not is_in_file or code.co_firstlineno == old_code.co_firstlineno
 
 
 def _chunk(jobs: Iterator[EncodedJob]) -> list[EncodedJob]:

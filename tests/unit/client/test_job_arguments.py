@@ -183,3 +183,21 @@ def test_the_calls_of_other_libraries_name_the_cure(queue):
     for owner, name, cure in [*tried, (queue._app, "task", "app.queue")]:
         with pytest.raises(AttributeError, match=cure):
             getattr(owner, name)
+
+
+def test_a_cell_that_runs_again_replaces_its_task_and_schedule(queue):
+    notebook = {"__name__": "__main__", "queue": queue}
+    for run, options in enumerate(["every=5", "every=5", "every=7", ""]):
+        exec("\n" * run + f"@queue.task({options})\ndef f(): return {run}", notebook)
+        assert queue._handlers.by_name[b"f"].function() == run
+        assert len(queue._schedules) == bool(options)
+    with pytest.raises(ConfigError, match="has a task 'f' already"):
+        exec("@queue.task(name='f')\ndef other(): ...", notebook)
+
+
+@pytest.mark.parametrize(
+    "source", ["@queue.task\ndef f(): ...\n" * 2, "for _ in 'ab':\n @queue.task\n def f(): ..."]
+)
+def test_a_file_cannot_define_a_task_twice(queue, source):
+    with pytest.raises(ConfigError, match="has a task 'f' already"):
+        exec(compile(source, "shop.py", "exec"), {"__file__": "shop.py", "queue": queue})
