@@ -25,6 +25,12 @@ QUORUM: Final = "quorum"
 QUORUM_PRIORITY_MAX: Final = 31
 DEAD_LETTER_EXCHANGE: Final = "queue.dead_letter.exchange"
 DEAD_LETTER_KEY: Final = "queue.dead_letter.routing_key"
+#: The settings that AMQP's declarations make, and `App.queue` has no option for.
+AMQP_SETTINGS: Final = frozenset(
+    {QUEUE_NAME, QUEUE_TYPE, CONSUMER_TIMEOUT, DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY}
+    | {"queue.auto_delete", "queue.expires.ms", "queue.single_active_consumer"}
+    | {"queue.max_length", "queue.max_length.bytes", "queue.overflow", "queue.max_priority"}
+)
 #: Stands for the exchange with the empty name in settings and access rules.
 DEFAULT_EXCHANGE: Final = "amq.default"
 #: Defaults of general topic settings that differ for a queue.

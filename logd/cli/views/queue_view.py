@@ -12,6 +12,7 @@ from logd_wire.words import printable
 
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import TitledTable, emit
+from logd.model.queue_config import AMQP_SETTINGS
 from logd.model.units import format_duration
 from logd.reports.messages import as_bytes, headers_of_job, message_of, priority_of, task_of
 from logd.reports.queues import (
@@ -93,6 +94,9 @@ def emit_description(
     """Counts, totals, leaders, the settings that concern a queue, and skipped ticks by schedule."""
     document = queue_document(info, counts)
     settings = [(*each, document["sources"].get(each[0])) for each in document["config"].items()]
+    uses_amqp = any(name in AMQP_SETTINGS and source != "default" for name, _, source in settings)
+    if not uses_amqp and invocation.format in (None, Format.TABLE):
+        settings = [each for each in settings if each[0] not in AMQP_SETTINGS]
     tables = [
         _table("jobs", ("name", *COUNTED, *COUNTED_LAST), [document]),
         _table("since its creation", list(document["totals"]), [document["totals"]]),
