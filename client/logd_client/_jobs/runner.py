@@ -11,11 +11,12 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
-from logd_wire.errors import ClosedError
+from logd_wire.errors import ClosedError, LogdError
 from logd_wire.platform.forks import register_at_fork
 from logd_wire.platform.stop_signals import stop_signals
 
 from logd_client._engine.jobs.job_failures import Failure, JobFailures
+from logd_client._health.probe import START_RETRY_SECONDS, probes
 from logd_client._jobs.breakers import Breakers
 from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.handler_thread import HandlerThread
@@ -26,6 +27,7 @@ from logd_client._jobs.process_pool import ProcessPool, Size
 from logd_client._jobs.queue import BaseQueue
 from logd_client._jobs.schedule_keeper import ScheduleKeeper
 from logd_client._jobs.slots import Slots
+from logd_client._jobs.worker_probe import WorkerProbe
 
 logger = logging.getLogger("logd.client.worker")
 
@@ -69,6 +71,7 @@ class Runner:
         self._worker = connection.worker([queue.name for queue in queues], concurrency)
         self._keeper, self._worker.schedules = keeper, keeper.announcement
         self._pool = ProcessPool(self._worker, self._handlers, size) if has_pool else None
+        self._probe = WorkerProbe(self._worker, list(self._handlers), concurrency)
         self.loop = asyncio.get_running_loop()
         self._stopped, self._aborted = asyncio.Event(), asyncio.Event()
         self.started = asyncio.Event()
@@ -90,7 +93,7 @@ class Runner:
     async def run(self) -> bool:
         """Work until stopped, and return whether all running jobs could finish."""
         thread = HandlerThread(in_place=not self._connection.environment.has_threads)
-        with guarded(self.loop), contextlib.closing(thread):
+        with probes.watching(self._probe), guarded(self.loop), contextlib.closing(thread):
             caller, aborting = HookCaller(thread), asyncio.create_task(self._wait_for_abort())
             try:
                 is_clean = await self._work_until(aborting, caller)
@@ -143,9 +146,8 @@ class Runner:
             for name, handlers in self._handlers.items():
                 if handlers.has_only_processes and self._pool.count < self._concurrency:
                     self._pool.hold_back(name)
-        await self._connection.arun(self._keeper.start)
-        declared, arun = [queue._declaration for queue in self._queues], self._connection.arun
-        task = await arun(lambda engine: engine.start(self._worker, declared))
+        task = await self._start_worker()
+        self._probe.started(slots)
         self.started.set()
         shown = ", ".join(f"{queue.name} ({queue._handlers.names()})" for queue in self._queues)
         logger.info("working on %s with concurrency %d", shown, self._concurrency)
@@ -155,9 +157,22 @@ class Runner:
             fetch = partial(self._failures, JobFailures(self._worker, name))
             self._reporting.append(asyncio.create_task(slots.report_failures(name, fetch)))
         with contextlib.suppress(ClosedError):
-            await arun(partial(self._keeper.watch, until=task, is_stopping=self._stopped.is_set))
+            await self._connection.arun(
+                partial(self._keeper.watch, until=task, is_stopping=self._stopped.is_set)
+            )
         if reporting := [each for each in self._reporting if not each.cancelling()]:
             await asyncio.wait(reporting)
+
+    async def _start_worker(self) -> asyncio.Task[None]:
+        declared, arun = [queue._declaration for queue in self._queues], self._connection.arun
+        while True:
+            try:
+                await arun(self._keeper.start)
+                return await arun(lambda engine: engine.start(self._worker, declared))
+            except LogdError as error:
+                if not self._probe.retries_start(error):
+                    raise
+            await asyncio.sleep(START_RETRY_SECONDS)
 
     async def _failures(self, source: JobFailures) -> list[Failure]:
         with contextlib.suppress(ClosedError):

@@ -30,8 +30,9 @@ class WorkerProbe(Probe):
         self._slots, self.loop = slots, asyncio.get_running_loop()
 
     def calls(self) -> dict[Hashable, float]:
-        runs = () if self._slots is None else self._slots.running()
-        return {run: (run.stop_ms - run.time_ms) / 1000 for run in runs}
+        slots = () if self._slots is None else self._slots._slots
+        runs = (slot.latest for slot in slots if slot.run or slot.calls or slot.thread.is_busy)
+        return {run: (run.stop_ms - run.time_ms) / 1000 for run in runs if run is not None}
 
     def loop_limit_s(self) -> float:
         return max([self._worker.timeout_ms / 1000, *filter(math.isfinite, self.calls().values())])

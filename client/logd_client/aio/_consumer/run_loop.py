@@ -9,13 +9,15 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 from logd_wire import deferred
-from logd_wire.errors import ClosedError
+from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, Run, Work
 from logd_client._consumer.sigterm import is_inside_run, sigterm
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._health.consumer_probe import RunProbe
+from logd_client._health.probe import START_RETRY_SECONDS, probes
 from logd_client._runtime import deliver_rest
 from logd_client.aio._consumer.waiting import Doorbell, Results, _result, is_pending
 from logd_client.aio._time_slices import SharesLoop
@@ -72,6 +74,7 @@ class RunLoop:
         self._arguments = self._life.use(), on_error, count, consumer._environment.monotonic_s
         self._results = Results()
         self._bell = Doorbell()
+        self._probe = RunProbe(self._life, self._bell.loop)
         self._is_terminated = False
 
     async def run(
@@ -82,12 +85,15 @@ class RunLoop:
             sigterm.add(self._terminate)
         is_inside_run.set(True)
         try:
-            if concurrency > 1:
-                await self._run_concurrently(handler, concurrency)
-            else:
-                handler = handler if unit is None else unit.bind(handler)
-                handler = self._by_record(handler) if by_record else self._by_batch(handler)
-                await self._run_in_order(handler, unit)
+            with probes.watching(self._probe):
+                if not await self._reach_cluster():
+                    return
+                if concurrency > 1:
+                    await self._run_concurrently(handler, concurrency)
+                else:
+                    handler = handler if unit is None else unit.bind(handler)
+                    handler = self._by_record(handler) if by_record else self._by_batch(handler)
+                    await self._run_in_order(self._probed(handler), unit)
         except Exception as error:
             if isinstance(error, ClosedError) and self._life.closed:
                 return
@@ -98,6 +104,22 @@ class RunLoop:
             is_inside_run.set(was_inside_run)
             await self._end()
 
+    async def _reach_cluster(self) -> bool:
+        """Begin to read. False: the run was stopped while it waited for the end of an outage."""
+        while True:
+            try:
+                await self._consumer._reader()
+            except LogdError as error:
+                if not self._probe.retries_start(error):
+                    raise
+            else:
+                self._probe.has_started = True
+                return True
+            if self._life.use().fetcher.take_wakeup() or self._is_terminated:
+                return False
+            self._bell.clear()
+            await self._bell.wait(START_RETRY_SECONDS)
+
     async def _begin(self, run: Run) -> Fetcher:
         fetcher = await self._consumer._reader()
         for topic in run.dead_letter_topics:
@@ -105,7 +127,7 @@ class RunLoop:
         return fetcher
 
     def _terminate(self) -> None:
-        self._is_terminated = True
+        self._is_terminated = self._probe.is_stopping = True
         self._consumer.wakeup()
 
     async def _end(self) -> None:
@@ -195,6 +217,19 @@ class RunLoop:
         else:
             run.done(work, batch)
 
+    def _probed(self, handler: RecordHandler) -> RecordHandler:
+        """Show its calls to the health checks. Each resolved record begins another."""
+        probe = self._probe
+
+        async def handle(batch: BatchView[Any, Any]) -> None:
+            probe.handler_calls = lambda: [(batch, batch.resolved_offset)]
+            try:
+                await _result(handler(batch))
+            finally:
+                probe.handler_calls = tuple
+
+        return handle
+
     def _by_batch(self, each_batch: RecordHandler) -> RecordHandler:
         return lambda batch: self._results.complete(each_batch(batch))
 
@@ -220,6 +255,7 @@ class RunLoop:
     async def _run_concurrently(self, handler: RecordHandler, concurrency: int) -> None:
         has_threads = self._consumer._environment.has_threads
         pool = handler_pool.HandlerPool(handler, self._bell.loop, has_threads=has_threads)
+        self._probe.handler_calls = pool.calls.copy
         run = concurrent_run.ConcurrentRun(
             self._life, self._arguments, concurrency, pool, self._bell.ring
         )
