@@ -60,7 +60,7 @@ def text_response(status: int, text: str, *headers: tuple[str, str]) -> Response
     return Response(status, "text/plain; charset=utf-8", text.encode() + b"\n", headers)
 
 
-def _json_response(status: int, **fields: object) -> Response:
+def _json_response(status: int, /, **fields: object) -> Response:
     return Response(status, "application/json", json.dumps(fields).encode() + b"\n")
 
 
