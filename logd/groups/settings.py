@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from logd_wire.commit_metadata import METADATA_BYTES_MAX
 from logd_wire.limits import KIB, MIB
 
 #: A new coordinator looks for what has expired this soon: it may not lead for a whole interval.
@@ -29,7 +30,7 @@ class GroupSettings:
     #: Offsets in one commit.
     commit_offsets_max: int = 10_000
     #: UTF-8 bytes of an offset's metadata.
-    metadata_bytes_max: int = 4_096
+    metadata_bytes_max: int = METADATA_BYTES_MAX
     #: Offsets of a group without members are forgotten so long after its last member had gone, and
     #: so long after their commit.
     offsets_retention_ms: int = 7 * 24 * 3_600_000

@@ -138,6 +138,7 @@ class ConcurrentRun(Run):
         if backlog.starts != reader.starts_at_take:
             self._scheduler.discard(backlog)
             backlog.starts = reader.starts_at_take
+        self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
         self._review(backlog, now_s)
 
@@ -251,6 +252,7 @@ class ConcurrentRun(Run):
         if backlog.is_done:
             self._hand_back(backlog)
             return
+        self._note_finished(backlog)
         if backlog.parked and self._may_run(backlog):
             self._scheduler.unpark(backlog)
         self._bound(backlog, now_s)
@@ -265,6 +267,11 @@ class ConcurrentRun(Run):
                     OVERDUE_SECONDS,
                 )
 
+    def _note_finished(self, backlog: Backlog) -> None:
+        if backlog.newly_finished:
+            self._reading.finish_unordered(backlog.reader, backlog.starts, backlog.newly_finished)
+            backlog.newly_finished.clear()
+
     def _bound(self, backlog: Backlog, now_s: float) -> None:
         """Stop reading a partition whose waiting records fill its share, and resume it."""
         count = len(backlog.unfinished)
@@ -273,6 +280,8 @@ class ConcurrentRun(Run):
         shares = len(self._state.readers) or 1
         records_max = max(WAITING_RECORDS_MAX / shares, 2 * self._max_records)
         used = max(waiting / records_max, waiting_bytes * shares / WAITING_BYTES_MAX)
+        if waiting and used < 1 and self._reading.is_crowded(backlog.reader):
+            used = 1
         if backlog.drop_buffer_s is None:
             if used >= 1:
                 backlog.drop_buffer_s = now_s + _KEEP_BUFFER_SECONDS
@@ -292,6 +301,7 @@ class ConcurrentRun(Run):
         """Its reader goes on at the first unfinished record."""
         reader, first = backlog.reader, backlog.first
         sought = reader.sought
+        self._note_finished(backlog)
         offset = None if first is None or self._is_obsolete(backlog) else first.record.offset
         self._reading.settle(reader, offset, unless_sought_since=sought)
         self._resume_reading(backlog)

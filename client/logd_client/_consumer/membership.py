@@ -12,6 +12,7 @@ from logd_wire.errors import ClosedError, ConfigError, LogdError
 
 from logd_client._consumer.state import ReadState, checked
 from logd_client._core.consumer.group_member import Subscription
+from logd_client._core.consumer.group_reading import ChosenOffsets, LastOffsets
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.consumer.group import GroupSession
 from logd_client._user_functions import check_result
@@ -65,10 +66,11 @@ class Membership:
         group = self._read_state.config.group
         if state.assigned and group is not None and group.auto_commit:
             finished = state.life.use().reading.finished()
+        readers = {tp: state.fetcher.reader(tp) for tp in finished}
         state.assign(partitions)
         engine = state.life.use()
         kept = engine.fetcher.assignment()
-        rest = {tp: offset for tp, offset in finished.items() if tp not in kept}
+        rest = LastOffsets({readers[tp]: at for tp, at in finished.items() if tp not in kept})
         if rest:
             committed = state.life.submit(engine.commit(rest))
             committed.add_done_callback(lambda done: tell_committed(done, rest, None))
@@ -109,7 +111,7 @@ class Membership:
         if isinstance(wanted, Record):
             return reading.finish_records([wanted])
         if isinstance(wanted, Mapping):
-            return {checked(tp): _offset(tp, offset) for tp, offset in wanted.items()}
+            return ChosenOffsets({checked(tp): _offset(tp, at) for tp, at in wanted.items()})
         records = list(wanted) if isinstance(wanted, Iterable) else [wanted]
         for each in records:
             if not isinstance(each, Record):

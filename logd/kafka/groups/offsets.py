@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from logd_wire.commit_metadata import application_metadata
 from logd_wire.errors import (
     AuthError,
     GroupNotEmptyError,
@@ -84,7 +85,8 @@ async def commit(
             each["partition_index"],
             each["committed_offset"],
             max(each["committed_leader_epoch"], -1),
-            each["committed_metadata"] or "",
+            # A tool that resets offsets may send back what it has read, and expects a replay.
+            application_metadata(each["committed_metadata"] or ""),
         )
         async for topic in pacer.each(request["topics"])
         if not isinstance(topic_id := ids[topic["name"]], LogdError)
@@ -211,7 +213,7 @@ def _offset(index: int, stored: OffsetCommitted | None, code: Code) -> Fields:
         "partition_index": index,
         "committed_offset": stored.offset if stored else -1,
         "committed_leader_epoch": stored.leader_epoch if stored else -1,
-        "metadata": stored.metadata if stored else "",
+        "metadata": application_metadata(stored.metadata) if stored else "",
         "error_code": code,
     }
 

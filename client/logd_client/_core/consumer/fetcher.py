@@ -382,9 +382,12 @@ class Fetcher:
             ):
                 return
             reader.decoded = result.records
+            # With a receipt in the metadata, only a database says what is finished.
+            if not reader.metadata:
+                reader.decoded = reader.ahead.without_finished(result.records)
             reader.cursor = 0
             reader.decoded_next_offset = result.next_offset
-            if not result.records:
+            if not reader.decoded:
                 self.state.pass_over(reader, result.next_offset)
             reader.frame_position = begin + result.size
             if reader.frame_position >= len(frame.records):

@@ -9,7 +9,7 @@ thing that is committed by itself.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from logd_wire import Lease
@@ -17,6 +17,7 @@ from logd_wire.errors import ConfigError, ErrorCode, LogdError, RebalanceError
 
 from logd_client._core.consumer.fetch_state import Announcement, News
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.finished_set import Scope
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.consumer.stall_watch import AtHand
 from logd_client.values import Record, TopicPartition
@@ -25,6 +26,18 @@ from logd_client.values import Record, TopicPartition
 class FinishedPrefixes(dict[TopicPartition, int]):
     """Offsets of a concurrent run. They are read again when their commit has its turn, since
     another commit may have gone further by then."""
+
+
+class ChosenOffsets(dict[TopicPartition, int]):
+    """Offsets that the application has named. The next reader gets every record from them on."""
+
+
+class LastOffsets(dict[TopicPartition, int]):
+    """Offsets of partitions that are no longer assigned, with the readers that they had."""
+
+    def __init__(self, offsets: Mapping[PartitionReader, int]) -> None:
+        super().__init__({reader.tp: offset for reader, offset in offsets.items()})
+        self.readers = {reader.tp: reader for reader in offsets}
 
 
 class GroupReading:
@@ -49,6 +62,7 @@ class GroupReading:
         self._gone_uncommitted: TopicPartition | None = None
         #: Whether handlers finish records out of order. Only `run` then knows what is finished.
         self.is_concurrent = False
+        self.reads_committed = fetcher.state.config.read_committed
 
     # ---- partitions come and go ----------------------------------------------------------------
 
@@ -225,11 +239,18 @@ class GroupReading:
         with self._lock:
             return {each.tp: each.topic_id for each in self._readers(partitions) if each.topic_id}
 
-    def metadata(self, tp: TopicPartition) -> str:
-        """What a commit stores beside the offset."""
+    def metadata(
+        self, tp: TopicPartition, scope: Scope, offsets: Mapping[TopicPartition, int]
+    ) -> str:
+        """What the commit of `offsets` stores beside that of `tp`."""
+        readers = offsets.readers if isinstance(offsets, LastOffsets) else self._state.readers
         with self._lock:
-            reader = self._state.readers.get(tp)
-            return "" if reader is None else reader.metadata
+            if (reader := readers.get(tp)) is None:
+                return ""
+            finished = reader.ahead.begin_commit()
+        if reader.metadata or finished is None or isinstance(offsets, ChosenOffsets):
+            return reader.metadata
+        return finished.text(scope)
 
     def finished(
         self, partitions: Iterable[TopicPartition] | None = None
@@ -243,7 +264,7 @@ class GroupReading:
                 reader.tp: offset
                 for reader in self._readers(list(readers) if partitions is None else partitions)
                 if (offset := self.pinned.get(reader, reader.finished)) is not None
-                and offset != reader.settled
+                and _needs_commit(reader, offset)
             }
 
     def finish_all(self) -> dict[TopicPartition, int]:
@@ -260,7 +281,7 @@ class GroupReading:
             return {
                 tp: reader.finished
                 for tp, reader in state.readers.items()
-                if reader.finished is not None and reader.finished != reader.settled
+                if reader.finished is not None and _needs_commit(reader, reader.finished)
             }
 
     def finish_records(self, records: Iterable[Record[Any, Any]]) -> dict[TopicPartition, int]:
@@ -287,6 +308,7 @@ class GroupReading:
                 reader = self._state.readers.get(tp)
                 if reader is not None:
                     reader.committed = offset
+                    reader.ahead.committed()
                     # Whoever committed more than is finished said where to go on: that stays.
                     reader.settled = (
                         offset if reader.finished is None else min(offset, reader.finished)
@@ -390,6 +412,25 @@ class GroupReading:
             if reader.starts == starts:
                 reader.finished = next_offset
 
+    def take_unordered(
+        self, reader: PartitionReader, starts: int, records: Sequence[Record[Any, Any]]
+    ) -> None:
+        """Handlers get these, and finish them in any order. `starts` as in `advance`."""
+        with self._lock:
+            if reader.starts == starts:
+                reader.ahead.take(records, reader.finished)
+
+    def finish_unordered(self, reader: PartitionReader, starts: int, offsets: list[int]) -> None:
+        """Only a seek brings these records again. `starts` as in `advance`."""
+        with self._lock:
+            if reader.starts == starts:
+                reader.ahead.finish(offsets)
+
+    def is_crowded(self, reader: PartitionReader) -> bool:
+        """Whether a commit may have no room to list more unfinished records."""
+        with self._lock:
+            return reader.ahead.is_crowded(reader.finished or 0, reader.position or 0)
+
     def drop_buffer(self, reader: PartitionReader) -> None:
         """Give up what a held reader has fetched ahead. It fetches again when it is released."""
         with self._lock:
@@ -415,6 +456,12 @@ class GroupReading:
                 reader.move_to(next_offset)
                 state.attend(reader)
             state.finish([reader])
+
+
+def _needs_commit(reader: PartitionReader, offset: int) -> bool:
+    if offset != reader.settled:
+        return True
+    return offset == reader.committed and reader.ahead.needs_commit(offset)
 
 
 def _committed_until(reader: PartitionReader) -> int:

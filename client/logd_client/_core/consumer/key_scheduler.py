@@ -29,6 +29,8 @@ class Backlog:
     #: By `RecordCall.number`. Unlike a dict, it finds its first entry at once after many deletions.
     unfinished: OrderedDict[int, RecordCall] = field(default_factory=OrderedDict)
     size_bytes: int = 0
+    #: The offsets of finished records, until the reader is told of them.
+    newly_finished: list[int] = field(default_factory=list)
     #: This includes calls whose records were discarded meanwhile.
     running: int = 0
     highest_started: int = -1
@@ -53,7 +55,7 @@ class Backlog:
     def wind_down(self, deadline_s: float) -> None:
         """Start only the calls that close gaps between started ones, and wait for no retry.
 
-        A gap would make the next reader repeat every finished record behind it.
+        A Kafka client, or one of an earlier release, repeats every finished record behind a gap.
         """
         if deadline_s < self.deadline_s:
             self.deadline_s = deadline_s
@@ -157,6 +159,7 @@ class KeyScheduler:
         self.stopped(call)
         if call.backlog.unfinished.pop(call.number, None):
             call.backlog.size_bytes -= call.size_bytes
+            call.backlog.newly_finished.append(call.record.offset)
         if call.key is not None:
             calls = self._by_key[call.key]
             calls.popleft()
@@ -167,6 +170,7 @@ class KeyScheduler:
 
     def discard(self, backlog: Backlog) -> None:
         """Forget its records. A call that runs keeps its key until `finish`."""
+        backlog.newly_finished.clear()
         if not backlog.unfinished:
             return
         keys = dict.fromkeys(call.key for call in backlog.unfinished.values())

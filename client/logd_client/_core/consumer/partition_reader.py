@@ -18,6 +18,7 @@ from logd_wire import Place, decode_rows, decode_span, read_header
 from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
 from logd_wire.isolation import pass_markers
 
+from logd_client._core.consumer.finished_ahead import FinishedAhead
 from logd_client.read_errors import ReadCorruptBatchError, ReadError, located
 from logd_client.values import Record, TopicPartition
 
@@ -65,6 +66,7 @@ class PartitionReader(Place):
 
     __slots__ = (
         "address",
+        "ahead",
         "assigned_id",
         "attempts",
         "batch_records_max",
@@ -133,6 +135,8 @@ class PartitionReader(Place):
         self.paused = False
         self.hold = Hold.NONE
         self.finished = None
+        #: What a concurrent `run`, here or in another member, has finished beyond that.
+        self.ahead = FinishedAhead()
         #: Where what a handler was given ends that gets record by record; None: at the position.
         self.handed_until: int | None = None
         #: Where what the application has come back from ends; unlike `finished`, without gaps.
@@ -173,6 +177,7 @@ class PartitionReader(Place):
         """Everything below `offset` is none of the application's business."""
         self.finished = offset
         self.starts += 1
+        self.ahead.forget()
         if self.first_offset < 0 or offset < self.first_offset:
             self.first_offset = offset
 

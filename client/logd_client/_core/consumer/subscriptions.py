@@ -15,6 +15,7 @@ from logd_wire.errors import DataLossError, LogdError, OffsetOutOfRangeError
 
 from logd_client._core.backoff import Backoff
 from logd_client._core.consumer.fetch_state import FetchState
+from logd_client._core.consumer.finished_ahead import Committed
 from logd_client._core.consumer.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.metadata import STALE_METADATA, Leader
 from logd_client._core.ports import Rng
@@ -293,16 +294,23 @@ class Subscriptions:
                 self._retry(reader, error, now_ms)
 
     def on_position(
-        self, reader: PartitionReader, generation: int, offset: int, committed: int | None = None
+        self,
+        reader: PartitionReader,
+        generation: int,
+        offset: int,
+        committed: Committed | None = None,
     ) -> None:
         """A lookup was answered. `committed`: what the group has, if it has."""
         with self._state.lock:
             reader.looking_up = False
-            if reader.committed is None:
-                reader.committed = reader.settled = committed
-            if reader.generation == generation and reader.position is None:
+            begins_there = reader.generation == generation and reader.position is None
+            if begins_there:
                 reader.move_to(offset)
                 reader.begin_at(offset)
+            if committed is not None:
+                reader.ahead.inherit(committed, begins_there=begins_there)
+                if reader.committed is None:
+                    reader.committed = reader.settled = committed.offset
             self._state.attend(reader)
 
     def on_lookup_failed(

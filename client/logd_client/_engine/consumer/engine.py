@@ -276,9 +276,9 @@ class ConsumerEngine:
         generation = reader.generation
         kept = None
         if self.group is not None and not reader.resets:
-            kept = (await self.group.offsets.fetch([tp])).get(tp)
+            kept = (await self.group.offsets.fetch_committed([tp])).get(tp)
         if kept is not None:
-            offset = kept
+            offset = kept.offset
         elif reader.reset is Reset.ERROR:
             raise no_offset(reader)
         else:

@@ -13,6 +13,8 @@ from google.protobuf.message import Message
 from logd_proto.v1 import common_pb2, group_pb2
 from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicError
 
+from logd_client._core.consumer.finished_ahead import Committed
+from logd_client._core.consumer.finished_set import Scope
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.group_reading import GroupReading
 from logd_client._core.refusals import is_refusal
@@ -77,6 +79,12 @@ class GroupOffsets:
 
     async def fetch(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
         """What the group has committed, of those of which it has something."""
+        return {tp: each.offset for tp, each in (await self.fetch_committed(partitions)).items()}
+
+    async def fetch_committed(
+        self, partitions: Iterable[TopicPartition]
+    ) -> dict[TopicPartition, Committed]:
+        """The same, with the records that are finished beyond each offset."""
         found, missing = await self.look_up(partitions)
         for error in missing.values():
             raise error
@@ -84,15 +92,22 @@ class GroupOffsets:
 
     async def look_up(
         self, partitions: Iterable[TopicPartition]
-    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, LogdError]]:
+    ) -> tuple[dict[TopicPartition, Committed], dict[TopicPartition, LogdError]]:
         """The same, and of which partitions nobody can say: their topic is gone, or not known."""
         found, missing = await self.look_up_entries(partitions)
-        return {tp: entry.offset for tp, entry in found.items()}, missing
+        return {
+            tp: Committed.parse(entry.metadata, self._scope(entry.topic_id, tp, entry.offset))
+            for tp, entry in found.items()
+        }, missing
+
+    def _scope(self, topic_id: bytes, tp: TopicPartition, offset: int) -> Scope:
+        group_id = self._coordinator.name
+        return Scope(group_id, topic_id, tp.partition, offset, self._reading.reads_committed)
 
     async def look_up_entries(
         self, partitions: Iterable[TopicPartition]
     ) -> tuple[dict[TopicPartition, group_pb2.CommittedOffset], dict[TopicPartition, LogdError]]:
-        """As `look_up`, with each offset's metadata."""
+        """As `look_up`, as the coordinator has sent them."""
         if self._ids() is None:
             # What was finished of a partition that was assigned before may be on its way.
             await self.until_done(self._cluster.config.request_timeout_ms)
@@ -173,12 +188,13 @@ class GroupOffsets:
                 request.transactional_id = within.transactional_id
                 request.producer.CopyFrom(within.producer)
             for topic_id, tp in held:
+                scope = self._scope(topic_id, tp, offsets[tp])
                 request.offsets.add(
                     topic_id=topic_id,
                     partition=tp.partition,
                     offset=offsets[tp],
                     leader_epoch=-1,
-                    metadata=self._reading.metadata(tp),
+                    metadata=self._reading.metadata(tp, scope, offsets),
                 )
             return request
 

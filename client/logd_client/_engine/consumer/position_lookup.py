@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from logd_wire.errors import BootstrapError, LogdError, RebalanceError
 
+from logd_client._core.consumer.finished_ahead import Committed
 from logd_client._core.consumer.partition_reader import PartitionReader, Reset
 from logd_client._core.consumer.subscriptions import Subscriptions, no_offset
 from logd_client._engine.cluster import Cluster
@@ -80,7 +81,7 @@ class PositionLookup:
             if isinstance(answer, BootstrapError) and not self._cluster.metadata.cluster_id:
                 self._subscriptions.fail(answer)
             if kept is not None:
-                self._subscriptions.on_position(reader, generation, kept, kept)
+                self._subscriptions.on_position(reader, generation, kept.offset, kept)
             elif isinstance(answer, LogdError):
                 now_ms = self._clock.monotonic_ms()
                 self._subscriptions.on_lookup_failed(reader, generation, answer, now_ms)
@@ -93,7 +94,7 @@ class PositionLookup:
 
     async def _committed(
         self, readers: Sequence[PartitionReader]
-    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, OffsetResult]]:
+    ) -> tuple[dict[TopicPartition, Committed], dict[TopicPartition, OffsetResult]]:
         """What the group has committed of these, and why that is not known."""
         if self._group is None:
             return {}, {}
