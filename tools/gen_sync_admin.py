@@ -38,6 +38,7 @@ FORMS = {
 }
 SPELLINGS = {
     "async def ": "def ",
+    "async with Service(": "with Service(",
     "AsyncGenerator": "Generator",
     "AsyncIterator": "Iterator",
     "logd_client.aio.": "logd_client.",

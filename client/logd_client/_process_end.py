@@ -7,12 +7,14 @@ daemon process of multiprocessing, such as a worker of `with Pool()`, ends by SI
 from __future__ import annotations
 
 import contextlib
+import gc
 import os
 import signal
 import sys
 import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final, NoReturn
 
 from logd_wire.platform.forks import CAN_FORK, register_at_fork
@@ -21,6 +23,7 @@ from logd_client import _fork, _threads
 
 #: The main thread has so long to end the process itself, which it cannot from inside of C code.
 _KILL_AFTER_SECONDS: Final = 1.0
+_LAST_SIGNAL: Final = "_logd_last_signal"
 
 
 class _Exit:
@@ -34,7 +37,43 @@ class _Exit:
         try:
             self._last()
         finally:
+            raise_last_signal()
             self._exit(status)
+
+
+class _LastSignal:
+    """Raises SIGTERM when it is deleted. It keeps what it calls, since modules are gone by then."""
+
+    def __init__(self) -> None:
+        self._process, self._getpid, self._collect = os.getpid(), os.getpid, gc.collect
+        self._raise = partial(signal.raise_signal, int(signal.SIGTERM))
+
+    def __call__(self) -> None:
+        if self._getpid() == self._process:
+            self._raise()
+
+    def __del__(self) -> None:
+        self._collect()
+        self()
+
+
+def end_by_sigterm() -> None:
+    """Have the exit end with SIGTERM, which service managers take for a clean stop.
+
+    Python clears `sys` after the `atexit` functions and the other modules, so even files that the
+    program has left open are flushed first.
+    """
+    if not hasattr(sys, _LAST_SIGNAL):
+        setattr(sys, _LAST_SIGNAL, _LastSignal())
+
+
+def raise_last_signal() -> None:
+    """Keep the promise of `end_by_sigterm`, if there is one, before `os._exit`."""
+    if (last := getattr(sys, _LAST_SIGNAL, None)) is not None:
+        last()
+
+
+register_at_fork(after_in_child=lambda: vars(sys).pop(_LAST_SIGNAL, None))
 
 
 def before_exit_of_child(last: Callable[[], None]) -> None:

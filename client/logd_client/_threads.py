@@ -58,6 +58,16 @@ def thread(target: Callable[[], object], name: str) -> Thread:
     return threading.Thread(target=target, name=name, daemon=True)
 
 
+def start_native(target: Callable[[], object]) -> None:
+    """Start a daemon thread without the locks of `threading`, as a signal handler must."""
+    _NativeThread(target).start()
+
+
+def ident() -> int:
+    """The identifier of the calling thread of the system."""
+    return int(_native("get_ident")())
+
+
 def lock() -> threading.Lock:
     """A lock between threads of the system."""
     made: threading.Lock = _native("allocate_lock")()

@@ -9,7 +9,7 @@ span            the same where batches take effect in transactions
 concurrent_run  the same where several records are handled at once
 handler_pool    the threads and tasks that handle those
 cancellations   a CancelledError of a handler or listener as its failure
-sigterm         ending every `run` before SIGTERM ends the process
+stop_timer      the `stop_timeout` of `run`
 calls           the calls that block; generated from `aio._consumer.calls`
 run_loop        the loops of `run`; generated likewise
 units           the units of work around the batches of `run`; generated likewise

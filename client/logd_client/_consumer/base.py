@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Unpack
 
 from logd_client._config import AssignmentStrategy, AutoOffsetReset, IsolationLevel, OnCorrupt
@@ -21,6 +21,8 @@ class BaseConsumer:
 
     _environment: Environment = Environment(clock=SessionClock())
     _can_await = False
+    #: Starts the `stop_timeout` of the `run` in progress.
+    _on_wakeup: Callable[[], None] | None = None
 
     def __init__(
         self,
@@ -150,6 +152,8 @@ class BaseConsumer:
         if life.engine is not None and not life.closed:
             state.woken_early = False
             state.fetcher.wakeup()
+        if (on_wakeup := self._on_wakeup) is not None:
+            on_wakeup()
 
     def __del__(self) -> None:
         life = getattr(self, "_life", None)

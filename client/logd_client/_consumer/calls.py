@@ -11,7 +11,6 @@ from logd_wire import deferred
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.run_loop import RunLoop, RunnableConsumer
-from logd_client._consumer.sigterm import sigterm
 from logd_client._consumer.state import (
     checked,
     idle_waits,
@@ -118,7 +117,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         left = None if deadline is None else deadline - self._environment.monotonic_s()
         if left is not None and left <= 0:
             return False
-        wait_for_news(fetcher, only, sigterm.shortened(left))
+        wait_for_news(fetcher, only, left)
         return not fetcher.take_wakeup()
 
     def _reader(self) -> Fetcher:
@@ -291,6 +290,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         max_records: int | None = None,
         producer: BaseProducer | None = None,
         concurrency: int = 1,
+        stop_timeout: float | None = None,
     ) -> None: ...
     @overload
     def run(
@@ -301,6 +301,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         on_error: OnError | None = None,
         max_records: int | None = None,
         database: units.Store,
+        stop_timeout: float | None = None,
     ) -> None: ...
     def run(
         self,
@@ -312,6 +313,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         producer: BaseProducer | None = None,
         database: units.Store | None = None,
         concurrency: int = 1,
+        stop_timeout: float | None = None,
     ) -> None:
         """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
@@ -330,8 +332,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         `concurrency` is how many calls of `each_record` may run at once: functions on threads,
         coroutines as tasks. Records with the same key in a partition stay in order.
 
-        On SIGTERM, unless the application handles it, `run` in the main thread finishes the calls
-        in progress and closes the consumer. Then the signal ends the process.
+        On SIGTERM, unless the application handles it, `run` finishes the calls in progress and
+        closes the consumer. Then the program unwinds and ends. Calls that are unfinished
+        `stop_timeout` seconds after SIGTERM or `wakeup` are abandoned, and not committed.
         """
         check_handlers(each_record, each_batch, on_error)
         has_transactions = producer is not None or database is not None
@@ -340,7 +343,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         )
         handler = each_batch if each_record is None else each_record
         assert handler is not None
-        driver, unit = RunLoop(self, Batch, on_error or stop(), max_records), None
+        driver, unit = RunLoop(self, Batch, on_error or stop(), max_records, stop_timeout), None
         if has_transactions:
             unit = units.unit_of(self._membership, self._life.use(), producer, database)
         driver.run(handler, unit, concurrency, by_record=each_record is not None)

@@ -13,7 +13,6 @@ from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
 from logd_client._consumer.run import Failure, Run
-from logd_client._consumer.sigterm import WAIT_SECONDS_MAX
 from logd_client._core import conflicts
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
@@ -29,6 +28,7 @@ WAITING_BYTES_MAX: Final = 64 * 2**20
 #: How long calls still start that close gaps, when a partition is handed back.
 WIND_DOWN_SECONDS: Final = 2.0
 OVERDUE_SECONDS: Final = 60.0
+_WAIT_SECONDS_MAX: Final = 1.0
 #: Nothing announces a revocation, a seek or a resume, so backlogs are checked this often.
 _REVIEW_SECONDS: Final = 0.05
 #: A full backlog's buffer uses fetch credit that other partitions need, so it is dropped.
@@ -105,7 +105,7 @@ class ConcurrentRun(Run):
         until_s = self._review_s if self._backlogs else self._idle_until_s or math.inf
         if self._scheduler.running < self._concurrency:
             until_s = min(until_s, self._scheduler.next_retry_s)
-        return max(0.001, min(until_s - self._clock_s(), WAIT_SECONDS_MAX))
+        return max(0.001, min(until_s - self._clock_s(), _WAIT_SECONDS_MAX))
 
     def _goes_on(self, now_s: float) -> bool:
         if any(each.running or not each.reader.paused for each in self._backlogs.values()):

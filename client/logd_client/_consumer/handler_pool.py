@@ -71,6 +71,10 @@ class HandlerPool:
         else:
             self._start_task(call, report)
 
+    @property
+    def has_tasks(self) -> bool:
+        return bool(self._tasks)
+
     def cancel(self) -> None:
         """Cancel the coroutines. Functions run to their end."""
         self._is_cancelled = True

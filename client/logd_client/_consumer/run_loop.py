@@ -4,22 +4,27 @@
 from __future__ import annotations
 
 import logging
+import math
 from abc import abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import deferred
 from logd_wire.errors import ClosedError, LogdError
 
+from logd_client._config import number
 from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, Run, Work
-from logd_client._consumer.sigterm import is_inside_run, sigterm
+from logd_client._consumer.stop_timer import RunAbandoned, StopTimer
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._health.consumer_probe import RunProbe
 from logd_client._health.probe import START_RETRY_SECONDS, probes
 from logd_client._runtime import deliver_rest
+from logd_client._stopping.registry import registry
+from logd_client._stopping.service import Service
+from logd_client._stopping.shutdown import Stoppable
 from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
@@ -32,6 +37,8 @@ else:
 logger = logging.getLogger("logd.client.consumer")
 
 RecordHandler = Callable[[Any], object]
+#: How long abandoned coroutines have to clean up.
+_CANCELLED_SECONDS: Final = 2.0
 
 
 class RunnableConsumer(BaseConsumer):
@@ -63,7 +70,9 @@ class RunLoop:
         batch_type: type[BatchView[Any, Any]],
         on_error: OnError,
         max_records: int | None,
+        stop_timeout: float | None,
     ) -> None:
+        registry.refuse_run()
         self._consumer = consumer
         self._life = consumer._life
         self._batch_type = batch_type
@@ -74,33 +83,42 @@ class RunLoop:
         self._bell = Doorbell()
         self._probe = RunProbe(self._life, self._bell.loop)
         self._is_terminated = False
+        timeout_s = None if stop_timeout is None else number("stop_timeout", stop_timeout, 0)
+        self._timer = StopTimer(timeout_s, self._bell.ring, lambda: self._results.loop)
 
     def run(
         self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
     ) -> None:
-        was_inside_run = is_inside_run.get()
-        if self._consumer._environment.has_threads and not was_inside_run:
-            sigterm.add(self._terminate)
-        is_inside_run.set(True)
+        stoppable = Stoppable(self._terminate, self._timer.expire, self._timer.timeout_s)
+        with Service(stoppable, is_real=self._consumer._environment.has_threads):
+            self._consumer._on_wakeup = self._timer.start
+            try:
+                with probes.watching(self._probe):
+                    self._run(handler, unit, concurrency, by_record=by_record)
+            except ClosedError:
+                if not self._life.closed:
+                    raise
+            finally:
+                self._end()
+
+    def _run(
+        self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
+    ) -> None:
+        if not self._reach_cluster():
+            return
         try:
-            with probes.watching(self._probe):
-                if not self._reach_cluster():
-                    return
-                if concurrency > 1:
-                    self._run_concurrently(handler, concurrency)
-                else:
-                    handler = handler if unit is None else unit.bind(handler)
-                    handler = self._by_record(handler) if by_record else self._by_batch(handler)
-                    self._run_in_order(self._probed(handler), unit)
-        except Exception as error:
-            if isinstance(error, ClosedError) and self._life.closed:
-                return
-            if self._is_terminated:
-                logger.exception("run() failed after SIGTERM")
-            raise
-        finally:
-            is_inside_run.set(was_inside_run)
-            self._end()
+            if concurrency > 1:
+                self._run_concurrently(handler, concurrency)
+            else:
+                handler = handler if unit is None else unit.bind(handler)
+                handler = self._by_record(handler) if by_record else self._by_batch(handler)
+                self._run_in_order(self._probed(handler), unit)
+        except RunAbandoned:
+            if not self._timer.has_expired:
+                # It is meant for a run whose handler has called this one.
+                raise
+            self._consumer._read_state.fetcher.take_wakeup()
+            logger.warning("stopping at once: unfinished records will be handled again")
 
     def _reach_cluster(self) -> bool:
         """Begin to read. False: the run was stopped while it waited for the end of an outage."""
@@ -129,25 +147,23 @@ class RunLoop:
         self._consumer.wakeup()
 
     def _end(self) -> None:
+        self._consumer._on_wakeup = None
+        self._timer.close()
         try:
             self._results.close()
             if self._is_terminated:
                 # What handlers have sent must arrive before their records are committed.
                 deliver_rest()
                 self._consumer.close()
-                deliver_rest()
         except Exception:
             logger.exception("run() could not end cleanly")
-        finally:
-            ending = sigterm.remove(self._terminate)
-        if ending is not None:
-            ending.add_done_callback(lambda _: self._bell.ring())
-            self._wait_until(ending.done)
 
-    def _wait_until(self, holds: Callable[[], bool]) -> None:
+    def _wait_until(self, holds: Callable[[], bool], seconds: float = math.inf) -> None:
+        clock_s = self._consumer._environment.monotonic_s
+        end_s = clock_s() + seconds
         self._bell.clear()
-        while not holds():
-            self._bell.wait(None)
+        while not holds() and (left_s := end_s - clock_s()) > 0:
+            self._bell.wait(None if left_s == math.inf else left_s)
             self._bell.clear()
 
     # ---- one call at a time --------------------------------------------------------------------
@@ -160,9 +176,10 @@ class RunLoop:
             )
         run = Run(*self._arguments) if driver is None else driver.run
         try:
-            fetcher = self._begin(run)
-            while self._run_once(run, fetcher, handler, driver):
-                pass
+            with self._timer:
+                fetcher = self._begin(run)
+                while self._run_once(run, fetcher, handler, driver):
+                    pass
         finally:
             run.end()
 
@@ -194,6 +211,10 @@ class RunLoop:
             with CancellationGuard("the handler"):
                 handler(batch)
         except Exception as error:
+            if self._timer.has_expired:
+                # The error may be due to the interruption, so `on_error` must not drop the record.
+                run.put_back(work, batch)
+                raise RunAbandoned from error
             if run.is_stale(work):
                 logger.info("%s went while its handler failed: %r", work.reader.tp, error)
                 # It may only have seemed so: to a process that stood still.
@@ -254,17 +275,23 @@ class RunLoop:
             fetcher = self._begin(run)
             run.begin_wait(self._consumer._read_state.iteration_seconds)
             while self._step(run):
+                self._timer.check()
                 self._wait_for_step(run, fetcher)
         except BaseException as error:
             if not isinstance(error, GeneratorExit):
-                # The partitions must not go to another member while their calls still run.
-                pool.cancel()
-                self._wait_until(lambda: not pool.calls)
+                self._cancel_calls(pool)
             raise
         finally:
             run.end()
         if run.error is not None:
             raise run.error
+
+    def _cancel_calls(self, pool: handler_pool.HandlerPool) -> None:
+        """The partitions must not go to another member while their calls still run."""
+        pool.cancel()
+        self._timer.start()
+        self._wait_until(lambda: not pool.calls or self._timer.has_expired)
+        self._wait_until(lambda: not pool.has_tasks, _CANCELLED_SECONDS)
 
     def _step(self, run: concurrent_run.ConcurrentRun) -> bool:
         if self._is_terminated:

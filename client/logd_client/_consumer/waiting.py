@@ -55,6 +55,7 @@ class Results:
 
     def __init__(self) -> None:
         self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+        self.loop: asyncio.AbstractEventLoop | None = None
 
     def complete(self, answer: object) -> None:
         if inspect.iscoroutine(answer):
@@ -64,8 +65,9 @@ class Results:
                     "the handler is a coroutine, and run() blocks the event loop of this thread",
                     hint="use logd_client.aio.Consumer, and await its run()",
                 )
+            self.loop = self._runner.get_loop()
             # `Runner.run` would set a signal handler for each record.
-            answer = self._runner.get_loop().run_until_complete(awaited(answer))
+            answer = self.loop.run_until_complete(awaited(answer))
         check_result("the handler", answer)
 
     def close(self) -> None:

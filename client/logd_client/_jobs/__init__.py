@@ -25,7 +25,6 @@ handler_thread      a thread for functions that block
 executor_calls      the calls that a coroutine hands to threads
 own_loop            a worker's event loop; `loop_guard` keeps jobs from ending it
 django_connections  treats Django's connections in a job as in a request
-exit_watch          ends a stopped worker although its handlers go on
 reloading           runs the program again when a file changes
 process_pool        the children for tasks with `process=True`; `child_process` is one of them
 child               the program of a child; `main_thread` runs its functions

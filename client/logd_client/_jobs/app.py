@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import signal
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, ClassVar, Generic, TypeVar, Unpack
 from weakref import WeakValueDictionary
@@ -12,7 +13,6 @@ from logd_wire.errors import ConfigError
 
 from logd_client._jobs import own_loop
 from logd_client._jobs.connection import AppConnection
-from logd_client._jobs.exit_watch import ExitWatch
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
 from logd_client._jobs.options import QueueOptions, declaration_of, text_of
@@ -22,6 +22,8 @@ from logd_client._jobs.runner import Runner
 from logd_client._jobs.schedule_keeper import ScheduleKeeper, code_of
 from logd_client._runtime import Environment
 from logd_client._securing import SecurityOptions
+from logd_client._stopping.service import Service
+from logd_client._stopping.shutdown import Role, Stoppable
 from logd_client.jobs import Job
 
 WorkerHook = TypeVar("WorkerHook", bound=Callable[[], object])
@@ -76,6 +78,7 @@ class BaseApp(Generic[Q]):
         #: handlers are kept beyond their use.
         self._queues: WeakValueDictionary[str, Q] = WeakValueDictionary()
         self._kept_queues: set[BaseQueue] = set()
+        self._is_terminated = False
         self._runners: list[Runner] = []
         self._hooks = Hooks()
 
@@ -173,22 +176,27 @@ class BaseApp(Generic[Q]):
         owns_process: bool = False,
         processes: ProcessOptions = NO_OPTIONS,
     ) -> bool:
-        watch = ExitWatch(stop_timeout, owns_process=owns_process)
+        run: Stoppable | None = None
 
         async def work() -> bool:
-            with (
-                self._runner(concurrency, names, stop_timeout, processes) as it,
-                it.stopped_by_signals(watch.signalled),
-            ):
-                return await it.run()
+            nonlocal run
+            with self._runner(concurrency, names, stop_timeout, processes) as runner:
+                run = runner.stoppable(Role.COMMAND if owns_process else Role.PROGRAM)
+                async with Service(run):
+                    return await runner.run()
 
+        if self._is_terminated:
+            # A loop that restarts the worker must not outlast SIGTERM.
+            raise SystemExit(0)
         if asyncio._get_running_loop() is not None:
             raise ConfigError(
                 "app.run() would block the running event loop",
                 hint="use logd_client.aio.App and await its run(), or call this in a thread",
             )
         is_clean = own_loop.run(work(), awaits_leftovers=stop_timeout is None)
-        watch.worker_ended(is_clean=is_clean)
+        assert run is not None
+        run.bound_exit(is_clean=is_clean)
+        self._is_terminated = run.shutdown is not None and run.shutdown.number == signal.SIGTERM
         return is_clean
 
     def _to_work_on(self, names: Sequence[str] | None) -> list[Q]:

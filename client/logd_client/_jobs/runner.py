@@ -5,15 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import signal
-import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from logd_wire.errors import ClosedError, LogdError
-from logd_wire.platform.forks import register_at_fork
-from logd_wire.platform.stop_signals import stop_signals
 
 from logd_client._engine.jobs.job_failures import Failure, JobFailures
 from logd_client._health.probe import START_RETRY_SECONDS, probes
@@ -28,13 +24,14 @@ from logd_client._jobs.queue import BaseQueue
 from logd_client._jobs.schedule_keeper import ScheduleKeeper
 from logd_client._jobs.slots import Slots
 from logd_client._jobs.worker_probe import WorkerProbe
+from logd_client._stopping.shutdown import Role, Stoppable
 
 logger = logging.getLogger("logd.client.worker")
 
 #: How long cancelled coroutines have to clean up, and the hooks of a stop that has no time left.
 _CANCELLED_S: Final = 2.0
-#: How often a loop that no signal wakes lets Python run its signal handlers.
-_WAKE_S: Final = 0.2
+#: A worker that gives its jobs up ends within this time, unless a coroutine blocks its loop.
+_GIVING_UP_S: Final = 9.0
 
 
 class Runner:
@@ -85,6 +82,16 @@ class Runner:
         """Give up the jobs that run."""
         self.stop()
         self._set(self._aborted)
+
+    def stoppable(self, role: Role) -> Stoppable:
+        return Stoppable(
+            self.stop,
+            self.abort,
+            self._stop_timeout_s,
+            abort_s=_GIVING_UP_S,
+            role=role,
+            takes_second_signal=True,
+        )
 
     def _set(self, event: asyncio.Event) -> None:
         with contextlib.suppress(RuntimeError):
@@ -207,57 +214,3 @@ class Runner:
         await caller.notify(self._hooks.on_stop)
         if self._pool is not None:
             await self._pool.wait()
-
-    @contextlib.contextmanager
-    def stopped_by_signals(self, signalled: Callable[[], None]) -> Iterator[None]:
-        """SIGINT or SIGTERM stops. A second one aborts, and a third ends the process, which a
-        coroutine that blocks the loop makes necessary."""
-        steps = [self.stop, self.abort]
-
-        def handle(number: int, _frame: object) -> None:
-            if steps:
-                steps.pop(0)()
-                signalled()
-            else:
-                signal.signal(number, signal.SIG_DFL)
-                signal.raise_signal(number)
-
-        with contextlib.ExitStack() as restore:
-            if threading.current_thread() is threading.main_thread():
-                for number in stop_signals():
-                    _replaced[number] = signal.getsignal(number) or signal.SIG_DFL
-                    restore.callback(_restore, number)
-                    restore.callback(self._wake_for(number))
-                    signal.signal(number, handle)
-            yield
-
-    def _wake_for(self, number: int) -> Callable[[], object]:
-        """Keep the loop from sleeping through a signal, and return the function that undoes it.
-
-        Such a signal reaches another thread, or comes just before the loop waits.
-        """
-        try:
-            # The handler is only for the loop's wakeup descriptor.
-            self.loop.add_signal_handler(number, lambda: None)
-        except NotImplementedError:
-            return self.loop.create_task(_keep_waking()).cancel
-        return partial(self.loop.remove_signal_handler, number)
-
-
-async def _keep_waking() -> None:
-    while True:
-        await asyncio.sleep(_WAKE_S)
-
-
-#: The signal handlers that a running worker has replaced.
-_replaced: dict[int, Any] = {}
-
-
-def _restore(number: int) -> None:
-    if number in _replaced:
-        signal.signal(number, _replaced.pop(number))
-
-
-# A handler must be able to terminate a process that it forks. That process still outlives Ctrl-C,
-# which a terminal sends to the whole group.
-register_at_fork(after_in_child=lambda: _restore(signal.SIGTERM))

@@ -12,8 +12,10 @@ from logd_client._sql import rows
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.errors import logger
 from logd_client._sql.joining import join
-from logd_client._sql.relay import Relay
+from logd_client._sql.relay import STOP_TIMEOUT_S, Relay
 from logd_client._sql.store import FailedRow, Store
+from logd_client._stopping.service import Service
+from logd_client._stopping.shutdown import Stoppable
 from logd_client._warnings import warn_once
 
 
@@ -52,7 +54,10 @@ class BaseOutbox:
                     f"the relay of outbox {self.name!r} does not use the producer's {option}; "
                     "to encode or encrypt records, pass bytes to outbox.add",
                 )
-        await Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby).run()
+        relay = Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby)
+        run = Stoppable(self.close, timeout_s=STOP_TIMEOUT_S, abort_s=0)
+        async with self._pool.mode.enter(Service(run, is_real=producer._environment.has_threads)):
+            await relay.run()
 
     async def _pending(self) -> int:
         return sum(each.waiting for each in await self._store.backlog(self.name))

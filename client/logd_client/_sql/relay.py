@@ -37,6 +37,8 @@ _STOP_S: Final = 0.1
 _CHECK_S: Final = 1.0
 #: A database or cluster that has not answered for so long counts as unreachable.
 _SILENT_S: Final = 5.0
+#: How long the rows in hand may take after a signal.
+STOP_TIMEOUT_S: Final = 20.0
 
 
 class Relay:

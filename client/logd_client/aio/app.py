@@ -21,6 +21,8 @@ from logd_client._jobs.queue import BaseAdded, BaseQueue, BaseTask
 from logd_client._jobs.schedules import ScheduledTaskOptions, ScheduleOptions, job_of_schedule
 from logd_client._jobs.sending import asend
 from logd_client._jobs.staged import BaseStaged, astage, peeked
+from logd_client._stopping.service import Service
+from logd_client._stopping.shutdown import Role
 from logd_client.aio.queue_admin import QueueAdmin
 from logd_client.jobs import Message
 
@@ -221,8 +223,9 @@ class App(BaseApp[Queue]):
     ) -> None:
         """Run up to `concurrency` jobs at once, from `queues` or from all that have tasks.
 
-        Coroutines run on this loop, and functions in threads. After `stop`, running jobs have
-        `stop_timeout` seconds to finish. Cancelling it gives them up at once.
+        Coroutines run on this loop, and functions in threads. After `stop` or SIGTERM, running jobs
+        have `stop_timeout` seconds to finish. Cancelling it gives them up at once. SIGTERM then
+        cancels the main task and ends the program, unless the application handles that signal.
 
         Tasks with `process=True` share `processes` children, by default one per core. Each is
         replaced after `max_jobs` jobs, or above `max_memory` ("500MB", or bytes). The default of
@@ -230,7 +233,9 @@ class App(BaseApp[Queue]):
         """
         options = ProcessOptions(processes, max_jobs, max_memory)
         with self._runner(concurrency, queues, stop_timeout, options) as runner:
-            await runner.run()
+            is_real = self._connection.environment.has_threads
+            async with Service(runner.stoppable(Role.PART), is_real=is_real):
+                await runner.run()
 
     async def close(self) -> None:
         """Close the connections; running jobs are given up. Idempotent."""

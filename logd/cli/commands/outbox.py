@@ -81,7 +81,7 @@ def relay(
     import logging
 
     from logd_client._sql.modes import finish
-    from logd_client._sql.relay import Relay
+    from logd_client._sql.relay import STOP_TIMEOUT_S, Relay
     from logd_client._sql.rows import checked_outbox
     from logd_client._sql.store import Store
     from logd_client.sql import Database
@@ -94,7 +94,7 @@ def relay(
         raise UsageProblem("a relay runs until a signal stops it; leave out --timeout")
     names = list(dict.fromkeys(map(checked_outbox, outboxes))) if outboxes else None
     with (
-        stop_requests(20) as is_stopped,
+        stop_requests(STOP_TIMEOUT_S) as is_stopped,
         Database(url, schema=schema) as db,
         open_producer(invocation) as producer,
         contextlib.ExitStack() as stack,

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
 
-from logd.platform.alarms import ALARM, interrupt, known_signals, set_alarm
+from logd.platform.alarms import ALARM, interrupt, known_signals
 
 #: How long `deferred` holds a signal back at most.
 GRACE_SECONDS = 2.0
@@ -114,21 +114,13 @@ def stop_requests(grace_seconds: float) -> Iterator[Callable[[], bool]]:
 
     A second signal, or the end of the grace time, ends the process with exit code 1.
     """
-    asked = False
+    from logd_client._stopping.service import Service
+    from logd_client._stopping.shutdown import Role, Stoppable
 
-    def ask(_number: int, _frame: FrameType | None) -> None:
-        nonlocal asked
-        if asked:
-            os.write(2, b"logd: stopped before the work in hand was finished\n")
-            os._exit(1)
-        asked = True
-        set_alarm(grace_seconds)
+    def abort() -> None:
+        os.write(2, b"logd: stopped before the work in hand was finished\n")
+        os._exit(1)
 
-    numbers = (signal.SIGINT, signal.SIGTERM, ALARM)
-    handlers = {number: signal.signal(number, ask) for number in numbers}
-    try:
-        yield lambda: asked
-    finally:
-        set_alarm(0)
-        for number, before in handlers.items():
-            signal.signal(number, before)
+    run = Stoppable(lambda: None, abort, grace_seconds, role=Role.COMMAND, takes_second_signal=True)
+    with Service(run):
+        yield lambda: run.shutdown is not None

@@ -72,6 +72,9 @@ def is_pending(answer: object) -> bool:
 class Results:
     """What completes the result of a handler."""
 
+    #: The loop that is made for handlers.
+    loop = None
+
     async def complete(self, answer: object) -> None:
         check_result("the handler", await _result(answer))
 
