@@ -81,6 +81,7 @@ nav:
       - operating/docker-compose.md
       - operating/platforms.md
       - operating/deploying.md
+      - operating/services.md
       - operating/upgrading.md
       - operating/securing.md
       - operating/operations.md

@@ -55,7 +55,7 @@ MODULES: Final = {
 _FIRST: Final = ("Producer", "Consumer", "App", "Queue", "Task", "Job", "Admin", "Database")
 _OF_STREAMS: Final = re.compile(
     r"Producer|Consumer|Record|Batch|.*Delivery|.*erializer|Partitioner|Rebalance|TopicPartition"
-    r"|Offset(AndTimestamp)?$|Transaction$|SecurityOptions|__version__"
+    r"|Offset(AndTimestamp)?$|Transaction$|SecurityOptions|serve_health|__version__"
 )
 #: Classes whose objects only logd makes, so that their constructors are not shown.
 _RETURNED: Final = re.compile(

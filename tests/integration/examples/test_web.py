@@ -16,7 +16,7 @@ from datetime import UTC, datetime
 
 import pytest
 import uvicorn
-from logd_client import App, Consumer, Producer
+from logd_client import Admin, App, Consumer, Producer
 from websockets.exceptions import ConnectionClosedError
 from websockets.sync.client import connect
 
@@ -24,6 +24,9 @@ from tests.integration.cli.conftest import ROOT, node
 from tests.integration.examples.test_jobs import python
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.jobs.test_tracing import traces
+from tests.support.nodes import free_port
+from tests.support.probes import Probes
+from tests.support.quorum import wait_for
 
 __all__ = ["node", "traces"]
 
@@ -71,7 +74,7 @@ def imported(name, *others):
 
 
 def test_the_examples_for_fastapi_run(node, tmp_path, monkeypatch):
-    module, inside, test = examples_of("fastapi.md", node)
+    module, inside, _, test = examples_of("fastapi.md", node)
     line = "api = FastAPI("
     (tmp_path / "main.py").write_text(module.replace(line, inside + line))
     monkeypatch.syspath_prepend(tmp_path)
@@ -88,6 +91,30 @@ def test_the_examples_for_fastapi_run(node, tmp_path, monkeypatch):
             position = app.queue("exports").get(added["id"]).position
             for wrong in ("nothing", "x" * 300, position):
                 assert http(f"{address}/exports/{wrong}")[0] == 404
+
+
+def test_a_consumer_runs_inside_fastapi(node, tmp_path):
+    module, _, inside, _ = examples_of("fastapi.md", node)
+    probes, port, line = Probes(f"127.0.0.1:{free_port()}"), free_port(), "api = FastAPI("
+    inside = inside.replace("0.0.0.0:8080", probes.address).replace("retry(5)", "retry(1, 0.01)")
+    module = module.replace(line, inside + line).replace('"exports"', '"monthly"')
+    (tmp_path / "main.py").write_text(f"import asyncio\n{module}")
+    address, server = (
+        node.environ["LOGD_BOOTSTRAP"],
+        ["-m", "uvicorn", "main:api", f"--port={port}"],
+    )
+    with Admin(address) as admin, Producer(address) as producer:
+        admin.create_topic("closed-months", partitions=1)
+        producer.send_and_wait("closed-months", '{"month": "2026-10", "rows": 1}')
+        with python(node, tmp_path, *server):
+            probes.wait("/readyz")
+            url = f"127.0.0.1:{port}/exports/2026-10"
+            wait_for("the export", lambda: http(url)[1].get("result") == "2026-10.csv")
+        assert list(admin.group_offsets("monthly").values()) == [1]
+        with python(node, tmp_path, *server):
+            probes.wait("/readyz")
+            producer.send_and_wait("closed-months", "no JSON")
+            wait_for("the probe fails", lambda: not probes.is_alive())
 
 
 IN_A_PROCESS = """

@@ -198,6 +198,7 @@ class Backend(SimpleTestCase):
             ({}, ["--backend", "immediate"], "not logd_client.django.Backend"),
             ({}, ["--backend", "other"], "'other'"),
             ({}, ["--stop-timeout", "soon"], "such as 25s"),
+            ({}, ["--admin", "8080"], "HOST:PORT"),
             ({}, ["-c", "0"], "concurrency"),
         ]:
             with changed(**options), self.assertRaisesMessage(CommandError, text):
