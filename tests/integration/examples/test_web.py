@@ -95,21 +95,19 @@ def test_the_examples_for_fastapi_run(node, tmp_path, monkeypatch):
 
 def test_a_consumer_runs_inside_fastapi(node, tmp_path):
     module, _, inside, _ = examples_of("fastapi.md", node)
-    probes, port, line = Probes(f"127.0.0.1:{free_port()}"), free_port(), "api = FastAPI("
+    probes, line = Probes(f"127.0.0.1:{free_port()}"), "api = FastAPI("
     inside = inside.replace("0.0.0.0:8080", probes.address).replace("retry(5)", "retry(1, 0.01)")
     module = module.replace(line, inside + line).replace('"exports"', '"monthly"')
     (tmp_path / "main.py").write_text(f"import asyncio\n{module}")
-    address, server = (
-        node.environ["LOGD_BOOTSTRAP"],
-        ["-m", "uvicorn", "main:api", f"--port={port}"],
-    )
+    address, server = node.environ["LOGD_BOOTSTRAP"], ["-m", "uvicorn", "main:api", "--port=0"]
     with Admin(address) as admin, Producer(address) as producer:
         admin.create_topic("closed-months", partitions=1)
         producer.send_and_wait("closed-months", '{"month": "2026-10", "rows": 1}')
         with python(node, tmp_path, *server):
             probes.wait("/readyz")
-            url = f"127.0.0.1:{port}/exports/2026-10"
-            wait_for("the export", lambda: http(url)[1].get("result") == "2026-10.csv")
+            wait_for(
+                "the export", lambda: admin.queue("monthly").get("2026-10").result == "2026-10.csv"
+            )
         assert list(admin.group_offsets("monthly").values()) == [1]
         with python(node, tmp_path, *server):
             probes.wait("/readyz")
