@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import field
 from datetime import datetime
 
 from logd_wire.deferred import dataclass
@@ -82,8 +83,13 @@ class GroupLag:
 
 @dataclass(frozen=True, slots=True)
 class OffsetChange:
-    """Where a group went on with a partition before, None: nowhere, and where it does now."""
+    """Where a group went on with a partition before, None: nowhere, and where it does now.
+
+    `in_database`: the group has read it with `run(database=)`, and an offset in that database takes
+    precedence over this one.
+    """
 
     partition: TopicPartition
     before: int | None
     after: int
+    in_database: bool = field(default=False, compare=False, repr=False)

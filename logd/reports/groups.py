@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from logd_wire.words import counted
+from logd_wire.words import counted, printable
 
 if TYPE_CHECKING:
     from logd_client import (
@@ -60,6 +60,26 @@ def seek_document(change: OffsetChange, *, dry_run: bool) -> dict[str, Any]:
         "committed": change.after,
         "dry_run": dry_run,
     }
+
+
+def database_note(group_id: str, changes: Iterable[OffsetChange]) -> str:
+    """What else a seek needs if the group keeps its offsets in a database; empty if it does not."""
+    numbers: dict[str, list[str]] = {}
+    for topic, number in (each.partition for each in changes if each.in_database):
+        numbers.setdefault(topic, []).append(str(number))
+    rows = " OR ".join(
+        f"topic = {_sql_text(topic)} AND partition IN ({', '.join(some)})"
+        for topic, some in numbers.items()
+    )
+    return rows and printable(
+        "This group uses run(database=...), and the offsets in its database take precedence. "
+        "A seek has no effect until they are deleted, with its consumers stopped: "
+        f"DELETE FROM logd_offsets WHERE group_id = {_sql_text(group_id)} AND ({rows});"
+    )
+
+
+def _sql_text(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
 
 
 def total_lag(lags: Iterable[GroupLag]) -> int | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from logd_client import Admin, Offset, OffsetChange, TopicPartition
@@ -11,13 +12,12 @@ from logd_wire.errors import GroupNotFoundError, OffsetOutOfRangeError, UnknownT
 from logd.cli.exits import UsageProblem
 
 
-def is_new(admin: Admin, group_id: str) -> bool:
-    """Whether a seek would create the group."""
+def member_count(admin: Admin, group_id: str) -> int | None:
+    """None: a seek would create the group."""
     try:
-        admin.describe_group(group_id)
+        return len(admin.describe_group(group_id).members)
     except GroupNotFoundError:
-        return True
-    return False
+        return None
 
 
 def move(
@@ -44,7 +44,7 @@ def move(
     # For an offset, the preview only finds the partitions and their commits.
     previewed: Mapping[str, Any] = place if offset is None else {"to": Offset.END}
     changes = [
-        OffsetChange(each.partition, each.before, each.after if offset is None else offset)
+        each if offset is None else replace(each, after=offset)
         for each in admin.alter_group_offsets(group_id, **previewed, topics=topics)
         if numbers is None or each.partition.partition in numbers
     ]

@@ -165,14 +165,16 @@ def _group_ids(admin: Admin) -> list[str]:
 
 SEEK_HELP = """Reset a group's offsets to replay or skip records. Without -y, only preview.
 
-Stop the group's consumers first. By default, every partition with a committed offset is reset;
+Stop the group's consumers before -y. By default, every partition with a committed offset is reset;
 choose partitions with --topic and -p. A group that does not exist is created.
 
 +N and -N count from the committed offset, and stop at the ends of the log. If an absolute offset is
 out of range for any partition, the command fails and changes nothing.
 
 `end` and times such as @-1h are looked up on each run. To apply exactly what a preview shows, save
-it and give that file to --to-file.
+it and give that file to --to-file, which also reads the output of `logd group lag`.
+
+A consumer with run(database=...) follows the offsets in its database: delete those too.
 
 \b
 Examples:
@@ -237,17 +239,17 @@ def seek(
     if to is not None:
         place = parse_place(to)
     elif to_file is not None:
-        place = {"to": read_offsets(to_file)}
+        place = {"to": read_offsets(to_file, group_id)}
     with open_admin(invocation) as admin:
         if to_group is not None:
             place = {"to": admin.group_offsets(to_group)}
             if not place["to"]:
                 raise UsageProblem(f"--to-group: {to_group} has no committed offsets")
-        is_new = group_seek.is_new(admin, group_id)
+        members = group_seek.member_count(admin, group_id)
         changes = group_seek.move(admin, group_id, place, topics or (), numbers, dry_run=dry_run)
     group_view.emit_changes(invocation, changes, dry_run=dry_run)
     if changes:
-        invocation.say(group_view.seek_summary(group_id, is_new=is_new, dry_run=dry_run))
+        invocation.say(group_view.seek_summary(group_id, changes, members, dry_run=dry_run))
     else:
         source = "stdin" if to_file == "-" else to_file or f"group {to_group or group_id}"
         where = " in the chosen partitions" if topics or numbers else ""

@@ -34,16 +34,20 @@ def parse_place(text: str) -> dict[str, Any]:
         raise UsageProblem(f"--to: {error}") from None
 
 
-def read_offsets(path: str) -> dict[TopicPartition, int]:
-    """Offsets of a file, `TOPIC PARTITION OFFSET` a line; `-` is stdin. Raises UsageProblem that
-    names the line."""
+def read_offsets(path: str, group_id: str = "") -> dict[TopicPartition, int]:
+    """Offsets of a file, `TOPIC PARTITION OFFSET` a line or the output of `group lag`; `-` is
+    stdin. Raises UsageProblem that names the line."""
+    from logd.cli.input.saved_lag import saved_offsets
+
     try:
         lines = read_text("/dev/stdin" if path == "-" else path).splitlines()
     except OSError as error:
         raise UsageProblem(f"--to-file {path}: {error.strerror or error}") from None
     except NotText as error:
         raise UsageProblem(f"--to-file {path}: {error}") from None
-    return parse_offsets(lines, "stdin" if path == "-" else path)
+    name = "stdin" if path == "-" else path
+    saved = saved_offsets(lines, name, group_id)
+    return parse_offsets(lines, name) if saved is None else saved
 
 
 def parse_offsets(lines: Iterable[str], path: str) -> dict[TopicPartition, int]:

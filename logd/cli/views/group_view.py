@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from logd_wire.words import counted
+
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import TitledTable, emit
 from logd.reports.groups import (
+    database_note,
     group_document,
     lag_document,
     lag_problem,
@@ -120,11 +123,16 @@ def emit_changes(invocation: Invocation, changes: Sequence[OffsetChange], *, dry
     )
 
 
-def seek_summary(group_id: str, *, is_new: bool, dry_run: bool) -> str:
-    """What a seek has done. It points out a new group, whose name may be mistyped."""
-    preview = "nothing was changed: run it again with -y to"
-    if not is_new:
-        return f"{preview} move the group" if dry_run else f"moved group {group_id!r}"
+def seek_summary(
+    group_id: str, changes: Sequence[OffsetChange], members: int | None, *, dry_run: bool
+) -> str:
+    """What a seek has done. `members` is None for a new group, whose name may be mistyped."""
+    stop = f"stop the group's {counted(members, 'member')}, and " if members else ""
+    preview = f"nothing was changed: {stop}run it again with -y to"
+    if members is not None:
+        done = f"{preview} move the group" if dry_run else f"moved group {group_id!r}"
+        note = database_note(group_id, changes)
+        return f"{done} in the cluster only\n{note}" if note else done
     new = f"group {group_id!r} is new (`logd group list` shows the existing groups)"
     return f"{new}\n{preview} create it" if dry_run else f"{new}\ncreated it at these offsets"
 

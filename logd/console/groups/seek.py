@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import operator
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -15,6 +15,7 @@ from logd_wire.words import counted
 
 from logd.console.places import partition_numbers, spelled
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
+from logd.reports.groups import database_note
 from logd.reports.places import parse_group_place
 from logd.reports.times import format_time
 
@@ -59,7 +60,9 @@ class Plan:
     @property
     def effect(self) -> str:
         again = f"{counted(self.again, 'record')} will come again"
-        return f"{again}, and {self.skipped:,} will be skipped." if self.skipped else f"{again}."
+        skipped = f", and {self.skipped:,} will be skipped" if self.skipped else ""
+        note = database_note(self.group, (each.change for each in self.moves))
+        return f"{again}{skipped}. {note}".rstrip()
 
 
 async def preview(request: PageRequest) -> Response:
@@ -67,7 +70,7 @@ async def preview(request: PageRequest) -> Response:
     plan = await _plan(request)
     refusal = None
     try:
-        await _require_rights(request, plan)
+        await _check_allowed(request, plan)
     except Problem as problem:
         refusal = problem
     return request.page(
@@ -78,7 +81,7 @@ async def preview(request: PageRequest) -> Response:
 async def seek(request: PageRequest) -> Response:
     """Apply the moves that a preview has `promised`, or else those of `to` at this moment."""
     plan = await _plan(request)
-    await _require_rights(request, plan)
+    await _check_allowed(request, plan)
     title = f"Move group {plan.group}?"
     if ask := request.confirm(
         title, plan.effect, command=plan.command, button="Move group", promised=plan.promised
@@ -90,11 +93,14 @@ async def seek(request: PageRequest) -> Response:
     return request.done(f"Moved group {plan.group}. {plan.effect}", to=to, command=plan.command)
 
 
-async def _require_rights(request: PageRequest, plan: Plan) -> None:
-    """A seek commits offsets, which needs the right to read as that group."""
+async def _check_allowed(request: PageRequest, plan: Plan) -> None:
+    """A seek commits offsets, which needs the right to read as that group, and no members."""
     await request.require("READ", "group", plan.group)
     for topic in plan.topics:
         await request.require("READ", "topic", topic)
+    if members := (await request.admin.describe_group(plan.group)).members:
+        hint = "Stop them first: offsets cannot be reset while consumers are running."
+        raise Problem(409, f"Group {plan.group} has {counted(len(members), 'member')}", hint=hint)
 
 
 async def _plan(request: PageRequest) -> Plan:
@@ -134,16 +140,16 @@ def _as_promised(
     promised: str, planned: list[OffsetChange], lags: Mapping[TopicPartition, GroupLag]
 ) -> list[OffsetChange]:
     """The moves of a preview. `end` moves on, and topics grow, while a visitor reads it."""
-    committed = {each.partition: each.before for each in planned}
+    known = {each.partition: each for each in planned}
     changes = []
     try:
         for topic, number, before, after in json.loads(promised):
             partition = TopicPartition(topic, number)
-            if committed.get(partition, -1) != before:
+            if partition not in known or known[partition].before != before:
                 hint = "Nothing was changed. Preview the seek again."
                 raise Problem(409, "The group has moved since the preview", hint=hint)
             start = lags[partition].start_offset if partition in lags else None
-            changes.append(OffsetChange(partition, before, max(operator.index(after), start or 0)))
+            changes.append(replace(known[partition], after=max(operator.index(after), start or 0)))
     except (ValueError, TypeError, RecursionError):
         raise Problem(400, "The field `promised` is damaged", hint="Preview again.") from None
     return changes

@@ -93,8 +93,10 @@ def test_a_group_that_lives_is_neither_moved_nor_deleted(node: Shell, orders: st
         orders, bootstrap_servers=bootstrap, group_id="mailers", auto_offset_reset="earliest"
     ) as consumer:
         assert consumer.getone(timeout=30) is not None
+        preview = node.run("group", "seek", "mailers", "--to", "start")
+        assert preview.returncode == 0 and rows(preview.stdout)[1][3] == "0"
+        assert b"stop the group's 1 member" in preview.stderr
         for arguments in (
-            ("seek", "mailers", "--to", "start"),
             ("seek", "mailers", "--to", "start", "-y"),
             ("delete", "mailers"),
         ):

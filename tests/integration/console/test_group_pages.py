@@ -80,6 +80,8 @@ async def test_a_group_with_members_shows_them_and_does_not_move(console):
         page = await console.get(path)
         assert "t:0, t:1" in text_of(page)
         assert "<b>mailer" in text_of(page)
+        early = text_of(await console.get(f"{path}/seek", to="start"))
+        assert "Come again 14" in early and "has 1 member" in early
         refused = await console.post(f"{path}/seek", to="start", confirm="yes")
         assert refused.status_code == 409
     preview, question = (

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
@@ -43,6 +43,8 @@ from logd_client.values import ConfigEntry, ConfigValue, Offset, TopicPartition,
 #: Offsets in one commit.
 COMMIT_OFFSETS_MAX: Final = 10_000
 _LAGS_AT_ONCE: Final = 8
+#: Begins the commit metadata of `run(database=)`. A seek keeps only this, for the next seek.
+_DATABASE_MARK: Final = "logd-database"
 
 
 class GroupAdmin:
@@ -121,11 +123,14 @@ class GroupAdmin:
     ) -> dict[TopicPartition, int]:
         """Committed offsets of a group, of topics that exist. A queue with two names has the one
         that is among `names`."""
+        return {tp: each.offset for tp, each in (await self._commits(group_id, names)).items()}
+
+    async def _commits(self, group_id: str, names: Iterable[str]) -> dict[TopicPartition, Any]:
         request = pb.FetchOffsetsRequest(group_id=group_id, member_epoch=-1)
         answer = await self._call(group_id, methods.FETCH_OFFSETS, request)
         asked = {topic_id: name for name, topic_id in (await self._ids(names)).items()}
         return {
-            TopicPartition(asked.get(each.topic_id, each.topic), each.partition): each.offset
+            TopicPartition(asked.get(each.topic_id, each.topic), each.partition): each
             for each in answer.offsets
             if each.topic
         }
@@ -177,9 +182,12 @@ class GroupAdmin:
         Raises GroupNotFoundError when that is nowhere.
         """
         _check_move(to, shift, topics)
-        await self._check_empty(group_id)
+        if not dry_run:
+            await self._check_empty(group_id)
         names = sorted(set(topics))
-        before = await self.committed(group_id, () if isinstance(to, Mapping) else names)
+        commits = await self._commits(group_id, () if isinstance(to, Mapping) else names)
+        before = {tp: each.offset for tp, each in commits.items()}
+        in_database = {tp for tp, it in commits.items() if it.metadata.startswith(_DATABASE_MARK)}
         if not before and not names and not isinstance(to, Mapping):
             raise GroupNotFoundError(
                 f"group {group_id!r} has no committed offsets",
@@ -187,8 +195,10 @@ class GroupAdmin:
             )
         after = await self._places(to, shift, before, await self._chosen(before, to, names))
         if not dry_run:
-            await self._store(group_id, after)
-        return [OffsetChange(tp, before.get(tp), after[tp]) for tp in sorted(after)]
+            await self._store(group_id, after, in_database)
+        return [
+            OffsetChange(tp, before.get(tp), after[tp], tp in in_database) for tp in sorted(after)
+        ]
 
     async def _check_empty(self, group_id: str) -> None:
         try:
@@ -259,7 +269,12 @@ class GroupAdmin:
         found = await all_offsets(self._cluster, self._clock, dict.fromkeys(partitions, spec))
         return {tp: answer.offset for tp, answer in found.items()}
 
-    async def _store(self, group_id: str, offsets: Mapping[TopicPartition, int]) -> None:
+    async def _store(
+        self,
+        group_id: str,
+        offsets: Mapping[TopicPartition, int],
+        in_database: Container[TopicPartition],
+    ) -> None:
         wanted = sorted(offsets)
         ids = await self._ids({tp.topic for tp in wanted})
         for first in range(0, len(wanted), COMMIT_OFFSETS_MAX):
@@ -270,6 +285,7 @@ class GroupAdmin:
                     partition=tp.partition,
                     offset=offsets[tp],
                     leader_epoch=-1,
+                    metadata=_DATABASE_MARK if tp in in_database else "",
                 )
             answer = await self._call(group_id, methods.COMMIT_OFFSETS, request)
             for outcome in answer.outcomes:
