@@ -14,9 +14,10 @@ from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.calls import ConsumerCalls
 from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
+from logd_client._consumer.time_search import time_range
 from logd_client._consumer.to_end import ReadToEnd
 from logd_client._user_functions import check_function
-from logd_client.values import Committable, Deserializer, Record, TopicPartition
+from logd_client.values import Committable, Deserializer, Record, Time, TopicPartition
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -147,6 +148,21 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
         self._life.run(read.find_ends(), "read_to_end")
         return self._records_to_end(read)
+
+    def read_between(
+        self, since: Time | None, until: Time | None = None
+    ) -> Iterator[Record[K_co, V_co]]:
+        """Every record with a timestamp at or after `since` and before `until`, whatever the order
+        of the timestamps. None leaves that side open.
+
+        It covers what the partitions hold when the loop begins, each in the order of its offsets,
+        and moves the positions. Raises ConfigError with a `group_id`, and as `read_to_end` does.
+        """
+        times = time_range(since, until)
+        for offsets in self.offsets_between(self._offsets_to_replay(), *times):
+            read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
+            self._life.run(read.narrow_to(offsets), "read_between")
+            yield from (it for it in self._records_to_end(read) if times.holds(it.timestamp_ms))
 
     def _records_to_end(self, read: ReadToEnd) -> Iterator[Record[K_co, V_co]]:
         fetcher = self._reader()

@@ -15,6 +15,7 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 from logd_wire.shield import shield
+from logd_wire.time_range import TimeRange
 
 from logd.metadata import (
     NodeImage,
@@ -261,6 +262,24 @@ class RecordService:
         return await self._broker.list_offset(
             topic.topic_id, partition, spec, read_committed=read_committed
         )
+
+    async def search_times(
+        self,
+        caller: Caller,
+        name_or_id: str | bytes,
+        partition: int,
+        *,
+        offsets: range,
+        times: TimeRange,
+        read_committed: bool,
+    ) -> tuple[range, int]:
+        """The next part of `offsets` that may hold records of `times`, and the leader epoch."""
+        topic = self._access.topic(caller, Operation.READ, name_or_id)
+        check_partition(partition)
+        topic.partition(partition)
+        check_range("start_offset", offsets.start, 0, offsets.stop)
+        log = self._broker.offsets(TopicPartitionId(topic.topic_id, partition), -1)
+        return await log.search(offsets, times, read_committed=read_committed), log.leader_epoch
 
     def offsets(self, caller: Caller, name: str, partition: int, leader_epoch: int) -> OffsetLookup:
         """Looks up offsets of a partition that is led here in `leader_epoch` (-1: any)."""

@@ -3,7 +3,8 @@
     start | end | N | +N | -N | @TIME                    from here on
     BOUND:BOUND | :BOUND | BOUND:                        from here (included) to there (excluded)
 
-A range never waits for records to come.
+A range never waits for records to come. A time in a range selects records by their timestamps,
+wherever they are. A time by itself is a position, that of the first record at or after it.
 
 `+N` is N after the start of the partition, `-N` N before its end, both for each partition.
 """
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from logd_wire import deferred
 from logd_wire.deferred import dataclass
+from logd_wire.time_range import TimeRange
 
 from logd.reports.times import parse_time_ms
 
@@ -52,6 +54,20 @@ class Selection:
 
     def bounds(self) -> tuple[Bound, ...]:
         return (self.since,) if self.until is None else (self.since, self.until)
+
+    @property
+    def times(self) -> TimeRange | None:
+        """The timestamps that its records must have; None: any."""
+        if self.until is None:
+            return None
+        bounds = {"since_ms": self.since, "until_ms": self.until}
+        times = {side: each.value for side, each in bounds.items() if each.kind is BoundKind.TIME}
+        return TimeRange(**times) if times else None
+
+    @property
+    def last(self) -> Bound | None:
+        """Where reading stops. For a time that is the end: an old record may follow new ones."""
+        return END if self.until and self.until.kind is BoundKind.TIME else self.until
 
 
 START = Bound(BoundKind.START)

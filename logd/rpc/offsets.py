@@ -5,6 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from logd_proto.v1 import log_pb2
+from logd_wire.batch import INT64_MIN
+from logd_wire.errors import InvalidRequestError
+from logd_wire.time_range import TimeRange
 
 from logd.node.caller import Caller
 from logd.node.checks import check_count
@@ -37,6 +40,8 @@ class OffsetHandlers:
 
     async def _answer(self, query: log_pb2.OffsetQuery, caller: Caller) -> log_pb2.OffsetAnswer:
         try:
+            if query.HasField("search"):
+                return await self._search(query, caller)
             offset, timestamp_ms, leader_epoch = await self._records.list_offset(
                 caller,
                 query.topic_id or query.topic,
@@ -49,6 +54,22 @@ class OffsetHandlers:
             return log_pb2.OffsetAnswer(error=failure, offset=-1, timestamp_ms=-1, leader_epoch=-1)
         return log_pb2.OffsetAnswer(
             offset=offset, timestamp_ms=timestamp_ms, leader_epoch=leader_epoch
+        )
+
+    async def _search(self, query: log_pb2.OffsetQuery, caller: Caller) -> log_pb2.OffsetAnswer:
+        search, spec = query.search, _spec(query)
+        if spec in (None, "latest"):
+            raise InvalidRequestError("a search has no start", hint="set earliest or timestamp_ms")
+        found, leader_epoch = await self._records.search_times(
+            caller,
+            query.topic_id or query.topic,
+            query.partition,
+            offsets=range(search.start_offset, search.end_offset),
+            times=TimeRange(spec if isinstance(spec, int) else INT64_MIN, search.until_ms),
+            read_committed=query.read_committed,
+        )
+        return log_pb2.OffsetAnswer(
+            offset=found.start, end_offset=found.stop, timestamp_ms=-1, leader_epoch=leader_epoch
         )
 
     async def init_producer_id(

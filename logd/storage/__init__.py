@@ -6,7 +6,7 @@ docs/reference/on-disk-format.md describes the bytes.
 appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `tail_cache`
 transactions    `open_transactions`, `aborted`
 segments        `segment`, `segment_list`, `log_context`
-reading         `segment_reader`, `time_lookup`, `no_wait`
+reading         `segment_reader`, `time_lookup`, `time_blocks`, `no_wait`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
 opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `damage`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`

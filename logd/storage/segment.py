@@ -150,6 +150,7 @@ class Segment:
         "size",
         "suffix",
         "summarized",
+        "time_blocks",
     )
 
     def __init__(self, directory: str, base_offset: int) -> None:
@@ -175,6 +176,8 @@ class Segment:
         self.epoch_starts: list[tuple[int, int]] = []
         #: None: it has none. Known from the opening of the log on, also where the rest is not.
         self.aborted: AbortedIndex | None = None
+        #: What searches have learned of its timestamps. Readers replace it; see `time_blocks`.
+        self.time_blocks = b""
 
     @property
     def path(self) -> str:

@@ -23,7 +23,7 @@ PAIRS = {
     "Admin": set(),
     "App": {"run"},
     "Batch": set(),
-    "Consumer": {"close", "commit_async", "read_to_end"},
+    "Consumer": {"close", "commit_async", "read_between", "read_to_end"},
     "EventStream": set(),
     "Producer": {"close", "flush", "send", "send_many"},
     "Queue": set(),

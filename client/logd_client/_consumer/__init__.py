@@ -3,6 +3,7 @@
 base            the options, and the calls that wait for nothing. Start here
 state           what a consumer keeps between its calls, and the checks of their arguments
 membership      the application's side of a group: subscribing, and the offsets to commit
+time_search     the offsets that a replay by time reads
 to_end          the bookkeeping of `read_to_end`
 run             the bookkeeping of `run`: which batches are taken, done and failed
 span            the same where batches take effect in transactions

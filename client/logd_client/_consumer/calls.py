@@ -3,10 +3,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from logd_wire import deferred
+from logd_wire.errors import ConfigError
 
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
@@ -19,6 +20,7 @@ from logd_client._consumer.state import (
     time_answers,
     time_questions,
 )
+from logd_client._consumer.time_search import TimeSearch, sought_ms, time_range
 from logd_client._consumer.waiting import wait_for_news
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
@@ -33,7 +35,6 @@ from logd_client.values import (
     Record,
     Time,
     TopicPartition,
-    time_to_ms,
 )
 
 if TYPE_CHECKING:
@@ -158,8 +159,12 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         self._seek_all(partitions, Spec.latest())
 
     def seek_to_time(self, when: Time, *partitions: TopicPartition) -> None:
-        """Go to the first record at or after `when`, or to the end where none is that late."""
-        self._seek_all(partitions, Spec.at_time(time_to_ms(when)))
+        """Go to the first record at or after `when`, or to the end where none is that late.
+
+        A number is in milliseconds; one that looks like seconds is logged as a warning. Older
+        records may follow that one, which `read_between` leaves out.
+        """
+        self._seek_all(partitions, Spec.at_time(sought_ms(when)))
 
     def _seek_all(self, partitions: Sequence[TopicPartition], spec: Spec) -> None:
         if not partitions:
@@ -201,6 +206,27 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         engine = self._life.use()
         found = self._life.run(engine.offsets(time_questions(times)), "offsets_for_times")
         return time_answers(found)
+
+    def offsets_between(
+        self, offsets: Mapping[TopicPartition, range], since: Time | None, until: Time | None
+    ) -> Generator[dict[TopicPartition, range], None]:
+        """The search behind `read_between`, of any partitions: step by step, the next part of each
+        one's `offsets` that may hold records of those times. It may be empty, or hold others."""
+        wanted = {checked(tp): each for tp, each in offsets.items()}
+        search = TimeSearch(self._life.use(), wanted, time_range(since, until))
+        while not search.is_done:
+            yield self._life.run(search.step(), "offsets_between")
+
+    def _offsets_to_replay(self) -> dict[TopicPartition, range]:
+        if self._read_state.config.group is not None:
+            raise ConfigError(
+                "read_between() skips records, which a group would commit as read",
+                hint="use a Consumer without group_id",
+            )
+        self._membership.need_reading(None)
+        partitions = self.assignment()
+        ends = self.end_offsets(sorted(partitions))
+        return {tp: range(end) for tp, end in ends.items()}
 
     def lag(self) -> dict[TopicPartition, int]:
         """Records between each position and the end, as of now."""

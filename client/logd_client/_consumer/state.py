@@ -13,6 +13,7 @@ from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork, _threads
 from logd_client._config import cluster_config, consumer_config, group_config, integer, number
+from logd_client._consumer.time_search import sought_ms
 from logd_client._core.consumer.deserializing import deserializer
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -26,7 +27,6 @@ from logd_client.values import (
     Record,
     Time,
     TopicPartition,
-    time_to_ms,
 )
 
 
@@ -210,7 +210,7 @@ def spec_of(offset: Offset) -> Spec:
 
 
 def time_questions(times: Mapping[TopicPartition, Time]) -> dict[TopicPartition, Spec]:
-    return {checked(tp): Spec.at_time(time_to_ms(when)) for tp, when in times.items()}
+    return {checked(tp): Spec.at_time(sought_ms(when)) for tp, when in times.items()}
 
 
 def time_answers(

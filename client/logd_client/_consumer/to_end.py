@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from logd_wire.errors import ConfigError, LogdError, TimeoutError
@@ -69,6 +69,14 @@ class ReadToEnd:
         if engine.group is None and not self._assigned and self._read_state.started:
             # The periodic refresh may not have found new partitions yet.
             self._fetcher.add(partitions, Reset.EARLIEST)
+
+    async def narrow_to(self, offsets: Mapping[TopicPartition, range]) -> None:
+        """In place of `find_ends`: read these offsets of every partition that the consumer has."""
+        with self._fetcher.lock:
+            self._engine.subscriptions.resets.clear()
+        for tp, part in offsets.items():
+            self._fetcher.seek(tp, part.start)
+            self._extents[tp] = Extent(self._topic_id(tp), part.start, part.stop)
 
     def take(self) -> Record[Any, Any] | None:
         """The next record below its end, if there is one now. It finishes the one before."""

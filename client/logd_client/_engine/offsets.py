@@ -14,6 +14,7 @@ from logd_wire.errors import (
     UnknownTopicError,
     error_for,
 )
+from logd_wire.time_range import TimeRange
 
 from logd_client._core.metadata import STALE_METADATA, Leader
 from logd_client._engine.cluster import Cluster
@@ -23,6 +24,7 @@ from logd_client._transport.methods import LIST_OFFSETS
 from logd_client.values import OffsetAndTimestamp, TopicPartition
 
 OffsetResult = OffsetAndTimestamp | LogdError
+_Answer = log_pb2.OffsetAnswer | LogdError
 
 
 class Spec(NamedTuple):
@@ -30,6 +32,7 @@ class Spec(NamedTuple):
 
     kind: str
     timestamp_ms: int = -1
+    search: log_pb2.TimeSearch | None = None
 
     @classmethod
     def earliest(cls) -> Spec:
@@ -43,6 +46,13 @@ class Spec(NamedTuple):
     def at_time(cls, timestamp_ms: int) -> Spec:
         return cls("time", timestamp_ms)
 
+    @classmethod
+    def between(cls, times: TimeRange, offsets: range) -> Spec:
+        search = log_pb2.TimeSearch(
+            start_offset=offsets.start, end_offset=offsets.stop, until_ms=times.until_ms
+        )
+        return cls("earliest" if times.since_ms < 0 else "time", times.since_ms, search)
+
 
 async def all_offsets(
     cluster: Cluster,
@@ -52,11 +62,27 @@ async def all_offsets(
     read_committed: bool = False,
 ) -> dict[TopicPartition, OffsetAndTimestamp]:
     """Answer every question, trying again where that helps; raises the first error."""
+    answers = await all_answers(cluster, clock, questions, read_committed=read_committed)
+    return {tp: _offset_in(each) for tp, each in answers.items()}
+
+
+def _offset_in(answer: log_pb2.OffsetAnswer) -> OffsetAndTimestamp:
+    return OffsetAndTimestamp(answer.offset, answer.timestamp_ms, answer.leader_epoch)
+
+
+async def all_answers(
+    cluster: Cluster,
+    clock: Clock,
+    questions: Mapping[TopicPartition, Spec],
+    *,
+    read_committed: bool,
+) -> dict[TopicPartition, log_pb2.OffsetAnswer]:
+    """`all_offsets`, with the answers as the nodes gave them."""
     timeout_ms = cluster.config.request_timeout_ms
     deadline_ms = clock.monotonic_ms() + timeout_ms
     first = True
     while True:
-        answers = await list_offsets(
+        answers = await _ask_leaders(
             cluster, questions, timeout_ms=timeout_ms, read_committed=read_committed
         )
         errors = [each for each in answers.values() if isinstance(each, LogdError)]
@@ -87,7 +113,20 @@ async def list_offsets(
 ) -> dict[TopicPartition, OffsetResult]:
     """Answer every question once; an offset of -1: no record is that late. Never raises an error
     of the cluster: what went wrong is the answer."""
-    answers: dict[TopicPartition, OffsetResult] = {}
+    answers = await _ask_leaders(
+        cluster, questions, timeout_ms=timeout_ms, read_committed=read_committed
+    )
+    return {tp: it if isinstance(it, LogdError) else _offset_in(it) for tp, it in answers.items()}
+
+
+async def _ask_leaders(
+    cluster: Cluster,
+    questions: Mapping[TopicPartition, Spec],
+    *,
+    timeout_ms: float,
+    read_committed: bool,
+) -> dict[TopicPartition, _Answer]:
+    answers: dict[TopicPartition, _Answer] = {}
     by_address: dict[str, list[tuple[TopicPartition, Leader]]] = {}
     asked = {tp.topic for tp in questions}
     missing = {tp.topic for tp in questions if cluster.metadata.leader(*tp) is None}
@@ -124,13 +163,15 @@ async def _ask_node(
     timeout_ms: float,
     *,
     read_committed: bool,
-) -> dict[TopicPartition, OffsetResult]:
+) -> dict[TopicPartition, _Answer]:
     request = log_pb2.ListOffsetsRequest()
     for tp, leader in group:
         query = request.queries.add(
             topic_id=leader.topic_id, partition=tp.partition, read_committed=read_committed
         )
         spec = questions[tp]
+        if spec.search is not None:
+            query.search.CopyFrom(spec.search)
         if spec.kind == "earliest":
             query.earliest = True
         elif spec.kind == "latest":
@@ -143,18 +184,18 @@ async def _ask_node(
         )
     except LogdError as error:
         return {tp: error for tp, _ in group}
-    found: dict[TopicPartition, OffsetResult] = {}
+    found: dict[TopicPartition, _Answer] = {}
     for (tp, leader), answer in zip(group, response.answers, strict=True):
         if answer.HasField("error"):
             refusal = from_proto(answer.error, broker=address)
             cluster.apply_hint(tp.topic, leader.topic_id, tp.partition, refusal)
             found[tp] = refusal
         else:
-            found[tp] = OffsetAndTimestamp(answer.offset, answer.timestamp_ms, answer.leader_epoch)
+            found[tp] = answer
     return found
 
 
-def _note_stale(cluster: Cluster, answers: Mapping[TopicPartition, OffsetResult]) -> None:
+def _note_stale(cluster: Cluster, answers: Mapping[TopicPartition, _Answer]) -> None:
     """Topics whose leaders turned out to be others are asked for anew in the next round."""
     for tp, answer in answers.items():
         if isinstance(answer, LogdError) and answer.code in STALE_METADATA:

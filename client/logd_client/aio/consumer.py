@@ -14,10 +14,11 @@ from logd_wire.errors import ClosedError
 from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
+from logd_client._consumer.time_search import time_range
 from logd_client._consumer.to_end import ReadToEnd
 from logd_client._user_functions import check_function
 from logd_client.aio._consumer.calls import ConsumerCalls
-from logd_client.values import Committable, Deserializer, Record, TopicPartition
+from logd_client.values import Committable, Deserializer, Record, Time, TopicPartition
 
 K_co = TypeVar("K_co", covariant=True)
 V_co = TypeVar("V_co", covariant=True)
@@ -120,6 +121,18 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
         found = self._life.submit(read.find_ends())
         return shortcut(self._records_to_end(read, found), read.outlet, self._slice)
+
+    async def read_between(
+        self, since: Time | None, until: Time | None = None
+    ) -> AsyncIterator[Record[K_co, V_co]]:
+        """`logd_client.Consumer.read_between`, for `async for`."""
+        times = time_range(since, until)
+        async for offsets in self.offsets_between(await self._offsets_to_replay(), *times):
+            read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
+            narrowed = self._life.submit(read.narrow_to(offsets))
+            async for record in self._records_to_end(read, narrowed):
+                if times.holds(record.timestamp_ms):
+                    yield record
 
     async def _records_to_end(
         self, read: ReadToEnd, found: Future[None]

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.deferred import dataclass
+from logd_wire.time_range import TimeRange
 
 from logd.reports.places import Bound, BoundKind, Selection, place
 
@@ -48,27 +49,23 @@ def plan_ranges(
     wanted = list(partitions)
     starts = consumer.beginning_offsets(wanted)
     ends = consumer.end_offsets(wanted)
-    times = {
-        bound: _offsets_at(consumer, wanted, bound)
-        for bound in selection.bounds()
-        if bound.kind is BoundKind.TIME
-    }
+    is_timed = selection.since.kind is BoundKind.TIME
+    at_time = _offsets_at(consumer, wanted, selection.since) if is_timed else {}
 
     def offset(partition: TopicPartition, bound: Bound) -> int:
         if placed and (partition, bound) in placed:
             return placed[partition, bound]
-        found = times[bound].get(partition) if bound.kind is BoundKind.TIME else None
         return place(
             bound,
             start_offset=starts[partition],
             end_offset=ends[partition],
-            time_offset=found,
+            time_offset=at_time.get(partition),
         )
 
     ranges = {}
     for partition in wanted:
         since = offset(partition, selection.since)
-        until = None if selection.until is None else offset(partition, selection.until)
+        until = None if selection.last is None else offset(partition, selection.last)
         if stop_at_end or until is not None:
             until = ends[partition] if until is None else min(until, ends[partition])
         position = min(max(since, starts[partition]), ends[partition])
@@ -92,7 +89,6 @@ def offset_of_last(
         last: deque[int] = deque(maxlen=count)
         for records in read_ranges(consumer, {partition: Range(since, since, until, start)}, None):
             last.extend(record.offset for record in records)
-        consumer.resume(partition)
         if len(last) == count:
             return last[0]
         until, count, step = since, count - len(last), 8 * step
@@ -126,6 +122,7 @@ def read_ranges(
     consumer.assign(sorted(active))
     for partition in sorted(active):
         consumer.seek(partition, ranges[partition].position)
+    consumer.resume(*active)
     while active:
         batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=_RECORDS_PER_POLL)
         yield [
@@ -144,6 +141,28 @@ def read_ranges(
         if done:
             active -= done
             consumer.pause(*done)
+
+
+def read_times(
+    consumer: Consumer[bytes, bytes],
+    ranges: Mapping[TopicPartition, Range],
+    wanted: Callable[[Any], bool] | None,
+    times: TimeRange,
+) -> Iterator[list[Any]]:
+    """Like `read_ranges`, for the records with these timestamps in ranges that have an end."""
+    if times.since_ms >= times.until_ms:
+        return
+    offsets = {each: range(limits.position, limits.until or 0) for each, limits in ranges.items()}
+    for found in consumer.offsets_between(offsets, *times):
+        parts = {
+            each: Range(part.start, part.start, part.stop, ranges[each].start_offset)
+            for each, part in found.items()
+        }
+        for records in read_ranges(consumer, parts, None):
+            timely = [record for record in records if times.holds(record.timestamp_ms)]
+            yield timely if wanted is None else list(filter(wanted, timely))
+        # A long search must notice that nobody reads its output any more.
+        yield []
 
 
 def follow_topics(

@@ -42,6 +42,7 @@ range stops it. Partitions that are added meanwhile are read from their start.
   42 | +5 | -10        from offset 42 | from 5 after the start | the last 10
   @1700000000000       from a time: ms or s since 1970, -1h, now, 2026-11-01T10:00:00Z
   10:20  :end  @-1h:end    a range of existing records; its end is excluded
+  @-2h:@-1h            every record with a timestamp in that hour, wherever it is
 
 \b
 -f, byte for byte (nothing is added, so end it with \\n):
@@ -200,7 +201,7 @@ def _consume(
 def _consume_alone(
     invocation: Invocation, reading: _Reading, numbers: list[int] | None, selection: Selection
 ) -> None:
-    from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges
+    from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges, read_times
     from logd.cli.connection.connect import open_admin, open_consumer
     from logd.reports.places import END
 
@@ -213,11 +214,14 @@ def _consume_alone(
     with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
         _warn_about_missing(invocation, ranges)
-        found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
+        if selection.times is not None:
+            found = read_times(consumer, ranges, wanted, selection.times)
+        else:
+            found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
         if waits:
             found = _announcing_end(invocation, consumer, topics, found)
         count = _print_all(invocation, found, render, number)
-    if count != number and selection.until in (None, END):
+    if count != number and selection.last in (None, END):
         name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
 
 

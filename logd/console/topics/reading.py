@@ -12,6 +12,7 @@ from typing import Final
 from logd_client import TopicPartition
 from logd_client.aio import Consumer
 from logd_wire.errors import TimeoutError
+from logd_wire.time_range import TimeRange
 
 from logd.console.topics.decoding import Decoding
 from logd.console.topics.matching import Excerpt, RawRecord, Search, excerpt
@@ -78,6 +79,26 @@ class Reader:
                     hint="see `logd cluster health`, or choose other partitions",
                 )
 
+    async def parts(self, spans: Spans, times: TimeRange | None) -> AsyncGenerator[Spans, None]:
+        """Yield the parts of `spans` that may hold records of `times`, in order; None: any time."""
+        if times is None:
+            yield spans
+            return
+        offsets = {TopicPartition(self.topic, number): span for number, span in spans.items()}
+        async with aclosing(self.consumer.offsets_between(offsets, *times)) as steps:
+            async for found in steps:
+                yield {each.partition: part for each, part in found.items()}
+
+    async def read_times(
+        self, spans: Spans, times: TimeRange | None
+    ) -> AsyncGenerator[list[RawRecord], None]:
+        """Like `read`, for the records of `times`. A list may be empty."""
+        async with aclosing(self.parts(spans, times)) as steps:
+            async for parts in steps:
+                async with aclosing(self.read(parts)) as found:
+                    async for records in found:
+                        yield _timely(records, times)
+
     async def starts_of_last(self, spans: Spans, count: int) -> dict[int, int]:
         """Where the last `count` records of each span begin.
 
@@ -123,12 +144,16 @@ def _inside(records: list[RawRecord], span: range) -> list[RawRecord]:
     return [record for record in records if record.offset in span]
 
 
+def _timely(records: list[RawRecord], times: TimeRange | None) -> list[RawRecord]:
+    return records if times is None else [it for it in records if times.holds(it.timestamp_ms)]
+
+
 class Scan:
     """Finds the first `limit` records of some spans, or the last with `backward`.
 
     Each `step` reads a window of every partition that may still contribute. Records of a partition
     keep the order of their offsets, and partitions are merged by time. `rest` is what a further
-    scan must read so that no record is missed or repeated.
+    scan must read so that no record is missed or repeated. Only a forward scan takes `times`.
     """
 
     def __init__(
@@ -137,6 +162,7 @@ class Scan:
         *,
         limit: int,
         backward: bool,
+        times: TimeRange | None = None,
         search: Search | None = None,
         decoding: Decoding | None = None,
         record_bytes: int = 0,
@@ -146,6 +172,7 @@ class Scan:
         self.taken = 0
         self._limit = limit
         self._backward = backward
+        self._times = times
         self._search = search
         self._decoding = decoding
         self._unread = dict(spans)
@@ -167,15 +194,17 @@ class Scan:
         """Read the next windows. If that fails, the scan stays where it was."""
         began = time.monotonic()
         size = self._window
-        windows = {
-            number: self._unread[number][-size:] if self._backward else self._unread[number][:size]
-            for number in self._active()
-        }
+        parts: Spans = {number: self._unread[number] for number in self._active()}
+        if self._times is not None:
+            async with aclosing(reader.parts(parts, self._times)) as steps:
+                parts = await anext(steps, parts)
+        windows = {n: part[-size:] if self._backward else part[:size] for n, part in parts.items()}
         before = {number: list(kept) for number, kept in self._kept.items()}, dict(self._wanted)
         unfinished = dict(windows)
         try:
             async with aclosing(reader.read(windows, unfinished.pop)) as found:
-                async for stored in found:
+                async for read in found:
+                    stored = _timely(read, self._times)
                     records = await self._decoding.records(stored) if self._decoding else stored
                     self._keep(records if self._search is None else self._search.matching(records))
                     if self._kept_since_cut > 3 * self._limit:
@@ -186,13 +215,15 @@ class Scan:
         self._cut({})
         for number, window in windows.items():
             unread = self._unread[number]
-            self._unread[number] = unread[:-size] if self._backward else unread[size:]
+            self._unread[number] = (
+                unread[:-size] if self._backward else range(window.stop, unread.stop)
+            )
             self.scanned += len(window)
         took_s = max(time.monotonic() - began, 1e-3)
         # Every step pays for round trips, which must stay a small part of it.
         self._quickest_s = min(self._quickest_s, took_s)
         growth = min(max(_STEP_S, 4 * self._quickest_s) / took_s, 8)
-        self._window = max(self._first_window, int(size * growth))
+        self._window = max(self._first_window, min(int(size * growth), self.total))
 
     async def run(self, reader: Reader, seconds: float) -> None:
         """Take steps until the scan is done or `seconds` have passed, and one at least."""

@@ -130,7 +130,7 @@ class View:
     async def spans(self, reader: Reader, ends: Mapping[int, int]) -> dict[int, range]:
         """The offsets that the view covers."""
         since = await self._offsets(reader, self.selection.since, ends)
-        bound = self.selection.until
+        bound = self.selection.last
         until = ends if bound is None else await self._offsets(reader, bound, ends)
         return {number: range(since[number], max(since[number], until[number])) for number in ends}
 
@@ -140,6 +140,7 @@ class View:
             spans,
             limit=self.limit,
             backward=self.backward,
+            times=self.selection.times,
             search=self.search,
             decoding=self.decoding,
             record_bytes=sum(each.size_bytes for each in self.partitions) // max(records, 1),

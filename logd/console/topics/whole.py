@@ -124,7 +124,10 @@ async def download(request: PageRequest) -> Response:
 async def _lines(request: PageRequest, view: View, spans: Spans) -> AsyncGenerator[bytes, None]:
     search, tstype = view.search, {"tstype": timestamp_type(view.topic.config)}
     encode = json.JSONEncoder(ensure_ascii=False).encode
-    async with reader_of(request, view.topic.name) as reader, aclosing(reader.read(spans)) as found:
+    async with (
+        reader_of(request, view.topic.name) as reader,
+        aclosing(reader.read_times(spans, view.selection.times)) as found,
+    ):
         async for records in found:
             wanted = records
             if search is not None:

@@ -6,9 +6,11 @@ from functools import partial
 from typing import Literal
 
 from logd_wire.errors import OffsetNotAvailableError
+from logd_wire.time_range import TimeRange
 
 from logd.runtime.ports import Disk
 from logd.runtime.records.partition import Partition
+from logd.storage.time_blocks import next_range
 
 #: The start of a log, its end, the record with the largest timestamp, or the first record at or
 #: after a time in ms.
@@ -49,6 +51,17 @@ class OffsetLookup:
             # A matching record may be committed, and a client that hears of none seeks to the end.
             raise unsure
         return hit or (-1, -1)
+
+    async def search(self, offsets: range, times: TimeRange, *, read_committed: bool) -> range:
+        """The next part of `offsets` that may hold records of `times`, as `next_range`."""
+        end, _ = await self.find("latest", read_committed=read_committed)
+        place: OffsetTarget = "earliest" if times.since_ms < 0 else times.since_ms
+        first, _ = await self.find(place, read_committed=read_committed)
+        readable = range(max(first, offsets.start), min(end, offsets.stop))
+        if first < 0 or not readable:
+            return range(offsets.stop, offsets.stop)
+        view = self._partition.view
+        return await self._disk.read(partial(next_range, view, readable, times, end))
 
     def epoch_at(self, offset: int) -> int:
         """The leader epoch in which `offset` was or will be written; -1: unknown."""

@@ -1,82 +1,101 @@
-"""Replay from the command line: offsets and partitions of a seek, and what the commands say."""
+"""Replays from the command line: by time, to saved offsets, and of a group with a database."""
 
-from __future__ import annotations
-
-import itertools
-import shlex
+import re
+import sqlite3
+from contextlib import closing
 
 import pytest
-from logd_client import Admin
+from logd_client import Admin, Consumer, Producer, TopicPartition
+from logd_client.sql import Database
 
-_NAMES = (f"replay-{number}" for number in itertools.count())
+from logd.cli.exits import UsageProblem
+from logd.cli.input.seek_targets import read_offsets
 
-
-@pytest.fixture
-def name(node):
-    """A topic whose partitions have 10, 10 and 5 records, and a group that is at 4 in each."""
-    name = next(_NAMES)
-    node.out("topic", "create", name, "-p", "3")
-    for number, count in enumerate((10, 10, 5)):
-        node.out("produce", name, "-p", str(number), stdin=b"tea\n" * count)
-    node.out("group", "seek", name, "-t", name, "--to", "4", "-y")
-    return name
+START_MS = 1_700_000_000_000
+HEADER = "GROUP\tTOPIC\tPARTITION\tCOMMITTED\tPROBLEM\n"
+LAG = f"{HEADER}a b\tt\t0\t4\t2 lost, for good\na b\tt\t1\t-\t-\nc\tt\t0\t9\t-\n"
 
 
-def offsets(node, group):
-    with Admin(node.environ["LOGD_BOOTSTRAP"]) as admin:
-        return [offset for _, offset in sorted(admin.group_offsets(group).items())]
+def fill(node, topic, times):
+    address = node.environ["LOGD_BOOTSTRAP"]
+    with Admin(address) as admin, Producer(address) as producer:
+        admin.create_topic(topic, partitions=1, config={"retention.ms": -1})
+        for at in times:
+            producer.send(topic, str(at), timestamp=START_MS + at)
+    return address
 
 
-def test_only_the_chosen_partitions_move(node, name):
-    lines = f"{name} 0 1\n{name} 1 2\n{name} 2 3\n".encode()
-    for options, after in (
-        ("--to 0", [0, 0, 0]),
-        ("--to 7 -p 0,1", [7, 7, 0]),
-        ("--to end -p 0 -p 2", [10, 7, 5]),
-        ("--to -2 -p 1", [10, 5, 5]),
-        ("--to @-1h -p 2", [10, 5, 0]),
-        ("--to-file - -p 1", [10, 2, 0]),
-        ("--to-file -", [1, 2, 3]),
-    ):
-        before, seek = offsets(node, name), ("group", "seek", name, *options.split())
-        preview = node.out(*seek, stdin=lines)
-        assert offsets(node, name) == before, options
-        assert node.out(*seek, "-y", stdin=lines) == preview
-        assert offsets(node, name) == after, options
+def test_a_range_of_times_has_its_records_wherever_they_are(node):
+    address = fill(node, "unsorted", [1, 9, 3, 0, 6, 5, 8, 4])
+    since, until = START_MS + 3, START_MS + 6
+    for place, printed in {
+        f"@{since}:@{until}": b"3 5 4",
+        f":@{until}": b"1 3 0 5 4",
+        f"@{until}:end": b"9 6 8",
+        f"@{until}:@{since}": b"",
+    }.items():
+        assert node.out("consume", "unsorted", "-o", place).split() == printed.split()
+    with Consumer("unsorted", bootstrap_servers=address) as consumer:
+        assert [each.value for each in consumer.read_between(since, until)] == [b"3", b"5", b"4"]
 
 
-def test_a_refused_seek_moves_no_partition(node, name):
-    for options, lines, code, said in (
-        ("--to 7", "", 1, "[2] has offsets 0 to 5, not 7 (choose the partitions with"),
-        ("--to 1 -p 0,3", "", 4, "has no partition 3"),
-        ("--to 1 -p ''", "", 2, "not a list of partition numbers"),
-        ("--to 1 -t missing", "", 4, "missing"),
-        ("--to-file - -p 0,1", f"{name} 0 1", 2, "none for partition 1"),
-        ("--to-file -", f"{name} 0 1\ntea", 2, "stdin, line 2"),
-        ("--to-file -", "", 0, "nothing to move: stdin has no offsets"),
-    ):
-        done = node.run("group", "seek", name, "-y", *shlex.split(options), stdin=lines.encode())
-        assert done.returncode == code, options
-        assert said in done.stderr.decode()
-        assert offsets(node, name) == [4, 4, 4]
+@pytest.mark.parametrize("form", ["table", "json"])
+def test_a_seek_takes_the_output_of_group_lag(node, form):
+    with Admin(fill(node, form, range(3))) as admin:
+        offsets = {TopicPartition(form, 0): 2}
+        admin.alter_group_offsets(form, offsets, dry_run=False)
+        saved = node.out("group", "lag", form, "-F", form)
+        node.out("group", "seek", f"{form}-copy", "--to-file", "-", "-y", stdin=saved)
+        assert admin.group_offsets(f"{form}-copy") == offsets
 
 
-def test_a_seek_says_when_the_group_is_new(node, name):
-    seek = ("group", "seek", "typo", "--to", "3")
-    assert node.run(*seek, "-p", "0", "-y").returncode == 4
-    for yes, said in (((), b"-y to create it"), (("-y",), b"created it")):
-        message = node.run(*seek, "-t", name, "-p", "0", *yes).stderr
-        assert b"group 'typo' is new" in message and said in message
-    assert node.run(*seek, "-p", "1", "-y").stderr == b"moved group 'typo'\n"
-    assert offsets(node, "typo") == [3, 3]
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("separator", ["\t", "   ", ";", ","])
+def test_saved_lag_is_read_as_windows_and_spreadsheets_save_it(tmp_path, encoding, separator):
+    (tmp_path / "lag").write_text(LAG.replace("\t", separator), encoding, newline="\r\n")
+    assert read_offsets(str(tmp_path / "lag"), "a b") == {("t", 0): 4}
 
 
-def test_reading_from_the_start_in_a_group_says_how_to_replay(node, name):
-    consume = ("consume", name, "-g", name, "-e")
-    assert node.run(*consume).stderr == b""
-    nothing = node.run(*consume, "-o", "start")
-    assert (nothing.returncode, nothing.stdout) == (0, b"")
-    node.out(*shlex.split(nothing.stderr.decode().split("`")[1])[1:])
-    for group in (name, "fresh"):
-        everything = node.run("consume", name, "-g", group, "-e", "-o", "start")
-        assert (everything.stdout, everything.stderr) == (b"tea\n" * 25, b"")
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (LAG, "2 groups, and g is not among them"),
+        (LAG + LAG, "line 6: t 0 is there twice"),
+        (f"{HEADER}g\tt\t0\t12", "4 of 5 columns"),
+        (f"{HEADER}g\tt\t0\t1,200\t-", "plain digits"),
+        ('[{"topic": "t"}]', "item 1"),
+        ("[{", "not the JSON"),
+    ],
+)
+def test_doubtful_lag_is_refused(tmp_path, text, said):
+    (tmp_path / "lag").write_text(text)
+    with pytest.raises(UsageProblem, match=said):
+        read_offsets(str(tmp_path / "lag"), "g")
+
+
+def test_a_seek_gives_the_statement_that_replays_into_a_database(node, tmp_path):
+    address, path, handled = fill(node, "booked", range(2)), tmp_path / "db", []
+
+    def consume():
+        options = {"bootstrap_servers": address, "auto_offset_reset": "earliest"}
+        with (
+            Database(f"sqlite:///{path}") as db,
+            Consumer("booked", group_id="ann's", **options) as consumer,
+        ):
+
+            def handle(_, record):
+                handled.append(record.offset)
+                if record.offset == 1:
+                    consumer.wakeup()
+
+            consumer.run(handle, database=db)
+
+    consume()
+    for place in ("start", "0"):
+        done = node.run("group", "seek", "ann's", "--to", place, "-y")
+        assert done.returncode == 0
+        (statement,) = re.findall("DELETE .*", done.stderr.decode())
+    with closing(sqlite3.connect(path)) as connection:
+        connection.executescript(statement)
+    consume()
+    assert handled == [0, 1, 0, 1]

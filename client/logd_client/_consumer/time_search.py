@@ -1,0 +1,91 @@
+"""What both consumers share of a replay by time: which offsets to read next."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from typing import Final
+
+from logd_proto.v1 import log_pb2
+from logd_wire.batch import INT64_MAX, INT64_MIN
+from logd_wire.errors import ConfigError
+from logd_wire.time_range import TimeRange
+
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.offsets import Spec, all_answers
+from logd_client._warnings import warn_once
+from logd_client.values import Time, TopicPartition, time_to_ms
+
+logger = logging.getLogger("logd.client.consumer")
+
+#: A node may read megabytes for each partition, and must answer within the request's timeout.
+_PARTITIONS_PER_CALL: Final = 8
+#: As seconds, the years 2001 to 2286; as milliseconds, January to April 1970.
+_LIKELY_SECONDS: Final = range(10**9, 10**10)
+
+
+def sought_ms(when: Time) -> int:
+    """`time_to_ms`, with a warning for what looks like seconds. A program may mean such a time."""
+    milliseconds = time_to_ms(when)
+    if milliseconds == when and milliseconds in _LIKELY_SECONDS:
+        warn_once(
+            logger,
+            f"the time {when} looks like seconds, but a number means milliseconds, so it lies in "
+            "1970; multiply it by 1000, or pass a datetime",
+        )
+    return milliseconds
+
+
+def time_range(since: Time | None, until: Time | None) -> TimeRange:
+    """None leaves that side open. Raises ConfigError."""
+    times = TimeRange(
+        INT64_MIN if since is None else sought_ms(since),
+        INT64_MAX if until is None else sought_ms(until),
+    )
+    if not INT64_MIN <= times.since_ms <= times.until_ms <= INT64_MAX:
+        raise ConfigError(
+            f"from {since} to {until} is not a range of times",
+            hint="pass the earlier one first, as a datetime or as milliseconds since 1970",
+        )
+    return times
+
+
+class TimeSearch:
+    """A search in steps for the offsets that may hold the records of `times`. On the I/O loop."""
+
+    def __init__(
+        self, engine: ConsumerEngine, offsets: Mapping[TopicPartition, range], times: TimeRange
+    ) -> None:
+        for offset_range in offsets.values():
+            if not isinstance(offset_range, range) or offset_range.step != 1:
+                raise ConfigError(f"{offset_range!r} is no range of offsets", hint="range(0, 42)")
+        self._engine = engine
+        self._unread = dict(offsets)
+        self._times = times
+
+    @property
+    def is_done(self) -> bool:
+        return not any(self._unread.values())
+
+    async def step(self) -> dict[TopicPartition, range]:
+        """The next offsets of every partition. An empty range says how far the search has come."""
+        engine, found = self._engine, dict(self._unread)
+        left = [(tp, Spec.between(self._times, unread)) for tp, unread in found.items() if unread]
+        for first in range(0, len(left), _PARTITIONS_PER_CALL):
+            answers = await all_answers(
+                engine.cluster,
+                engine.clock,
+                dict(left[first : first + _PARTITIONS_PER_CALL]),
+                read_committed=engine.config.fetch.read_committed,
+            )
+            found |= {tp: _part_of(found[tp], answer) for tp, answer in answers.items()}
+        self._unread = {tp: range(found[tp].stop, each.stop) for tp, each in self._unread.items()}
+        return found
+
+
+def _part_of(unread: range, answer: log_pb2.OffsetAnswer) -> range:
+    if answer.HasField("end_offset"):
+        return range(answer.offset, answer.end_offset)
+    # An older node says only where the first record is, so all that follows must be read.
+    first = unread.stop if answer.offset < 0 else answer.offset
+    return unread[max(first - unread.start, 0) :]
