@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 from collections import Counter
@@ -52,6 +53,8 @@ class Site:
     flashes: dict[str, tuple[str, str]] = field(default_factory=dict)
     #: By cookie: how many pages of searches are still arriving.
     searches: Counter[str] = field(default_factory=Counter)
+    #: Held while dead letters are sent back, so that two requests do not send the same ones.
+    redriving: asyncio.Lock = field(default_factory=asyncio.Lock)
     stopping: bool = False
 
 
@@ -186,6 +189,8 @@ class PageRequest:
         }
         if settings["sasl.username"] and settings["security.protocol"]:
             settings["security.protocol"] = f"SASL_{settings['security.protocol']}"
+        if settings["security.protocol"] == "PLAINTEXT" and not settings["ssl.ca.location"]:
+            del settings["security.protocol"]
         words = [w for key, value in settings.items() if value for w in ("-X", f"{key}={value}")]
         return with_options(line, ["-b", self.clients.bootstrap, *words])
 

@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 CRITICAL: Final = "critical"
 WARNING: Final = "warning"
+#: Its offsets say which dead letters have been sent back. It has members only during a redrive.
+REDRIVE_GROUP: Final = "redrive"
 
 #: A group with members falls behind when its oldest unread record is so old, and its lag stays.
 LAG_MS_MAX: Final = 30_000
@@ -55,7 +57,7 @@ _SERVE: Final = ("serve", "--config", "FILE")
 
 class Finding(NamedTuple):
     """One thing that needs attention. `kind` is a stable name for scripts. `subject` is `cluster`,
-    `group` or `queue`, and `name` says which. `remedy` leads up to `command`."""
+    `topic`, `group` or `queue`, and `name` says which. `remedy` leads up to `command`."""
 
     kind: str
     severity: str
@@ -295,7 +297,7 @@ def _of_group(group: GroupFigures) -> Iterator[Finding]:
             "group",
             group.name,
         )
-    if not group.lag:
+    if not group.lag or group.name == REDRIVE_GROUP:
         return
     name, age = group.name, format_duration(group.lag_ms or 0)
     behind = f"It is {counted(group.lag, 'record')} behind, the oldest from {age} ago"

@@ -10,6 +10,7 @@ from logd_wire.words import counted
 
 from logd.console.charts import chart, sparkline
 from logd.console.sampling import activity
+from logd.console.topics.dead_letter_watch import DeadLetterWatch
 from logd.console.web import PageRequest, Response
 from logd.reports.activity import Activity, QueueFigures, TopicFigures
 from logd.reports.attention import findings, first_of_each_kind
@@ -27,6 +28,7 @@ async def home(request: PageRequest) -> Response:
     if request.outage is not None and not (seen.unreachable and seen.at_ms):
         raise request.outage
     found = findings(seen, wall_ms())
+    found += await request.clients.shared(DeadLetterWatch).findings(seen)
     is_whole = request.text("attention") == "all"
     paged = request.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
     nodes, topics = seen.nodes(), seen.busiest_topics()

@@ -5,6 +5,7 @@ records    `/topics/NAME`, with its search
 tail       the live tail
 whole      one record, and downloads
 actions    the changes
+redrive    sends dead letters back; `dead_letter_watch` finds them for the overview
 keys       the partitions that hold a key
 view       the records that a URL asks for
 reading    ranges of partitions, in either direction
@@ -14,7 +15,7 @@ matching   the search in a record, and what a list keeps of one
 
 from __future__ import annotations
 
-from logd.console.topics import actions, listing, records, tail, whole
+from logd.console.topics import actions, listing, records, redrive, tail, whole
 from logd.console.web import get, post
 
 _RECORD = "/topics/{name}/records/{partition}/{offset}"
@@ -30,8 +31,10 @@ ROUTES = [
     post("/topics/{name}/settings", actions.change_setting),
     post("/topics/{name}/partitions", actions.add_partitions),
     post("/topics/{name}/delete", actions.delete),
+    post("/topics/{name}/redrive", redrive.redrive),
     get(_RECORD, whole.record_page),
     get(f"{_RECORD}/value", whole.record_value),
     post(f"{_RECORD}/produce", actions.produce_again),
     post(f"{_RECORD}/delete", actions.delete_key),
+    post(f"{_RECORD}/redrive", redrive.redrive_one),
 ]

@@ -107,7 +107,7 @@ async def delete_key(request: PageRequest) -> Response:
     effect = "Compaction then removes every value of this key there, also those behind this record."
     if "compact" not in topic.config.get("cleanup.policy", ""):
         effect = "Readers take it for a deletion. This topic is not compacted, so its records stay."
-    if ask := _confirm(
+    if ask := confirm_for(
         request,
         topic,
         f"Delete the key {clip(record.key, 100)}?",
@@ -119,7 +119,7 @@ async def delete_key(request: PageRequest) -> Response:
     return await _send(request, tombstone, [record.partition], shown)
 
 
-def _confirm(
+def confirm_for(
     request: PageRequest, topic: TopicInfo, question: str, text: str, **rest: str
 ) -> Response | None:
     """`PageRequest.confirm`, whose answer does not count for a later topic of the same name."""
@@ -220,7 +220,7 @@ async def trim(request: PageRequest) -> Response:
     records = counted(removed_by(points, chosen), "record")
     options = ("--before", before, *partition_options(numbers))
     shown = command_on(("topic", "trim"), topic.name, *options)
-    if ask := _confirm(
+    if ask := confirm_for(
         request,
         topic,
         f"Trim {topic.shown_name}?",
@@ -273,7 +273,7 @@ async def change_setting(request: PageRequest) -> Response:
         words = [f"Records of {name} that the new value does not keep are removed for good."]
         if cut := RetentionCut.of(topic, after.config):
             words += await _deletions(request, cut)
-        if ask := _confirm(
+        if ask := confirm_for(
             request,
             topic,
             f"Set {change}?",
@@ -309,7 +309,7 @@ async def add_partitions(request: PageRequest) -> Response:
     least = len(topic.partitions) + 1
     total = request.integer("partitions", least, low=least, high=PARTITIONS_PER_TOPIC_MAX)
     shown = command_on(("topic", "alter"), topic.name, "-p", total)
-    if ask := _confirm(
+    if ask := confirm_for(
         request,
         topic,
         f"Grow {topic.shown_name} to {total:,} partitions?",
@@ -329,7 +329,7 @@ async def delete(request: PageRequest) -> Response:
     check_unprotected(topic.name, topic.config, "deleted")
     count = summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
-    if ask := _confirm(
+    if ask := confirm_for(
         request,
         topic,
         f"Delete topic {topic.shown_name}?",

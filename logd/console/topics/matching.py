@@ -12,6 +12,7 @@ from typing import Final
 from logd_client import Record
 
 from logd.console.topics.decoding import Framed, stored_of
+from logd.reports.dead_letters import DeadLetter, dead_letter_of
 from logd.reports.messages import readable_headers
 from logd.reports.search import TextSearch
 
@@ -127,6 +128,7 @@ class Excerpt:
     is_cut: bool
     match: Match | None
     framings: Sequence[Framing]
+    dead_letter: DeadLetter | None
 
     @property
     def key_line(self) -> str:
@@ -160,7 +162,8 @@ def excerpt(record: RawRecord, search: Search | None = None) -> Excerpt:
     )
     is_cut = short != record._replace(headers=headers)
     match = None if search is None else search.locate(record)
-    return Excerpt(short, len(stored_of(record.value) or b""), is_cut, match, framings(record))
+    size = len(stored_of(record.value) or b"")
+    return Excerpt(short, size, is_cut, match, framings(record), dead_letter_of(record))
 
 
 def head(data: bytes, size: int) -> bytes:

@@ -196,3 +196,13 @@ async def test_the_open_overview_names_a_killed_node_until_it_is_back(page, tmp_
         await expect(attention).to_contain_text("Nothing needs attention")
         assert await page.evaluate("window.neverLoadedAgain")
         await page.goto("about:blank")
+
+
+async def test_the_overview_shows_every_column_on_a_laptop(page, site):
+    await create(site, "orders-of-the-northern-warehouse", [bytes(20)] * 12_000)
+    await page.goto(site.url)
+    table = page.locator("#topics .table")
+    await expect(table.locator(".sparkline").first).to_be_attached()
+    for width in range(1_000, 1_600, 50):
+        await page.set_viewport_size({"width": width, "height": 720})
+        assert await table.evaluate("it => it.scrollWidth - it.clientWidth") == 0, width

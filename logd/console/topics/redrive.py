@@ -1,0 +1,150 @@
+"""Sends dead letters back to the topics in which they have failed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from contextlib import aclosing
+from typing import Final
+
+from logd_client import TopicInfo, TopicPartition
+from logd_wire.limits import MIB
+from logd_wire.words import counted
+
+from logd.console.topics.actions import confirm_for
+from logd.console.topics.dead_letter_watch import unread_spans
+from logd.console.topics.matching import RawRecord
+from logd.console.topics.reading import Reader, Spans
+from logd.console.topics.view import reader_of
+from logd.console.topics.whole import consume_command, record_at
+from logd.console.web import PageRequest, Problem, Response, command_on
+from logd.reports.attention import REDRIVE_GROUP
+from logd.reports.dead_letters import HEADER_PREFIX, DeadLetter, dead_letter_of, redrive_command
+
+#: One request reads about so much, and holds it in memory.
+RECORDS_MAX: Final = 20_000
+_BYTES_MAX: Final = 32 * MIB
+_SEND_MS: Final = 30_000
+
+_Letters = Sequence[tuple[RawRecord, DeadLetter]]
+
+
+async def redrive_one(request: PageRequest) -> Response:
+    """Send one dead letter back. No offset remembers that."""
+    topic, record = await record_at(request)
+    if (letter := dead_letter_of(record)) is None:
+        hint = f"It has no header {HEADER_PREFIX}topic that names another topic."
+        raise Problem(400, "This record is no dead letter", hint=hint)
+    letters = [(record, letter)]
+    origins = await _origins(request, letters)
+    shown = f"{consume_command(record)} | {command_on(('produce',), letter.topic, '-J')}"
+    if ask := _ask(request, topic, letters, "It stays among the dead letters too.", command=shown):
+        return ask
+    await _send(request, letters, origins)
+    to = request.url("topics", topic.name)
+    return request.done(f"Sent {_in_words(letters)}.", to=to, command=shown)
+
+
+async def redrive(request: PageRequest) -> Response:
+    """Send back what `REDRIVE_GROUP` has not committed, and commit it once it is stored."""
+    topic = await request.admin.describe_topic(request.path["name"])
+    await request.require("READ", "group", REDRIVE_GROUP)
+    with request.slot():
+        async with request.site.redriving, reader_of(request, topic.name) as reader:
+            return await _redrive(request, topic, reader)
+
+
+async def _redrive(request: PageRequest, topic: TopicInfo, reader: Reader) -> Response:
+    unread = await unread_spans(request.clients, reader, topic, [REDRIVE_GROUP])
+    letters, reached = await _read(reader, _as_asked(unread, request.text("asked")))
+    to = request.url("topics", topic.name)
+    if not letters:
+        return request.done(f"Group {REDRIVE_GROUP} has no dead letters left to send back.", to=to)
+    origins = await _origins(request, letters)
+    # No command sorts records by a header.
+    shown = redrive_command(topic.name, *origins) if len(origins) == 1 else ""
+    has_more = any(reached[number] < span.stop for number, span in unread.items())
+    more = " More records follow; send those back next." if has_more else ""
+    note = (
+        f"These are the ones that group {REDRIVE_GROUP} has not sent yet, even if another group "
+        f"has handled them.{more}"
+    )
+    if ask := _ask(request, topic, letters, note, command=shown, asked=json.dumps(reached)):
+        return ask
+    # A group that cannot commit, because it has members, must refuse before anything is sent.
+    await _commit(request, topic, {number: span.start for number, span in unread.items() if span})
+    await _send(request, letters, origins)
+    await _commit(request, topic, {n: offset for n, offset in reached.items() if unread[n]})
+    return request.done(f"Sent {_in_words(letters)}.{more}", to=to, command=shown)
+
+
+def _as_asked(unread: Spans, asked: str) -> Spans:
+    """Only what the question counted is sent, so a second click sends nothing."""
+    if not asked:
+        return unread
+    try:
+        ends = dict(json.loads(asked))
+        return {n: span[: max(ends.get(str(n), 0) - span.start, 0)] for n, span in unread.items()}
+    except (ValueError, TypeError, RecursionError):
+        raise Problem(400, "The field `asked` is damaged", hint="Send them back again.") from None
+
+
+async def _read(reader: Reader, spans: Spans) -> tuple[_Letters, dict[int, int]]:
+    """The first dead letters of `spans`, and the offsets behind them."""
+    letters: list[tuple[RawRecord, DeadLetter]] = []
+    reached, count, size = {number: span.start for number, span in spans.items()}, 0, 0
+    async with aclosing(reader.read(spans)) as found:
+        async for records in found:
+            for record in records:
+                if count >= RECORDS_MAX or size >= _BYTES_MAX:
+                    return letters, reached
+                if letter := dead_letter_of(record):
+                    letters.append((record, letter))
+                parts = (record.key, record.value, *(value for _, value in record.headers))
+                count, size = count + 1, size + sum(len(each or b"") for each in parts)
+                reached[record.partition] = record.offset + 1
+    return letters, {number: span.stop for number, span in spans.items()}
+
+
+async def _origins(request: PageRequest, letters: _Letters) -> dict[str, range]:
+    """The partitions of each topic to send to. A producer would create one that does not exist."""
+    origins = {}
+    for name in sorted({letter.topic for _, letter in letters}):
+        origins[name] = range(len((await request.admin.describe_topic(name)).partitions))
+        await request.require("WRITE", "topic", name)
+    return origins
+
+
+def _in_words(letters: _Letters) -> str:
+    topics = ", ".join(sorted({letter.topic for _, letter in letters}))
+    return f"{counted(len(letters), 'dead letter')} back to {topics}"
+
+
+def _ask(
+    request: PageRequest, topic: TopicInfo, letters: _Letters, note: str, **rest: str
+) -> Response | None:
+    text = f"Every group there gets what is sent, after newer records with the same key. {note}"
+    question = f"Send {_in_words(letters)}?"
+    return confirm_for(request, topic, question, text, button="Send back", **rest)
+
+
+async def _send(request: PageRequest, letters: _Letters, origins: dict[str, range]) -> None:
+    limits = {"max_block_ms": _SEND_MS, "delivery_timeout_ms": _SEND_MS}
+    async with request.clients.producer(**limits) as producer:
+        deliveries = [
+            await producer.send(
+                letter.topic,
+                record.value,
+                key=record.key,
+                headers=[each for each in record.headers if not each[0].startswith(HEADER_PREFIX)],
+                partition=letter.partition if letter.partition in origins[letter.topic] else None,
+            )
+            for record, letter in letters
+        ]
+        for delivery in deliveries:
+            await delivery
+
+
+async def _commit(request: PageRequest, topic: TopicInfo, offsets: dict[int, int]) -> None:
+    places = {TopicPartition(topic.name, number): offset for number, offset in offsets.items()}
+    await request.admin.alter_group_offsets(REDRIVE_GROUP, places, dry_run=False)

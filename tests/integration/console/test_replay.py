@@ -1,0 +1,88 @@
+"""Replays in the console: of a range of times, and of dead letters."""
+
+import random
+
+from logd_client.aio import Consumer, Producer
+
+from logd.console.topics import redrive
+from tests.integration.console.test_exact_answers import agree
+from tests.integration.console.test_overview import kinds, showing
+from tests.integration.console.test_topic_pages import START_MS, all_pages, downloaded
+from tests.support.console import HOSTILE, assert_inert, console_at, text_of
+
+
+async def fail(console, *values, origin="t"):
+    await console.admin.create_topic("t", partitions=2, exist_ok=True)
+    await console.admin.create_topic("dead", partitions=1, exist_ok=True)
+    cause = {"topic": origin, "partition": "1", "exception": "a.NoTea", "reason": HOSTILE}
+    headers = {"own": "1"} | {f"logd-dlq-{name}": text for name, text in cause.items()}
+    async with Producer(console.address) as producer:
+        for value in values:
+            await producer.send("dead", value, key=b"k", headers=headers)
+
+
+async def sent_back(console):
+    async with Consumer("t", bootstrap_servers=console.address) as consumer:
+        records = [each async for each in consumer.read_between(None)]
+    assert {(it.partition, it.key, *it.headers) for it in records} <= {(1, b"k", ("own", b"1"))}
+    return [each.value for each in records]
+
+
+async def test_pages_searches_and_downloads_have_every_record_of_a_range(console):
+    times = random.Random(1).sample(range(60), 60)
+    await console.admin.create_topic("t", partitions=2, config={"retention.ms": -1})
+    async with Producer(console.address) as producer:
+        for n, at in enumerate(times):
+            await producer.send("t", b"%d " % n, partition=n % 2, timestamp=START_MS + at)
+    wanted = [n for n, at in enumerate(times) if 20 <= at < 40]
+    offset = f"@{START_MS + 20}:@{START_MS + 40}"
+    pages = await all_pages(console, "/topics/t", 2, offset=offset, limit=6)
+    assert sorted(n for page in pages for n in page) == wanted
+    (found,) = await all_pages(console, "/topics/t", 2, offset=offset, search="3")
+    assert sorted(found) == [n for n in wanted if "3" in str(n)]
+    assert sorted(int(each[0]) for each in await downloaded(console, offset=offset)) == wanted
+
+
+async def test_dead_letters_need_attention_until_they_are_sent_back(console):
+    await fail(console, b"1", b"2")
+    home = await showing(console, "/", lambda text: "Topic dead has 2 dead letters" in text)
+    listing = await console.get("/topics/dead")
+    for page in (home, listing):
+        assert "NoTea: " in text_of(page)
+        assert_inert(page)
+    assert "Cause" in text_of(listing) and "Send back all" in text_of(listing)
+    await agree(console, await console.post("/topics/dead/redrive"))
+    assert await sent_back(console) == [b"1", b"2"]
+    assert kinds(await showing(console, "/", lambda text: "Topic dead has" not in text)) == []
+    assert "Send back" not in text_of(await console.get("/topics/t"))
+
+
+async def test_only_what_was_asked_is_sent_and_only_once(console, monkeypatch):
+    monkeypatch.setattr(redrive, "RECORDS_MAX", 2)
+    await fail(console, b"1", b"2", b"3")
+    question = await console.post("/topics/dead/redrive")
+    assert "Send 2 dead letters back to t?" in text_of(question)
+    assert await sent_back(console) == []
+    assert "More records follow" in text_of(await agree(console, question))
+    await agree(console, question)
+    assert await sent_back(console) == [b"1", b"2"]
+    await console.post("/topics/dead/redrive", confirm="yes")
+    await agree(console, await console.post("/topics/dead/records/0/0/redrive"))
+    assert await sent_back(console) == [b"1", b"2", b"3", b"1"]
+    assert (await console.post("/topics/t/records/1/0/redrive")).status_code == 400
+    assert (await console.post("/topics/dead/redrive", asked='{"0": "x"}')).status_code == 400
+
+
+async def test_letters_that_were_not_stored_are_not_committed(console):
+    await fail(console, random.Random(1).randbytes(5_000))
+    await console.admin.alter_topic_config("t", {"max.message.bytes": 2_000})
+    assert (await console.post("/topics/dead/redrive", confirm="yes")).status_code >= 400
+    await fail(console, b"1", origin="gone")
+    assert (await console.post("/topics/dead/redrive", confirm="yes")).status_code == 404
+    assert await console.admin.group_offsets("redrive") == {("dead", 0): 0}
+
+
+async def test_commands_leave_out_the_default_protocol(console):
+    async with console_at(console.address, security_protocol="PLAINTEXT") as visitor:
+        page = await visitor.get("/topics")
+    assert f"-b {console.address}" in page.text and "security.protocol" not in page.text
