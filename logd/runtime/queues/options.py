@@ -49,6 +49,7 @@ _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
 _OPTION: Final = re.compile(
     rb"logd-(?:id|dedup|keep-|delay|ttl|priority|place|%s)" % "|".join(_MARKS).encode()
 )
+_TASK: Final = re.compile(job_headers.NAME.encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
 _MARK: Final = re.compile(rb"logd-(?:dedup|keep-|%s)" % "|".join(_MARKS).encode())
 _PLACEMENTS: Final[dict[bytes | None, str]] = {each.encode(): each.value for each in Placement}
@@ -76,6 +77,11 @@ def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = 
     options = _from_headers(batch, size, is_quorum) if has_options else Options(size)
     if config.uses_keys:
         options.keys = [key_hash(key) for _, key, _ in iter_keys(batch)]
+    elif _TASK.search(area):
+        # A sender may come before the worker that declares the queue's limits for keys.
+        keys = [key for _, key, _ in iter_keys(batch)]
+        if keys.count(None) < size:
+            options.keys = list(map(key_hash, keys))
     if config.max_length_bytes >= 0:
         options.sizes = list(map(body_bytes, iter_records(batch)))
     return options

@@ -239,10 +239,31 @@ async def test_listing_keys_needs_a_queue_that_counts_them_a_limit_and_the_right
 @pytest.mark.parametrize("option", [{"fair": True}, {"per_key": 1}, {"rate_per_key": "1/s"}])
 @in_memory
 async def test_the_first_option_for_keys_warns_once_of_a_backlog(cluster, caplog, option):
-    await add(cluster.app().queue("q"), a=3)
+    for _ in range(3):
+        await cluster.app().queue("q").add("t")
+    await add(cluster.app().queue("keyed"), a=3)
     await cluster.app().queue("empty").counts()
-    for name in ("q", "empty"):
+    for name in ("q", "keyed", "empty"):
         for options in ({"fair": False, "per_key": -1}, option, option, {"per_key": 2}):
             await cluster.app().queue(name, **options).counts()
     (warning,) = (each for each in caplog.messages if "without a key" in each)
     assert f"queue q applies queue.{next(iter(option))} to" in warning and "(3)" in warning
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@in_memory
+async def test_per_key_holds_for_jobs_that_were_sent_before_its_declaration(cluster, restarts):
+    sender, app, events = cluster.app().queue("q"), cluster.app(), []
+    await sender.add_many(sender.job("t", {"n": n}, key="ann" if n else None) for n in range(9))
+    if restarts:
+        await cluster.restart()
+
+    @app.queue("q", per_key=1).task
+    async def t(n: int):
+        events.append(n)
+        await asyncio.sleep(0.1)
+        events.append(-n)
+
+    async with cluster.worker(app, concurrency=8):
+        await asyncio.sleep(5)
+    assert [each for each in events if each] == [each for n in range(1, 9) for each in (n, -n)]

@@ -1,4 +1,4 @@
-"""Warns of the backlog to which a queue's first setting for keys does not apply."""
+"""Warns of the backlog to which a queue's first setting for keys may not apply."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from logd_proto.v1 import admin_pb2, queue_pb2
-from logd_wire.errors import LogdError
+from logd_wire.errors import AuthError, LogdError
 
 from logd_client._engine.admin.descriptions import topic_info
 from logd_client._engine.cluster import Cluster
@@ -23,7 +23,7 @@ _KEY_SETTINGS: Final = ("queue.fair", "queue.per_key", "queue.rate_per_key")
 
 
 def _switched_on(settings: Mapping[str, str]) -> list[str]:
-    """Those of the settings that make a queue read the keys of new jobs."""
+    """Those of the settings that make a queue read the keys of all new records."""
     off = ("", "false", "-1")
     return [name for name in _KEY_SETTINGS if settings.get(name, "").lower() not in off]
 
@@ -53,7 +53,7 @@ async def _reads_keys(calls: RetryingCalls, queue: str) -> bool:
 
 
 async def _backlog_of(cluster: Cluster, queue: TopicInfo) -> int | None:
-    """None if a leader does not tell."""
+    """Of the partitions that know no key of a waiting job. None if a leader does not tell."""
     backlog = 0
     try:
         await cluster.refresh(())
@@ -64,17 +64,33 @@ async def _backlog_of(cluster: Cluster, queue: TopicInfo) -> int | None:
             counts = await cluster.ask_node(
                 each.leader, methods.QUEUE_DESCRIBE, request, timeout_ms=_PATIENCE_MS
             )
-            backlog += counts.waiting + counts.delayed + counts.held
+            if not (
+                counts.waiting
+                and await _knows_keys(cluster, each.leader, queue.name, each.partition)
+            ):
+                backlog += counts.waiting + counts.delayed + counts.held
     except LogdError:
         return None
     return backlog
 
 
+async def _knows_keys(cluster: Cluster, leader: int, queue: str, partition: int) -> bool:
+    """False also without the right to READ, which listing keys needs."""
+    request = queue_pb2.DescribeQueueRequest(queue=queue, partition=partition, keys=1)
+    try:
+        answer = await cluster.ask_node(
+            leader, methods.QUEUE_DESCRIBE, request, timeout_ms=_PATIENCE_MS
+        )
+    except AuthError:
+        return False
+    return bool(answer.keys.busiest)
+
+
 async def _warn_of_backlog(cluster: Cluster, queue: TopicInfo) -> None:
     if (backlog := await _backlog_of(cluster, queue)) != 0:
         logger.warning(
-            "queue %s applies %s to new jobs only: the jobs in its backlog (%s) count as jobs"
-            " without a key; let them finish, or remove them and add them again",
+            "queue %s applies %s to its backlog (%s) except for jobs that were sent without a key,"
+            " without a task's name, or to an older node; let those finish, or add them again",
             queue.name,
             " and ".join(_switched_on(queue.config)),
             backlog or "number unknown",
