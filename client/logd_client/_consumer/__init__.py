@@ -4,11 +4,15 @@ base            the options, and the calls that wait for nothing. Start here
 state           what a consumer keeps between its calls, and the checks of their arguments
 membership      the application's side of a group: subscribing, and the offsets to commit
 time_search     the offsets that a replay by time reads
-to_end          the bookkeeping of `read_to_end`
+to_end          the bookkeeping of `read_to_end` and of `run(until_end=True)`
 run             the bookkeeping of `run`: which batches are taken, done and failed
 span            the same where batches take effect in transactions
 concurrent_run  the same where several records are handled at once
 handler_pool    the threads and tasks that handle those
+policies        the checks of `time_limit`, `breaker`, `until_end` and `stop_timeout`
+time_limit      a handler under a time limit
+breaker         the circuit breaker of a `run`
+dead_letter_check  warnings about a dead letter topic that would refuse a record
 cancellations   a CancelledError of a handler or listener as its failure
 stop_timer      the `stop_timeout` of `run`
 calls           the calls that block; generated from `aio._consumer.calls`

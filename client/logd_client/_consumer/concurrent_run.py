@@ -7,18 +7,20 @@ import math
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
 from logd_client._consumer.run import Failure, Run
-from logd_client._core import conflicts
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
 from logd_client.on_error import DeadLetter, OnError, Retry, Skip, Stop
+
+if TYPE_CHECKING:
+    from logd_client._consumer.breaker import StreamBreaker
 
 logger = logging.getLogger("logd.client.consumer")
 
@@ -86,6 +88,8 @@ class ConcurrentRun(Run):
         while self._outcomes:
             call, error = self._outcomes.popleft()
             self._apply(call, error, now_s)
+            if self.breaker is not None:
+                self.breaker.circuit.release(call)
             changed[call.backlog] = None
         if self._fetcher.take_wakeup() or self._state.closed:
             self.wind_down()
@@ -98,12 +102,16 @@ class ConcurrentRun(Run):
         if self.wants_records:
             self._take_records(now_s)
             self._start_calls(now_s)
+        if self.breaker is not None and self.breaker.state() == "half-open" and self._may_start():
+            # Every record that could be the trial has had its turn.
+            self._scheduler.release_postponed()
+            self._start_calls(now_s)
         return self._goes_on(now_s)
 
     def wait_seconds(self) -> float:
         """The time until the next step, if nothing happens."""
         until_s = self._review_s if self._backlogs else self._idle_until_s or math.inf
-        if self._scheduler.running < self._concurrency:
+        if self._may_start():
             until_s = min(until_s, self._scheduler.next_retry_s)
         return max(0.001, min(until_s - self._clock_s(), _WAIT_SECONDS_MAX))
 
@@ -113,6 +121,8 @@ class ConcurrentRun(Run):
             return True
         if self.is_ending:
             return False
+        if self.to_end is not None:
+            return bool(self._backlogs) or not self.is_at_end()
         if self._was_busy:
             self._was_busy = False
             self.begin_wait(self._idle_s)
@@ -122,7 +132,7 @@ class ConcurrentRun(Run):
 
     def _take_records(self, now_s: float) -> None:
         try:
-            found = self._fetcher.take_batch(self._max_records)
+            found = (self.to_end or self._fetcher).take_batch(self._max_records)
         except LogdError as failure:
             self.error = failure
             self.wind_down()
@@ -142,12 +152,18 @@ class ConcurrentRun(Run):
         self._scheduler.add(backlog, records)
         self._review(backlog, now_s)
 
+    def _may_start(self) -> bool:
+        has_room = self._scheduler.running < self._concurrency
+        return has_room and (self.breaker is None or self.breaker.allows_call())
+
     def _start_calls(self, now_s: float) -> None:
         scheduler, deserialize = self._scheduler, self._fetcher.deserialize
-        while scheduler.running < self._concurrency:
+        while self._may_start():
             call = scheduler.start_next(now_s, self._may_run)
             if call is None:
                 return
+            if self.breaker is not None:
+                self.breaker.begin(call)
             call.overdue_s = call.overdue_s or now_s + OVERDUE_SECONDS
             try:
                 record = call.record if deserialize is None else deserialize(call.record)
@@ -185,6 +201,8 @@ class ConcurrentRun(Run):
             self._scheduler.stopped(call)
         elif error is None or not call.is_wanted:
             self._scheduler.finish(call)
+            if self.breaker is not None and error is None and not call.is_dead_letter:
+                self._count_success(self.breaker, call)
         elif isinstance(error, NotStartedError):
             self._scheduler.stopped(call)
             call.backlog.parked.append(call)
@@ -198,17 +216,24 @@ class ConcurrentRun(Run):
         else:
             self._apply_policy(call, error, now_s)
 
+    def _count_success(self, breaker: StreamBreaker, call: RecordCall) -> None:
+        if call is breaker.circuit.trial:
+            self._scheduler.release_postponed()
+        breaker.succeeded(call)
+
     def _apply_policy(self, call: RecordCall, error: Exception, now_s: float) -> None:
         call.failures += 1
-        call.conflicts += conflicts.is_marked(error)
-        failures = call.failures - call.conflicts
         try:
-            failure = Failure(self._decide(failures, error), call.record, failures)
+            failure = self._judge(call, call.record, call.counted_failures, error)
         except Exception as problem:
             self._stop_at(call, problem)
             return
+        call.counted_failures = failure.failures
         failure.log(error)
         match failure.action:
+            case Retry(0) if failure.is_outage:
+                # The record itself may be at fault, so the next trials are of others.
+                self._scheduler.retry(call, math.inf)
             case Retry(seconds):
                 self._scheduler.retry(call, now_s + seconds)
             case Skip():

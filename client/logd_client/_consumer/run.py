@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import logging
 import math
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from logd_wire.deferred import dataclass
-from logd_wire.errors import ConfigError, InvalidTopicNameError, LogdError, UnknownTopicError
+from logd_wire.errors import ConfigError
 
 from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
-from logd_client._core import conflicts
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.dead_letters import send_dead_letter
@@ -28,13 +28,17 @@ from logd_client.on_error import (
     Retry,
     Skip,
     Stop,
-    _action_for,
+    _asked_wait_s,
     _check_policy,
     _dead_letter_topics,
+    _decide,
+    _uses_attempt,
 )
 from logd_client.values import Record, TopicPartition
 
 if TYPE_CHECKING:
+    from logd_client._consumer.breaker import StreamBreaker
+    from logd_client._consumer.to_end import RunToEnd
     from logd_client._engine.producer.engine import ProducerEngine
 
 logger = logging.getLogger("logd.client.consumer")
@@ -75,6 +79,8 @@ class BatchView(Generic[K, V]):
         self._is_one_by_one = False
         #: Whether its transaction takes more records; None: there is none.
         self._has_time: Callable[[], bool] | None = None
+        #: Whether the handler is past its `time_limit`; None: it has none.
+        self._is_overdue: Callable[[], bool] | None = None
 
     @property
     def topic_partition(self) -> TopicPartition:
@@ -124,11 +130,11 @@ class BatchView(Generic[K, V]):
             begin, size = begin + size, min(size * 2, _PART_RECORDS_MAX)
 
     def is_running(self) -> bool:
-        """False once the run is to end: after `wakeup` and `close`."""
+        """False once the call is to end: after `wakeup` and `close`, and past `time_limit`."""
         state = self._engine.fetcher.state
-        if state.closed or state.woken:
-            self.told_to_stop = True
-        return not (state.closed or state.woken)
+        ends = state.closed or state.woken or (self._is_overdue is not None and self._is_overdue())
+        self.told_to_stop = self.told_to_stop or ends
+        return not ends
 
     def is_stale(self) -> bool:
         """True once the partition goes, or has gone, to another member, was sought elsewhere, or
@@ -181,11 +187,16 @@ class Failure:
 
     action: Action
     record: Record[Any, Any]
+    #: Those that have used an attempt.
     failures: int
+    #: The breaker has decided instead of `on_error`, and has logged that.
+    is_outage: bool = False
 
     def log(self, error: Exception) -> None:
         where = f"{self.record.topic}[{self.record.partition}] at offset {self.record.offset}"
         match self.action:
+            case Retry() if self.is_outage:
+                logger.debug("handler failed on %s, which waits for the breaker: %r", where, error)
             case Retry(seconds):
                 logger.warning("handler failed on %s, again in %.3g s: %r", where, seconds, error)
             case Skip():
@@ -226,18 +237,9 @@ class Run:
         #: Where the failed batch ends whose records are being tried in smaller ones.
         self._searching: dict[PartitionReader, int] = {}
         self.dead_letter_topics = sorted(_dead_letter_topics(on_error))
+        self.breaker: StreamBreaker | None = None
+        self.to_end: RunToEnd | None = None
         engine.reading.come_back()
-
-    async def check_dead_letter_topic(self, topic: str) -> None:
-        """Warn if it is missing; on the I/O thread. It may yet be created, or never be needed."""
-        try:
-            await self._engine.partitions_for(topic)
-        except (UnknownTopicError, InvalidTopicNameError) as error:
-            logger.warning(
-                "the first dead letter will end run(), unless the node creates its topic: %s", error
-            )
-        except LogdError as error:
-            logger.info("the dead letter topic %r could not be checked: %s", topic, error)
 
     def take(self, most: float = math.inf) -> Work | None:
         """What to handle next, if something is there. Raises what stops a partition for good."""
@@ -245,19 +247,39 @@ class Run:
         return self._take(most)
 
     def _take(self, most: float) -> Work | None:
-        found = self._fetcher.take_batch(int(min(self._max_records, most)))
+        if self.breaker is not None and (state := self.breaker.state()) != "closed":
+            most = 1
+            if state == "open":
+                self._rest_all(self.breaker.open_until_s)
+        found = (self.to_end or self._fetcher).take_batch(int(min(self._max_records, most)))
         if found is None:
             return None
         reader, raw, error = found
         if error is not None:
             raise error
         records, problem = deserialized(raw.copy(), self._fetcher.deserialize)
-        return Work(reader, raw, records, None if records else problem)
+        work = Work(reader, raw, records, None if records else problem)
+        if self.breaker is not None:
+            self.breaker.begin(work)
+        return work
+
+    def _rest_all(self, until_s: float) -> None:
+        partitions = self._fetcher.assignment()
+        self._engine.reading.hold(partitions, Hold.RESTING)
+        for tp in partitions:
+            self._resting[tp] = max(until_s, self._resting.get(tp, until_s))
+
+    def is_at_end(self) -> bool:
+        """With nothing in hand: whether `until_end` ends the run. Raises if it never can."""
+        if self.to_end is None:
+            return False
+        self._idle_until_s = self.to_end.wait_until_s()
+        return self._idle_until_s is None
 
     def begin_wait(self, idle_s: float | None) -> None:
         """That is all once nothing has come for so long from now on; None: never."""
-        self._idle_s = idle_s
-        self._idle_waits = idle_waits(self._engine, idle_s)
+        self._idle_s = idle_s if self.to_end is None else None
+        self._idle_waits = idle_waits(self._engine, self._idle_s)
         self._wait_on()
 
     def _wait_on(self) -> bool:
@@ -270,13 +292,15 @@ class Run:
     def wait_until_s(self) -> float | None:
         """When to look again without news: a partition is tried again, or that was all. What waits
         for another attempt has come already, so it is not all before that."""
+        if self.to_end is not None and self._idle_until_s is not None:
+            return min((self._idle_until_s, *self._resting.values()))
         return min(self._resting.values(), default=self._idle_until_s)
 
     def is_over(self) -> bool:
         """Whether a wait without news was the last one: it was ended by `wakeup`, or there was
         nothing for too long."""
         woken = self._fetcher.state.wakeups != self._wakeups
-        return woken or not (self._resting or self._wait_on())
+        return woken or not (self._resting or self.to_end or self._wait_on())
 
     def wake_rested(self) -> None:
         now_s = self._clock_s()
@@ -297,6 +321,7 @@ class Run:
     def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
         """The handler returned."""
         self._failed.pop(work.reader.tp, None)
+        self._count_successes(work, batch, has_returned=True)
         if size := work.reader.batch_records_max:
             work.reader.batch_records_max = size * 2 if size < self._max_records else None
             if size >= self._max_records:
@@ -308,6 +333,17 @@ class Run:
             self._settle(work, work.raw[len(work.records)].offset)
         else:
             self._settle(work, None)
+
+    def _count_successes(
+        self, work: Work, batch: BatchView[Any, Any] | None, *, has_returned: bool
+    ) -> None:
+        if self.breaker is None or batch is None:
+            return
+        if batch._is_one_by_one:
+            calls = bisect_left(work.raw, batch.resolved_offset or 0, key=lambda each: each.offset)
+            self.breaker.succeeded(work, calls)
+        elif has_returned:
+            self.breaker.succeeded(work)
 
     def put_back(self, work: Work, batch: BatchView[Any, Any] | None) -> None:
         """Whatever is not resolved comes again."""
@@ -322,12 +358,14 @@ class Run:
         """
         reader, record = work.reader, self._failing(work, batch)
         suspects_end = self._suspects_end(work, batch)
-        if suspects_end is not None and record.offset < self._searching.get(reader, 0):
+        self._count_successes(work, batch, has_returned=False)
+        is_search = suspects_end is not None and record.offset < self._searching.get(reader, 0)
+        if is_search and _asked_wait_s(error) is None:
             return self._try_alone(work, record)
         before = self._failed.get(reader.tp)
-        failures = before[1] + 1 if before is not None and before[0] == record.offset else 1
+        failures = before[1] if before is not None and before[0] == record.offset else 0
         try:
-            failure = Failure(self._decide(failures, error), record, failures)
+            failure = self._judge(work, record, failures, error)
         except BaseException:
             self._settle(work, record.offset)
             raise
@@ -335,7 +373,7 @@ class Run:
             logger.warning("a batch of %s[%d] failed, trying smaller ones: %r", *reader.tp, error)
             self._searching[reader] = suspects_end
             return self._try_alone(work, record)
-        self._failed[reader.tp] = (record.offset, failures - conflicts.is_marked(error))
+        self._failed[reader.tp] = (record.offset, failure.failures)
         failure.log(error)
         match failure.action:
             case Retry(seconds):
@@ -350,8 +388,14 @@ class Run:
                 pass
         return failure
 
-    def _decide(self, failures: int, error: Exception) -> Action:
-        return _action_for(self._on_error, failures, error)
+    def _judge(
+        self, call: object, record: Record[Any, Any], failures: int, error: Exception
+    ) -> Failure:
+        """Ask the breaker and `on_error` about a record that has used `failures` attempts."""
+        counts = _uses_attempt(error)
+        if counts and self.breaker is not None and self.breaker.failed(call, record, error):
+            return Failure(Retry(_asked_wait_s(error) or 0), record, failures, is_outage=True)
+        return Failure(_decide(self._on_error, failures + 1, error), record, failures + counts)
 
     def _try_alone(self, work: Work, record: Record[Any, Any]) -> Failure:
         work.reader.batch_records_max = 1
@@ -363,7 +407,9 @@ class Run:
         if batch is None or batch._is_one_by_one or work.error is not None:
             return work.suspects_end
         last = work.raw[work.given - 1].offset
-        return last + 1 if self._failing(work, batch).offset < last else None
+        # The records before it may have used up the time.
+        shared_time = work.given > 1 and batch._is_overdue is not None and batch._is_overdue()
+        return last + 1 if shared_time or self._failing(work, batch).offset < last else None
 
     async def send_away(
         self, failure: Failure, error: Exception, producer: ProducerEngine | None = None

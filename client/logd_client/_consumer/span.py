@@ -117,10 +117,11 @@ class SpanRun(Run):
         with self._fetcher.lock:
             return any(map(self._needs_place, self._fetcher.state.readers.values()))
 
+    def _is_placed(self, reader: PartitionReader) -> bool:
+        return reader in self._placed and not (reader in self._doubted or self._is_broken(reader))
+
     def _needs_place(self, reader: PartitionReader) -> bool:
-        if reader in self._placed and reader not in self._doubted and not self._is_broken(reader):
-            return False
-        return not reader.hold & (Hold.ASSIGNING | Hold.RESTING)
+        return not (self._is_placed(reader) or reader.hold & (Hold.ASSIGNING | Hold.RESTING))
 
     def _is_broken(self, reader: PartitionReader) -> bool:
         """Whether its log may have gone back, and the stored position has not."""
@@ -191,12 +192,25 @@ class SpanRun(Run):
             work.records, work.error, work.suspects_end = [], error, suspects_end
         return work
 
+    def _rest_all(self, until_s: float) -> None:
+        super()._rest_all(until_s)
+        # The breaker's trial must be a new call, and not an error from before the cooldown.
+        self._failing_at.clear()
+
+    def is_at_end(self) -> bool:
+        if not super().is_at_end():
+            return False
+        # The store may yet move a partition back.
+        self._idle_until_s = self._clock_s() + _REST_SECONDS_MIN
+        with self._fetcher.lock:
+            return all(map(self._is_placed, self._fetcher.state.readers.values()))
+
     def take_more(self) -> Work | None:
         """A batch for the same transaction. An error waits until that is committed."""
         state = self._fetcher.state
         if self._is_cut or self._handled >= self._limit or state.woken or self.has_unplaced():
             return None
-        if self._age_s() >= SPAN_SECONDS or any(each.hold for each in self._starts):
+        if self._age_s() >= SPAN_SECONDS or any(each.hold & ~Hold.AT_END for each in self._starts):
             return None
         try:
             return self.take()

@@ -75,8 +75,8 @@ class RecordCall:
     size_bytes: int
     failures: int = 0
     runs: bool = False
-    #: The failures that were SQL conflicts, which use no attempt.
-    conflicts: int = 0
+    #: The failures that have used an attempt.
+    counted_failures: int = 0
     is_dead_letter: bool = False
     #: When to warn that it holds up its partition's commits; None: it has not started.
     overdue_s: float | None = None
@@ -153,6 +153,14 @@ class KeyScheduler:
         if call.backlog.deadline_s < math.inf:
             call.backlog.limit = min(call.backlog.limit, call.number)
         heappush(self._retries, (at_s, call.number, call))
+
+    def release_postponed(self) -> None:
+        """Make the calls ready whose retry has no time, `math.inf`."""
+        retries = self._retries
+        self._retries = sorted(each for each in retries if each[0] < math.inf)
+        for at_s, _, call in retries:
+            if at_s == math.inf:
+                self._make_ready(call)
 
     def finish(self, call: RecordCall) -> None:
         """The call has ended, and the next record of its key may follow."""

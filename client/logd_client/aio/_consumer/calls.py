@@ -9,6 +9,7 @@ from logd_wire import deferred
 from logd_wire.errors import ConfigError
 
 from logd_client._consumer.cancellations import CancellationGuard
+from logd_client._consumer.policies import checked_policies
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.state import (
     checked,
@@ -37,6 +38,8 @@ from logd_client.values import (
 )
 
 if TYPE_CHECKING:
+    from logd_client._core.job_breaker import Breaker
+    from logd_client._core.job_policy import Duration
     from logd_client._producing import BaseProducer
     from logd_client.aio._consumer import units
 else:
@@ -331,6 +334,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         max_records: int | None = None,
         producer: BaseProducer | None = None,
         concurrency: int = 1,
+        time_limit: Duration | None = None,
+        breaker: Breaker | None = None,
+        until_end: bool = False,
         stop_timeout: float | None = None,
     ) -> None: ...
     @overload
@@ -342,6 +348,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         on_error: OnError | None = None,
         max_records: int | None = None,
         database: units.Store,
+        time_limit: Duration | None = None,
+        breaker: Breaker | None = None,
+        until_end: bool = False,
         stop_timeout: float | None = None,
     ) -> None: ...
     async def run(
@@ -354,16 +363,24 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         producer: BaseProducer | None = None,
         database: units.Store | None = None,
         concurrency: int = 1,
+        time_limit: Duration | None = None,
+        breaker: Breaker | None = None,
+        until_end: bool = False,
         stop_timeout: float | None = None,
     ) -> None:
         """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
-        without one.
+        without one. With `until_end`, it returns once the records that exist at the call are
+        finished, and `consumer_timeout_ms` does not apply.
 
         Only what handlers have finished is committed by itself. `on_error` (see
         `logd_client.on_error`; default: stop) says what becomes of a record at which the handler
         raises, or that a deserializer refuses; a partition that waits for another attempt does not
-        keep the others waiting.
+        keep the others waiting. The handler may raise `Retry` or `Fail`, like that of a job.
+
+        A call that takes longer than `time_limit` (seconds or a timedelta) fails with
+        TimeLimitError: a coroutine is cancelled, and a function runs to its end. A `breaker` stops
+        the calls while many of them fail, so that an outage does not use up their retries.
 
         With a transactional `producer`, what the handler sends with it is committed together with
         the offsets. With a `database`, the handler gets an SQL transaction first, which holds the
@@ -384,7 +401,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         )
         handler = each_batch if each_record is None else each_record
         assert handler is not None
-        driver, unit = RunLoop(self, Batch, on_error or stop(), max_records, stop_timeout), None
+        policies = checked_policies(time_limit, breaker, until_end, stop_timeout)
+        unit = None
+        driver = RunLoop(self, Batch, on_error or stop(), max_records, policies)
         if has_transactions:
             unit = units.unit_of(self._membership, self._life.use(), producer, database)
         await driver.run(handler, unit, concurrency, by_record=each_record is not None)

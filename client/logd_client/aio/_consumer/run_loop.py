@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import contextlib
+import inspect
 import logging
 import math
 from abc import abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import deferred
 from logd_wire.errors import ClosedError, LogdError
 
-from logd_client._config import number
 from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
+from logd_client._consumer.dead_letter_check import check_dead_letter_topic
+from logd_client._consumer.policies import Policies
 from logd_client._consumer.run import BatchView, Run, Work
 from logd_client._consumer.stop_timer import RunAbandoned
+from logd_client._consumer.to_end import RunToEnd
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._health.consumer_probe import RunProbe
 from logd_client._health.probe import START_RETRY_SECONDS, probes
@@ -30,11 +34,13 @@ from logd_client.aio._time_slices import SharesLoop
 from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
-    from logd_client._consumer import concurrent_run, handler_pool
+    from logd_client._consumer import breaker, concurrent_run, handler_pool, time_limit
     from logd_client.aio._consumer import units
 else:
+    breaker = deferred.module("logd_client._consumer.breaker")
     concurrent_run = deferred.module("logd_client._consumer.concurrent_run")
     handler_pool = deferred.module("logd_client._consumer.handler_pool")
+    time_limit = deferred.module("logd_client._consumer.time_limit")
     units = deferred.module("logd_client.aio._consumer.units")
 
 logger = logging.getLogger("logd.client.consumer")
@@ -73,12 +79,13 @@ class RunLoop:
         batch_type: type[BatchView[Any, Any]],
         on_error: OnError,
         max_records: int | None,
-        stop_timeout: float | None,
+        policies: Policies,
     ) -> None:
         registry.refuse_run()
         self._consumer = consumer
         self._life = consumer._life
         self._batch_type = batch_type
+        self._policies = policies
         self._is_bounded = max_records is not None
         count = consumer._read_state.most(max_records)
         self._arguments = self._life.use(), on_error, count, consumer._environment.monotonic_s
@@ -86,8 +93,9 @@ class RunLoop:
         self._bell = Doorbell()
         self._probe = RunProbe(self._life, self._bell.loop)
         self._is_terminated = False
-        timeout_s = None if stop_timeout is None else number("stop_timeout", stop_timeout, 0)
-        self._timer = StopTimer(timeout_s, self._bell.ring, lambda: self._results.loop)
+        self._timer = StopTimer(
+            policies.stop_timeout_s, self._bell.ring, lambda: self._results.loop
+        )
 
     async def run(
         self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
@@ -110,12 +118,13 @@ class RunLoop:
         if not await self._reach_cluster():
             return
         try:
-            if concurrency > 1:
-                await self._run_concurrently(handler, concurrency)
-            else:
-                handler = handler if unit is None else unit.bind(handler)
-                handler = self._by_record(handler) if by_record else self._by_batch(handler)
-                await self._run_in_order(self._probed(handler), unit)
+            handler = handler if unit is None else unit.bind(handler)
+            with self._time_limited(handler, rolls_back=unit is not None) as call:
+                if concurrency > 1:
+                    await self._run_concurrently(call, concurrency)
+                else:
+                    each_batch = self._by_record(call) if by_record else self._by_batch(call)
+                    await self._run_in_order(self._probed(each_batch), unit)
         except RunAbandoned:
             if not self._timer.has_expired:
                 # It is meant for a run whose handler has called this one.
@@ -139,10 +148,37 @@ class RunLoop:
             self._bell.clear()
             await self._bell.wait(START_RETRY_SECONDS)
 
+    @contextlib.contextmanager
+    def _time_limited(self, handler: RecordHandler, *, rolls_back: bool) -> Iterator[RecordHandler]:
+        if (limit_ms := self._policies.time_limit_ms) is None:
+            yield handler
+            return
+        self._probe.time_limit_s = limit_ms / 1000
+        is_awaited = inspect.isawaitable if self._consumer._can_await else inspect.iscoroutine
+        timed = time_limit.TimedHandler(
+            handler, limit_ms, self._life.use().clock, is_awaited=is_awaited, rolls_back=rolls_back
+        )
+        watching = self._life.submit(timed.watch())
+        try:
+            yield timed.call
+        finally:
+            watching.cancel()
+
     async def _begin(self, run: Run) -> Fetcher:
+        engine, membership = self._life.use(), self._consumer._membership
+        clock_s = self._consumer._environment.monotonic_s
+        if self._policies.breaker is not None:
+            group = engine.config.group
+            name = "run()" if group is None else f"group {group.group_id}"
+            run.breaker = breaker.StreamBreaker(self._policies.breaker, name, clock_s)
+            circuit = run.breaker.circuit
+            self._probe.is_breaker_open = lambda: circuit.state != "closed"
+        if self._policies.until_end:
+            run.to_end = RunToEnd(self._consumer._read_state, membership, clock_s)
+            await self._life.arun(run.to_end.find_ends())
         fetcher = await self._consumer._reader()
         for topic in run.dead_letter_topics:
-            await self._life.arun(run.check_dead_letter_topic(topic))
+            await self._life.arun(check_dead_letter_topic(engine, membership.subscription, topic))
         return fetcher
 
     def _terminate(self) -> None:
@@ -202,6 +238,8 @@ class RunLoop:
                 else:
                     await driver.handle(work, handler)
                 return True
+            if run.is_at_end():
+                break
             if not await self._consumer._wait(fetcher, None, run.wait_until_s()) and run.is_over():
                 break
         return False
