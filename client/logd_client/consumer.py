@@ -237,4 +237,5 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        self._membership.end_block(exc_value)
         self.close()

@@ -5,6 +5,7 @@ state           what a consumer keeps between its calls, and the checks of their
 membership      the application's side of a group: subscribing, and the offsets to commit
 time_search     the offsets that a replay by time reads
 to_end          the bookkeeping of `read_to_end` and of `run(until_end=True)`
+collected       what a `read_to_end` has returned, to put it back if the `with` block fails
 run             the bookkeeping of `run`: which batches are taken, done and failed
 span            the same where batches take effect in transactions
 concurrent_run  the same where several records are handled at once

@@ -10,6 +10,7 @@ from concurrent.futures import Future
 from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, ConfigError, LogdError
 
+from logd_client._consumer.collected import Collected
 from logd_client._consumer.state import ReadState, checked
 from logd_client._core.consumer.group_member import Subscription
 from logd_client._core.consumer.group_reading import ChosenOffsets, LastOffsets
@@ -33,6 +34,8 @@ class Membership:
         self._read_state = state
         self.subscription = Subscription(state.config.topics)
         self.callbacks = Callbacks()
+        #: Of the last `read_to_end`, until the application commits by itself.
+        self.collected: Collected | None = None
 
     @property
     def configured(self) -> bool:
@@ -106,6 +109,7 @@ class Membership:
             raise ConfigError(
                 "run() commits the offsets with its transaction", hint="leave this call out"
             )
+        self.collected = None
         if wanted is None:
             return reading.finish_all()
         if isinstance(wanted, Record):
@@ -120,6 +124,14 @@ class Membership:
                     hint='a record, several, or offsets: {TopicPartition("topic", 0): 42}',
                 )
         return reading.finish_records(records)
+
+    def end_block(self, error: BaseException | None) -> None:
+        """The consumer's `with` block ends, with this error or without one."""
+        life = self._read_state.life
+        if error is None or (isinstance(error, SystemExit) and not error.code):
+            return
+        if self.collected is not None and not (life.closed or life.is_the_parents):
+            self.collected.put_back()
 
     def to_leave(self) -> GroupSession | None:
         """The membership that `close` has to end in this process, if there is one."""

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from logd_wire.errors import ConfigError, LogdError, TimeoutError
 
+from logd_client._consumer.collected import Collected
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState
 from logd_client._core.consumer.end_bound import EndBound, Extent
@@ -50,6 +51,7 @@ class ReadToEnd:
         self._waiting_at: list[tuple[TopicPartition, int | None]] | None = None
         self._waited_s = self._looked_s = 0.0
         self._wakeups = 0
+        self._collected = membership.collected = Collected(fetcher)
 
     async def find_ends(self) -> None:
         """Ask for the offsets of every partition that the consumer has, or its group may assign."""
@@ -84,6 +86,7 @@ class ReadToEnd:
         self._check_resets()
         record = self._fetcher.take_below(self._bound)
         if record is not None:
+            self._collected.add(record)
             self._waiting_at = None
         return record
 
@@ -101,6 +104,7 @@ class ReadToEnd:
         self._check_resets()
         self._check_partitions(partitions)
         if not unfinished and not is_interrupted and self._is_whole_share(partitions):
+            self._collected.end()
             return None
         active = [each for each in unfinished if not each.paused]
         if unfinished and not is_interrupted and self._waits_for_application(unfinished):
@@ -111,7 +115,11 @@ class ReadToEnd:
         step_s = min(now_s - self._looked_s, 2 * _WAIT_SECONDS_MAX)
         waited_s = self._waited_s + step_s if places == self._waiting_at else 0.0
         self._waiting_at, self._waited_s, self._looked_s = places, waited_s, now_s
-        self._check_time(active, waited_s)
+        try:
+            self._check_time(active, waited_s)
+        except TimeoutError:
+            self._collected.end()
+            raise
         return now_s + min(max(waited_s, _WAIT_SECONDS_MIN), _WAIT_SECONDS_MAX)
 
     def check_wakeup(self) -> None:

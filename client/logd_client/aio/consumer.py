@@ -200,6 +200,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        self._membership.end_block(exc_value)
         await self.close()
 
 

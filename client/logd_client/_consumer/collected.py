@@ -1,0 +1,42 @@
+"""Keeps a failed export from committing what `read_to_end` has returned to it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client.values import Record
+
+
+class Collected:
+    """The records of one `read_to_end`, which the application may only have put into a list.
+
+    A loop that has handled each record looks the same, so it repeats them after a failure.
+    """
+
+    def __init__(self, fetcher: Fetcher) -> None:
+        self._fetcher = fetcher
+        #: A reader's `starts`, and the first offset that it has returned since.
+        self._firsts: dict[PartitionReader, tuple[int, int]] = {}
+        self._reads_at_end: int | None = None
+
+    def add(self, record: Record[Any, Any]) -> None:
+        """The read returns this, and perhaps those that follow it."""
+        reader = self._fetcher.state.readers.get(record.topic_partition)
+        if reader is not None and self._firsts.get(reader, (-1,))[0] != reader.starts:
+            self._firsts[reader] = reader.starts, record.offset
+
+    def end(self) -> None:
+        """The read is over, and no failure at one of its records has ended it."""
+        self._reads_at_end = self._fetcher.state.reads
+
+    def put_back(self) -> None:
+        """Seek back to its first records, unless the application has read on or sought."""
+        state = self._fetcher.state
+        if state.reads != self._reads_at_end:
+            return
+        with state.lock:
+            for reader, (starts, offset) in self._firsts.items():
+                if state.readers.get(reader.tp) is reader and reader.starts == starts:
+                    self._fetcher.move(reader, offset)
