@@ -27,6 +27,7 @@ from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._io_thread import wait_for
+from logd_client._stopping.service import is_inside_run
 from logd_client._user_functions import check_result
 from logd_client.on_error import OnError, stop
 from logd_client.values import (
@@ -293,7 +294,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         group = self._membership.to_leave()
         if group is None:
             return
-        partitions = self._life.run(group.stop_reading(), "_hand_over")
+        partitions = self._life.run(
+            group.stop_reading(waits_for_calls=not is_inside_run()), "_hand_over"
+        )
         # Of what it lost before it may not have heard yet.
         self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)

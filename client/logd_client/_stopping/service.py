@@ -28,6 +28,11 @@ _is_inside_run: ContextVar[bool] = ContextVar("logd_inside_run", default=False)
 register_at_fork(after_in_child=lambda: _is_inside_run.set(False))
 
 
+def is_inside_run() -> bool:
+    """Whether the caller is part of a run, and so must not wait for one."""
+    return _is_inside_run.get()
+
+
 class Service:
     """A `with` or `async with` block in which signals stop `run`.
 

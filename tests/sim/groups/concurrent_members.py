@@ -114,10 +114,6 @@ class ConcurrentApplication(Application):
 
     async def _read(self) -> None:
         self._world.trace(f"{self.name} runs")
-        self._sweeps = {
-            reader: Sweep(sweep.partition, sweep.first_unfinished)
-            for reader, sweep in self._sweeps.items()
-        }
         try:
             async with asyncio.timeout(None) as cancellation:
                 steering = asyncio.create_task(self._steer(cancellation), name="steering")
@@ -184,6 +180,9 @@ class ConcurrentApplication(Application):
         if reader not in self._sweeps:
             partition = TopicPartitionId(TopicId(reader.topic_id), tp.partition)
             self._sweeps[reader] = Sweep(partition, reader.first_offset)
+            # The commit that it begins at may list what earlier members have finished.
+            processed = self._world.notes.processed
+            self._sweeps[reader].finish(at for where, at in processed if where == partition)
         return self._sweeps[reader]
 
     # --- the handler -------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
@@ -22,12 +22,22 @@ class Outcome(Enum):
 
 @dataclass(slots=True, eq=False)
 class Sweep:
-    """One pass over a partition. An assignment, a seek and a new `run` each begin another."""
+    """One pass over a partition. An assignment and a seek each begin another."""
 
     partition: TopicPartitionId
     first_unfinished: int
     finished: set[int] = field(default_factory=set)
     last_calls: dict[bytes, Call] = field(default_factory=dict)
+
+    def finish(self, offsets: Iterable[int]) -> None:
+        self.finished.update(offsets)
+        while self.first_unfinished in self.finished:
+            self.first_unfinished += 1
+
+    def reopen(self, offset: int) -> None:
+        """A record that is handled again holds up commits again."""
+        self.finished.discard(offset)
+        self.first_unfinished = min(self.first_unfinished, offset)
 
 
 @dataclass(slots=True, eq=False)
@@ -61,6 +71,7 @@ class KeyOrder:
 
     def start(self, call: Call) -> None:
         sweep = call.sweep
+        sweep.reopen(call.offset)
         for other in self.running:
             if other.sweep.partition != sweep.partition:
                 continue
@@ -89,9 +100,7 @@ class KeyOrder:
         sweep = call.sweep
         if call.offset > sweep.first_unfinished:
             self._sometimes("record finished before an earlier one")
-        sweep.finished.add(call.offset)
-        while sweep.first_unfinished in sweep.finished:
-            sweep.first_unfinished += 1
+        sweep.finish([call.offset])
 
     def check_committable(self, sweep: Sweep, offset: int) -> None:
         """The group's log cannot show this for a record that an earlier sweep has finished."""

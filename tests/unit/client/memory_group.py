@@ -52,6 +52,7 @@ class MemoryGroup:
         self.names: dict[str, str] = {}
         self.members: dict[str, MemoryMember] = {}
         self.committed: dict[Place, int] = {}
+        self.metadata: dict[Place, str] = {}
         #: Every commit that was taken, in order.
         self.commits: list[tuple[str, Place, int]] = []
         #: Every heartbeat, in order.
@@ -166,6 +167,7 @@ class MemoryGroup:
                 outcome.error.CopyFrom(to_proto(beyond))
                 continue
             self.committed[place] = each.offset
+            self.metadata[place] = each.metadata
             self.commits.append((self.names.get(request.member_id, ""), place, each.offset))
         return answer
 
@@ -178,7 +180,11 @@ class MemoryGroup:
         for (topic, number), offset in self.committed.items():
             if (topic, number) in wanted:
                 answer.offsets.add(
-                    topic_id=self.cluster.ids[topic], topic=topic, partition=number, offset=offset
+                    topic_id=self.cluster.ids[topic],
+                    topic=topic,
+                    partition=number,
+                    offset=offset,
+                    metadata=self.metadata.get((topic, number), ""),
                 )
         return answer
 

@@ -106,4 +106,4 @@ class FinishedAhead:
         return None if self.records is None else self.records.copy()
 
     def committed(self) -> None:
-        self._stored, self._kept_at = self._sent, None
+        self._stored, self._kept_at = max(self._stored, self._sent), None

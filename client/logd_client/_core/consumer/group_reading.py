@@ -102,6 +102,12 @@ class GroupReading:
         with self._lock:
             return any(reader in self._state.in_hand for reader in self._readers(partitions))
 
+    def has_record_calls(self) -> bool:
+        """Whether a handler of single records has something in hand."""
+        with self._lock:
+            in_hand = self._state.in_hand
+            return any(self.is_concurrent or each.handed_until is not None for each in in_hand)
+
     def lose(self, partitions: Iterable[TopicPartition], why: str) -> None:
         """Another member may have these already."""
         self._lost.update(dict.fromkeys(partitions, why))
@@ -301,18 +307,18 @@ class GroupReading:
                     reader.finished = max(reader.finished or 0, record.offset + 1)
         return FinishedPrefixes(self.finished(found)) if self.is_concurrent else found
 
-    def committed(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """The group keeps these."""
+    def committed(self, offsets: Mapping[TopicPartition, int], *, is_chosen: bool = True) -> None:
+        """The group keeps these. `is_chosen`: they were not taken from what is finished."""
         with self._lock:
             for tp, offset in offsets.items():
                 reader = self._state.readers.get(tp)
                 if reader is not None:
                     reader.committed = offset
                     reader.ahead.committed()
-                    # Whoever committed more than is finished said where to go on: that stays.
-                    reader.settled = (
-                        offset if reader.finished is None else min(offset, reader.finished)
-                    )
+                    reader.settled = offset
+                    if is_chosen and reader.finished is not None:
+                        # Whoever committed more than is finished said where to go on: that stays.
+                        reader.settled = min(offset, reader.finished)
 
     def not_ours(self, tp: TopicPartition, offset: int | None = None) -> RebalanceError:
         """The error of a commit for what another member may have by now."""

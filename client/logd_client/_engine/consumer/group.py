@@ -54,6 +54,8 @@ logger = logging.getLogger("logd.client.group")
 _ATTEMPTS_PER_SESSION: Final = 4
 #: How long a member that leaves waits to be heard.
 LEAVE_TIMEOUT_MS: Final = 3_000.0
+#: How long it waits for the calls of a `run` on another thread or task.
+_CALLS_TIMEOUT_MS: Final = 10_000.0
 
 
 class GroupSession:
@@ -160,13 +162,28 @@ class GroupSession:
         if self.config.auto_commit and self._committing is None:
             self._committing = self._start(self.auto_commit.run(), "commit")
 
-    async def stop_reading(self) -> tuple[TopicPartition, ...]:
+    async def stop_reading(self, *, waits_for_calls: bool = False) -> tuple[TopicPartition, ...]:
         """Hand out nothing more; returns what the application was told that it has."""
         self._leaving = True
         self._cancel_handovers()
-        held = tuple(self._ids)
-        self.reading.hold(held, Hold.REVOKING)
-        return self._known(held)
+        self.reading.hold(self._ids, Hold.REVOKING)
+        if waits_for_calls:
+            await self._wait_for_calls()
+        return self._known(tuple(self._ids))
+
+    async def _wait_for_calls(self) -> None:
+        """A call that ends after the last commit would be repeated by the next member."""
+        timeout_ms = min(_CALLS_TIMEOUT_MS, self.config.rebalance_timeout_ms)
+        try:
+            async with asyncio.timeout(timeout_ms / 1000):
+                while self.reading.has_record_calls():
+                    self._handed_back.clear()
+                    await self._handed_back.wait()
+        except builtins.TimeoutError:
+            logger.warning(
+                "group %s: leaving while handlers still run; their records come again",
+                self.config.group_id,
+            )
 
     def _known(self, partitions: tuple[TopicPartition, ...]) -> tuple[TopicPartition, ...]:
         """Those of which the application has to be told that they go; what waits to be said of

@@ -16,7 +16,7 @@ from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicE
 from logd_client._core.consumer.finished_ahead import Committed
 from logd_client._core.consumer.finished_set import Scope
 from logd_client._core.consumer.group_member import Held
-from logd_client._core.consumer.group_reading import GroupReading
+from logd_client._core.consumer.group_reading import ChosenOffsets, GroupReading
 from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.coordinator import Coordinator, by_topic
@@ -252,7 +252,7 @@ class GroupOffsets:
             else:
                 stored[tp] = offsets[tp]
         if within is None:
-            self._reading.committed(stored)
+            self._reading.committed(stored, is_chosen=isinstance(offsets, ChosenOffsets))
         if refused:
             raise refused[0]
 

@@ -24,6 +24,7 @@ from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
+from logd_client._stopping.service import is_inside_run
 from logd_client._user_functions import check_result
 from logd_client.aio._consumer.run_loop import RunLoop, RunnableConsumer
 from logd_client.aio._consumer.waiting import _result, wait_for_news
@@ -308,7 +309,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         group = self._membership.to_leave()
         if group is None:
             return
-        partitions = await self._life.arun(group.stop_reading())
+        partitions = await self._life.arun(group.stop_reading(waits_for_calls=not is_inside_run()))
         # Of what it lost before it may not have heard yet.
         await self._tell()
         callback = self._membership.callbacks.of(News.REVOKED)
