@@ -15,6 +15,7 @@ from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._jobs.blocking import BlockingAdded, BlockingApp
+from logd_client._jobs.follow_ups import route_all
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
 from logd_client._jobs.queue import BaseQueue, BaseTask
@@ -167,12 +168,13 @@ class Queue(BaseQueue, QueueAdmin):
             staged = stage(self._app, jobs)
             return [_Staged(self._app, envelope) for envelope in staged]
         run = self._app._connection.run
+        engine, jobs = route_all(self._app._connection.life.use(), jobs)
         bulk = Bulk()
         envelopes: list[Envelope] = []
         for append, its_envelopes in self._appends(jobs, bulk):
-            run(append)
+            run(append, engine)
             envelopes += its_envelopes
-        run(lambda engine: engine.acknowledged(self._declaration, bulk))
+        run(lambda _: engine.acknowledged(self._declaration, bulk))
         return list(map(Added, repeat(self._app), bulk.receipts, envelopes))
 
     def take(

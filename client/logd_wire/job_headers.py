@@ -17,6 +17,8 @@ DUE: Final = "logd-due"
 TTL: Final = "logd-ttl"
 KEEP_DONE: Final = "logd-keep-done"
 KEEP_FAILED: Final = "logd-keep-failed"
+#: The queue of the job whose handler has sent this one.
+SENT_BY: Final = "logd-sent-by"
 
 # Options that only workers read. `FIELDS` has the fields that are set in pydantic arguments.
 ATTEMPTS: Final = "logd-attempts"

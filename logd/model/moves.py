@@ -22,6 +22,7 @@ _TIES: Final = job_headers.OF_FLOWS | job_headers.OF_SCHEDULES
 _SPENT: Final = frozenset(
     {job_headers.DELAY, job_headers.DUE, job_headers.PLACE, job_headers.KIND, MARK}
     | {job_headers.DEDUP, job_headers.DEDUP_TTL, job_headers.DEDUP_MODE, job_headers.DEDUP_LATEST}
+    | {job_headers.SENT_BY}
 )
 _HISTORY: Final = ("x-death", "x-first-death-", "x-last-death-")
 

@@ -99,6 +99,8 @@ class Options:
     are_dead_letters: bool = False
     #: Dead letters that the queue had room for, and may have already. Its length refuses none.
     is_repeated: bool = False
+    #: The queues whose handlers have sent all of these jobs. It is read only where it may matter.
+    sent_by: frozenset[bytes] = frozenset()
     #: By index, the records with headers of deduplication or removal, until these are read.
     with_terms: dict[int, RecordView] | None = None
     removals: Sequence[bytes] = ()

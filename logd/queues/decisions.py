@@ -20,6 +20,8 @@ from logd.queues.work import Reply
 
 #: A turn ends with the step that takes it beyond this size. No step is larger, so it fits a record.
 TURN_BYTES: Final = 480 * KIB
+#: For so many leases after `suspend_prefetch`, workers take only what they can start.
+_EXACT_LEASES: Final = 1_000
 CANCELLED: Final = "cancelled"
 _ENDS: Final = (steps.Settled, steps.Failed)
 
@@ -40,6 +42,11 @@ class Decisions:
         self._lazy_until_ms: int | None = None
         #: By job, the rules of removal in the frame whose answers are being taken.
         self._answered: dict[int, RemovalRule] = {}
+        self._prefetch_from_lease = 0
+
+    def suspend_prefetch(self) -> None:
+        """Jobs at the front must run soon, and not behind those that workers have fetched ahead."""
+        self._prefetch_from_lease = self.state.lease + _EXACT_LEASES
 
     def _do(self, step: Step, *, urgent: bool = True, wall_ms: int = 0) -> None:
         """`wall_ms` is the time of a step that has none of its own."""
@@ -106,6 +113,7 @@ class Decisions:
         config = self.config
         for reply in replies.values():
             reply.limited = bool(config.rate or config.rate_per_key) or config.concurrency >= 0
+            reply.limited |= self.state.lease < self._prefetch_from_lease
             reply.waiting = len(self.state.waiting)
             if reply.cancelled:
                 reply.cancelled = tuple(filter(self.state.cancelled.__contains__, reply.cancelled))

@@ -17,6 +17,8 @@ class Urgency(Enum):
     NEW_JOBS = auto()
     #: It adds state, and a worker or an accepted flow waits for it.
     AWAITED = auto()
+    #: Handlers have sent it, and their jobs cannot end before it is stored.
+    FOLLOW_UP = auto()
     #: It is never refused.
     ESSENTIAL = auto()
 
@@ -29,6 +31,8 @@ def urgency_of(batch: Options, state: Jobs) -> Urgency:
         # Children can stay with their root for as long as this queue's workers have other jobs.
         can_wait = state.waiting and any(isinstance(role, Member) for role in roles)
         return Urgency.AWAITED if can_wait else Urgency.ESSENTIAL
+    if batch.sent_by:
+        return Urgency.FOLLOW_UP
     if len(roles) < batch.size:
         return Urgency.NEW_JOBS
     if all(_replaces(role, state) for role in roles):

@@ -156,6 +156,7 @@ GRPC = {
     "Queue/Change retry": needs("WRITE topic t", queue="t", action="retry", offsets=[0]),
     "Queue/Change discard": needs("DELETE topic t", queue="t", action="discard", offsets=[0]),
     "Queue/Change discard_failed": needs("DELETE topic t", queue="t", action="discard_failed"),
+    "Queue/Change purge_key": needs("DELETE topic t", queue="t", action="purge_key", key=b"k"),
     "Queue/Change purge": needs("DELETE topic t", queue="t", action="purge", states=["waiting"]),
     "Queue/Change pause": needs("ALTER topic t", queue="t", action="pause"),
     "Queue/Change resume": needs("ALTER topic t", queue="t", action="resume"),

@@ -47,6 +47,8 @@ def _faults():
         for terms in ({}, {"delay_ms": -1}, {"delay_ms": 2**62}, {"priority": 2**21 + 1}):
             yield "Change", {"action": action, **terms}
     yield "Change", {"action": "purge", "states": ["leased"]}
+    for fields in ({"states": ["leased"]}, {"cursor": [1]}, {"cursor": [-1, 5]}):
+        yield "Change", {"action": "purge_key", **fields}
     yield "Change", {"action": "retry", "states": ["waiting"]}
     yield "Change", {"action": "discard", "offsets": range(5_001)}
     for offsets in ([-1], range(1_001)):

@@ -6,7 +6,7 @@ import traceback
 from datetime import timedelta
 from typing import Final, NamedTuple
 
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, OverloadedError
 
 from logd_client._core import conflicts
 from logd_client._core.jobs.job_format import DURATION_MS_MAX
@@ -17,6 +17,8 @@ from logd_client._core.ports import Rng
 Duration = float | timedelta
 
 _CONFLICT_DELAY_MS_MAX: Final = 500
+#: The causes of an exception can form a cycle.
+_CAUSES_MAX: Final = 8
 _ERROR_BYTES: Final = 1024
 _TRACEBACK_BYTES: Final = 7 * 1024
 
@@ -111,10 +113,14 @@ def exponential(delay: Duration, *, max: Duration | None = None, jitter: float =
     return Backoff(first_ms, max_ms, float(jitter))
 
 
+_FULL_QUEUE_BACKOFF: Final = fixed(30, jitter=0.5)
+
+
 class Policy(NamedTuple):
     """A task's rules for running a job again.
 
-    Without `attempts`, a job runs again only if its handler raises Retry, or after an SQL conflict.
+    Without `attempts`, a job runs again only if its handler raises Retry, after an SQL conflict,
+    or if a full queue has refused a job that it sends.
     """
 
     attempts: int | None = None
@@ -130,8 +136,11 @@ class Policy(NamedTuple):
             return _failed("time_limit", error)
         asked = error if isinstance(error, Retry) else None
         # A queue that allows one delivery holds jobs that must not start twice.
-        if asked is None and self.deliveries_max != 1 and conflicts.is_marked(error):
-            return Retried(int(_CONFLICT_DELAY_MS_MAX * rng.random()), False, _summary(error))
+        if asked is None and self.deliveries_max != 1:
+            if conflicts.is_marked(error):
+                return Retried(int(_CONFLICT_DELAY_MS_MAX * rng.random()), False, _summary(error))
+            if _is_back_pressure(error):
+                return Retried(_FULL_QUEUE_BACKOFF.delay_ms(0, rng), False, _summary(error))
         counts = asked is None or asked.counts
         is_last = asked is None if self.attempts is None else run.failures + 1 >= self.attempts
         if counts and (is_last or 0 < self.deliveries_max <= run.failures + run.losses + 1):
@@ -139,6 +148,15 @@ class Policy(NamedTuple):
         if asked is not None and asked.after_ms is not None:
             return Retried(asked.after_ms, counts, _summary(error))
         return Retried(self.backoff.delay_ms(run.failures, rng), counts, _summary(error))
+
+
+def _is_back_pressure(error: BaseException, depth: int = _CAUSES_MAX) -> bool:
+    """Whether a send has run out of time because its queue or node had no room."""
+    if isinstance(error, BaseExceptionGroup):
+        return all(_is_back_pressure(each, depth) for each in error.exceptions)
+    if isinstance(cause := error.__cause__, OverloadedError):
+        return cause.retriable
+    return cause is not None and depth > 0 and _is_back_pressure(cause, depth - 1)
 
 
 def _failed(reason: str, error: BaseException) -> Failed:

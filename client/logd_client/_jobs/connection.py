@@ -100,15 +100,20 @@ class AppConnection:
         other.result_types = self.result_types
         return other
 
-    def run(self, work: Work[T]) -> T:
+    def run(self, work: Work[T], engine: AppEngine | None = None) -> T:
         """Do `work` on the I/O thread, and wait for it."""
         life = self.life
-        return life.run(work(life.use()), "a call of the app")
+        return life.run(work(self._in_use(engine)), "a call of the app")
 
-    async def arun(self, work: Work[T]) -> T:
+    async def arun(self, work: Work[T], engine: AppEngine | None = None) -> T:
         """Do `work` on the I/O thread, and await it."""
         life = self.life
-        return await life.arun(work(life.use()))
+        return await life.arun(work(self._in_use(engine)))
+
+    def _in_use(self, chosen: AppEngine | None) -> AppEngine:
+        """The App's first engine, unless another is chosen. Raises if the App is closed."""
+        first = self.life.use()
+        return chosen or first
 
     def worker(self, queues: Sequence[str], handlers: int, *, exact: bool = False) -> Worker:
         """A worker that is not started."""

@@ -19,11 +19,12 @@ from logd_client._engine.jobs.job_receipt import JobReceipt
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._io_thread import check_may_wait, check_uninterrupted
 from logd_client._jobs.connection import AppConnection
+from logd_client._jobs.follow_ups import route
 
 
 def send(connection: AppConnection, queue: Declaration, job: NewJob) -> JobReceipt:
     """Block until the job is stored. Raises LogdError."""
-    engine, receipt = connection.life.use(), None
+    (engine, job), receipt = route(connection.life.use(), job), None
     loan = engine.producer.lender.borrow()
     if loan is not None and (receipt := engine.send_on(loan, queue, job)) is not None:
         loan.wait(receipt.batch, None)
@@ -48,7 +49,7 @@ def send(connection: AppConnection, queue: Declaration, job: NewJob) -> JobRecei
 async def asend(connection: AppConnection, queue: Declaration, job: NewJob) -> JobReceipt:
     """Wait on this loop until the job is stored. Raises LogdError."""
     life = connection.life
-    engine = life.use()
+    engine, job = route(life.use(), job)
     loan = engine.producer.lender.borrow()
     if loan is not None and (receipt := engine.send_on(loan, queue, job)) is not None:
         await loan.until_answered(receipt.batch)

@@ -26,6 +26,7 @@ from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import django_connections
 from logd_client._jobs.breakers import Breakers
 from logd_client._jobs.executor_calls import all_done
+from logd_client._jobs.follow_ups import HANDLED_QUEUE
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._jobs.handlers import Handler, Handlers
 from logd_client._jobs.hooks import Hook, HookCaller, Hooks, Tracer
@@ -210,6 +211,7 @@ class Slots:
         run, handler, data = call
         slot.run = run if handler.is_coroutine or coroutine else None
         token = CATCHER.set(catcher := RunCatcher(slot, run))
+        queue_token = HANDLED_QUEUE.set(run.session.queue)
         sends_token = SENDS.set(sends := Sends())
         if coroutine is not None:
             sends.notes = slot.sends.notes
@@ -231,6 +233,7 @@ class Slots:
             outcome = catcher.outcome(None, raised)
         slot.run = None
         CATCHER.reset(token)
+        HANDLED_QUEUE.reset(queue_token)
         SENDS.reset(sends_token)
         sends.close()
         if not (catcher.calls and await self._await_threads(slot, run)):
@@ -343,6 +346,7 @@ class Slots:
                     function = partial(django_connections.refreshed, function)
                 context = self._context.copy()
                 slot.sends = sends = Sends()
+                context.run(HANDLED_QUEUE.set, run.session.queue)
                 context.run(SENDS.set, sends)
                 try:
                     value = context.run(function, **data)
@@ -426,6 +430,7 @@ class Slots:
         if self.breakers is not None:
             judged = self.breakers.judge(job._run, answer)
             answer = answer if isinstance(error, TimeLimitError) and error.is_final else judged
+        token = HANDLED_QUEUE.set(job.queue)
         try:
             if error is None:
                 await self._notify(slot.thread, queue.on_done, job, value)
@@ -437,6 +442,9 @@ class Slots:
                 await self._notify(slot.thread, queue.on_failed, job, error)
         finally:
             self._worker.answer(job._run, answer)
+            # The collector may close an abandoned coroutine in another context.
+            with contextlib.suppress(ValueError):
+                HANDLED_QUEUE.reset(token)
 
     # ---- callbacks ---------------------------------------------------------------------------
 

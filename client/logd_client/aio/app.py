@@ -14,6 +14,7 @@ from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._jobs.app import BaseApp
+from logd_client._jobs.follow_ups import route_all
 from logd_client._jobs.handler_types import TakesJob
 from logd_client._jobs.options import JobOptions
 from logd_client._jobs.process_pool import ProcessOptions
@@ -173,12 +174,13 @@ class Queue(BaseQueue, QueueAdmin):
             staged = await astage(self._app, jobs)
             return [_Staged(self._app, envelope) for envelope in staged]
         run = self._app._connection.arun
+        engine, jobs = route_all(self._app._connection.life.use(), jobs)
         bulk = Bulk()
         envelopes: list[Envelope] = []
         for append, its_envelopes in self._appends(jobs, bulk):
-            await run(append)
+            await run(append, engine)
             envelopes += its_envelopes
-        await run(lambda engine: engine.acknowledged(self._declaration, bulk))
+        await run(lambda _: engine.acknowledged(self._declaration, bulk))
         return list(map(Added, repeat(self._app), bulk.receipts, envelopes))
 
     async def take(

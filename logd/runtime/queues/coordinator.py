@@ -42,6 +42,7 @@ from logd.runtime.queues.roles import (
     forwarded_roles,
     has_many_schedules,
     level_of,
+    senders_of,
 )
 from logd.runtime.queues.state_budget import UNLIMITED, StateBudget, expected_bytes
 from logd.runtime.queues.turns import TurnScheduler
@@ -239,18 +240,9 @@ class QueueCoordinator:
         acks: int,
         reply: OnOutcome,
     ) -> None:
-        config, is_forwarded = partition.config.queue, options.is_forwarded
-        assert config is not None
         driver = self._drivers.running.get((partition.topic, partition.id.partition))
         incoming = driver.incoming if driver else {}
-        if refuses(config) and not (is_forwarded or options.is_repeated):
-            if driver is None or driver.machine is None or not driver.leads:
-                raise not_open_yet(partition.name)
-            check_room(driver.machine.queue, config, options, incoming)
-        if options.deduplications and not is_forwarded and driver and driver.machine:
-            check_claims(driver.machine.queue.state.deduplication, options)
-        state = driver.machine.queue.state if driver and driver.machine else None
-        self.budget.check(partition, state, options)
+        self._check_limits(partition, driver, records, options)
         size_bytes = expected_bytes(options)
 
         def appended(outcome: ProduceOutcome | LogdError) -> None:
@@ -271,12 +263,41 @@ class QueueCoordinator:
         incoming[options] = None
         try:
             partition.submit(
-                records, leader_epoch, acks, once_arrived, header, own=is_forwarded, options=options
+                records,
+                leader_epoch,
+                acks,
+                once_arrived,
+                header,
+                own=options.is_forwarded,
+                options=options,
             )
         except LogdError:
             del incoming[options]
             raise
         self.budget.incoming_bytes += size_bytes
+
+    def _check_limits(
+        self, partition: Partition, driver: QueueDriver | None, records: Buffer, options: Options
+    ) -> None:
+        """Raise LogdError unless the queue and the node have room for the batch."""
+        config, is_forwarded = partition.config.queue, options.is_forwarded
+        assert config is not None
+        is_bounded = refuses(config) and not (is_forwarded or options.is_repeated)
+        if is_bounded or self.budget.is_low:
+            options.sent_by = senders_of(records)
+        # Only its own handlers can make room in a queue, so they must not wait for it.
+        if is_bounded and options.sent_by != {partition.topic.encode()}:
+            if driver is None or driver.machine is None or not driver.leads:
+                raise not_open_yet(partition.name)
+            check_room(driver.machine.queue, config, options, driver.incoming)
+        if options.deduplications and not is_forwarded and driver and driver.machine:
+            check_claims(driver.machine.queue.state.deduplication, options)
+        state = driver.machine.queue.state if driver and driver.machine else None
+        self.budget.check(partition, state, options)
+        if options.sent_by and self._image().level >= CONTROLS_VERSION:
+            self.budget.place_follow_ups(options)
+            if options.placements and driver and driver.machine:
+                driver.machine.queue.suspend_prefetch()
 
     def _check_roles(
         self, partition: Partition, records: Buffer, options: Options, admit: Admit | None

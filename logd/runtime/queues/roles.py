@@ -26,7 +26,7 @@ ROLE_HEADERS: Final = (
     job_headers.OF_FLOWS
     | job_headers.OF_SCHEDULES
     | TERM_HEADERS
-    | {job_headers.NOTE, job_headers.PLACE, job_headers.KIND}
+    | {job_headers.NOTE, job_headers.PLACE, job_headers.KIND, job_headers.SENT_BY}
 )
 _KINDS: Final = ("job", "schedule", "child", "report", "amendment")
 #: The search for the tick of a cron line that rarely fires takes a millisecond.
@@ -112,6 +112,18 @@ def admit_terms(options: Options, queue: str, admit: Admit | None) -> None:
         admit(dict.fromkeys(trimmed, Demand(removes=True)), CONTROLS_VERSION)
     elif not options.is_forwarded:
         raise InvalidRecordError("only producers may set the headers of deduplication and removal")
+
+
+def senders_of(batch: Buffer) -> frozenset[bytes]:
+    """As `Options.sent_by`: empty if any job is not from a handler. A root stands for its flow."""
+    queues = set()
+    for record in iter_records(batch):
+        headers = dict(record.headers)
+        if queue := headers.get(job_headers.SENT_BY):
+            queues.add(queue)
+        elif job_headers.TO not in headers:
+            return frozenset()
+    return frozenset(queues)
 
 
 def level_of(batch: Buffer) -> int:

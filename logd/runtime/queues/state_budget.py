@@ -14,10 +14,12 @@ from weakref import WeakKeyDictionary
 from logd_wire.errors import LogdError, OverloadedError
 
 from logd.model.units import rough_size
+from logd.model.work import Placement
 from logd.observe import Reason
 from logd.queues.arrivals import Options
 from logd.queues.footprint import state_bytes
 from logd.queues.state import State
+from logd.queues.steps import JobState
 from logd.queues.urgency import Urgency, urgency_of
 from logd.runtime.ports import Clock
 from logd.runtime.records.partition import Partition
@@ -31,6 +33,10 @@ _SENDERS_PERCENT: Final = 90
 _SMALL_PERCENT: Final = 1
 #: Of the senders' limit, as in the alert LogdQueueMemoryRunsOut.
 _LOW_PERCENT: Final = 70
+#: Of the reserve. Once follow-ups have taken so much, they run before the backlog.
+_GROWTH_PERCENT: Final = 25
+#: One in so many of their batches keeps its place, or jobs that send themselves could run for ever.
+_IN_ORDER_EVERY: Final = 256
 _INCOMING_JOB_BYTES: Final = 64
 #: More than a state grows by with one unit of `State.work`. Between two ticks, a partition is
 #: measured again only if it may have used up the room that was left.
@@ -48,6 +54,17 @@ def is_over_budget(error: LogdError) -> bool:
 def expected_bytes(batch: Options) -> int:
     """What a batch counts until its jobs are in a state."""
     return batch.size * _INCOMING_JOB_BYTES + sum(map(len, batch.ids))
+
+
+def _remedy_for(queue: str, state: State) -> str:
+    """Workers do not help a queue that mostly keeps ended jobs."""
+    for which in (JobState.DONE, JobState.FAILED):
+        if 2 * len(state.ended(which)) > len(state.alive):
+            return (
+                f"most of its jobs are {which}: run `logd queue purge {queue} --state {which}`, "
+                f"and lower queue.keep_{which} or raise {_SETTING}"
+            )
+    return _REMEDY
 
 
 class _Measured(NamedTuple):
@@ -68,6 +85,10 @@ class StateBudget:
         #: The bytes that each partition has taken since its state was last loaded.
         self._unseen: WeakKeyDictionary[Partition, int] = WeakKeyDictionary()
         self._next_warning_ms = 0
+        #: The lowest use since only follow-ups are accepted; None until the first of them. Their
+        #: reserve begins here, because a failover or a large batch may have passed any fixed mark.
+        self._low_water: int | None = None
+        self._placed_batches = 0
         self.used_bytes = self.refusals = 0
         #: `expected_bytes` of the batches that are accepted and not answered. The caller counts.
         self.incoming_bytes = 0
@@ -82,10 +103,24 @@ class StateBudget:
         """From this use on, senders are refused; None: never."""
         return None if self._bytes_max == UNLIMITED else self._share_bytes * _SENDERS_PERCENT // 100
 
+    @property
+    def _reserve_bytes(self) -> int:
+        return self._share_bytes * (100 - _SENDERS_PERCENT) // 100
+
+    @property
+    def is_low(self) -> bool:
+        limit = self.limit_bytes
+        return (
+            limit is not None
+            and (self.used_bytes + self.incoming_bytes) * 100 > limit * _LOW_PERCENT
+        )
+
     def add(self, partition: Partition, state: State) -> None:
         self._unseen.pop(partition, None)
         self._measured[state] = _Measured(0, -1)
-        self.measure(state)
+        size = self.measure(state)
+        if self._low_water is not None:
+            self._low_water += size
 
     def measure(self, state: State, work_ignored: int = 0) -> int:
         """Bring the size of an added state up to date, and return it."""
@@ -97,7 +132,10 @@ class StateBudget:
         return size
 
     def remove(self, state: State) -> None:
-        self.used_bytes -= self._measured.pop(state).size_bytes
+        size = self._measured.pop(state).size_bytes
+        self.used_bytes -= size
+        if self._low_water is not None:
+            self._low_water -= size
 
     def check(self, partition: Partition, state: State | None, batch: Options) -> None:
         """Raise a retriable LogdError if there is no room. `state` is None until it is loaded.
@@ -111,11 +149,29 @@ class StateBudget:
             return
         size = self.measure(state, max(limit - self.used_bytes, 0) // _BYTES_PER_WORK_MAX)
         used = self.used_bytes + self.incoming_bytes
-        if used < limit or (urgency := urgency_of(batch, state)) is Urgency.ESSENTIAL:
+        urgency = Urgency.NEW_JOBS if used < limit else urgency_of(batch, state)
+        if urgency is Urgency.ESSENTIAL:
+            return
+        if urgency is Urgency.FOLLOW_UP:
+            self._low_water = max(min(self._low_water or used, used), limit)
+            if used >= self._low_water + self._reserve_bytes:
+                raise self._refusal(partition, state, limit)
             return
         has_reserve = urgency is Urgency.AWAITED or self._is_small(size)
-        if not has_reserve or used >= self._share_bytes:
-            raise self._refusal(partition, limit)
+        if used >= (self._share_bytes if has_reserve else limit):
+            raise self._refusal(partition, state, limit)
+        self._low_water = None
+
+    def place_follow_ups(self, batch: Options) -> None:
+        """Put accepted follow-ups at the front of their queue if they keep adding to the use.
+
+        In order of arrival, jobs that send several each need a multiple of the backlog's memory.
+        """
+        growth = self.used_bytes - (self._low_water or self.used_bytes)
+        if growth * 100 > self._reserve_bytes * _GROWTH_PERCENT and not batch.placements:
+            self._placed_batches += 1
+            if self._placed_batches % _IN_ORDER_EVERY:
+                batch.placements = dict.fromkeys(reversed(range(batch.size)), Placement.FRONT.value)
 
     def _is_small(self, size: int) -> bool:
         return size * 100 <= self._share_bytes * _SMALL_PERCENT
@@ -127,11 +183,12 @@ class StateBudget:
             raise not_open_yet(partition.name)
         self._unseen[partition] = taken + expected_bytes(batch)
 
-    def _refusal(self, partition: Partition, limit: int) -> OverloadedError:
+    def _refusal(self, partition: Partition, state: State, limit: int) -> OverloadedError:
+        is_cause = not self._is_small(self._measured[state].size_bytes)
         error = OverloadedError(
             f"queue {partition.topic} takes no new jobs at present: the queues of its node have "
             f"used up their {rough_size(limit)} of memory",
-            hint=_REMEDY,
+            hint=_remedy_for(partition.topic, state) if is_cause else _REMEDY,
         )
         self.refusals += 1
         if (now_ms := self._clock.monotonic_ms()) >= self._next_warning_ms:

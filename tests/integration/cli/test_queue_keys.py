@@ -23,6 +23,19 @@ def test_keys_are_listed_as_text(node, queue, cli):
     assert cli("jobs Q --where key=007").split()[-1] == "007"
 
 
+def test_a_key_is_purged_and_discard_points_there(queue, cli):
+    queue.add_many(queue.job("t", key=key) for key in ("mega", "mega", "", "ann", None))
+    cli("discard Q --where key=mega", says="--key KEY")
+    assert cli("purge Q --key mega -F json")["discarded"] == 2
+    assert cli("purge Q --key= -F json")["discarded"] == 1
+    assert [job.record.key for job in queue.jobs("waiting")] == [b"ann", None]
+
+
+def test_a_purge_that_finds_nothing_points_to_the_ended_jobs(queue, cli):
+    queue.add("t").cancel()
+    cli("purge Q", says="keeps 1 failed job, which only --state failed discards")
+
+
 def test_the_examples_of_the_guide_run(node):
     page = (ROOT / "docs/jobs/customers.md").read_text()
     program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))

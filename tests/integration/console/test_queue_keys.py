@@ -1,5 +1,7 @@
 """The keys on the page of a queue."""
 
+import asyncio
+
 from tests.integration.console.test_queues import app, links
 from tests.support.console import HOSTILE, assert_inert, text_of
 
@@ -33,3 +35,25 @@ async def test_keys_stay_text(console, app):
     assert_inert(page)
     for link in links(page, "where=key"):
         assert len(links(await console.get(link), "/jobs/")) == 1
+
+
+async def test_a_key_is_purged_after_a_question(console, app):
+    queue = app.queue("q")
+    await queue.add_many(queue.job("t", key=key) for key in ("a&b", "a&b", "ann"))
+    path = "/queues/q/keys/purge"
+    assert "with the key 'a&b'?" in text_of(await console.post(path, key="a&b"))
+    assert "Discarded 2 jobs" in text_of(await console.post(path, key="a&b", confirm="yes"))
+    assert (await queue.counts()).waiting == 1
+
+
+async def test_the_page_names_the_limit_that_holds_jobs_back(console, app):
+    queue = app.queue("q", rate_per_key="1/h")
+    task = queue.task(name="t")(lambda: None).options(key="ann")
+    first, _ = await task.send_many([{}, {}])
+    assert "wait for a limit" not in text_of(await console.get("/queues/q"))
+    worker = asyncio.create_task(app.run(concurrency=4))
+    await first.result()
+    text = text_of(await console.get("/queues/q"))
+    app.stop()
+    await worker
+    assert "more workers would not help. This queue has queue.rate_per_key=1/h" in text

@@ -236,6 +236,8 @@ class PartitionQueue:
         "needs_new_identity",
         "next_sequence",
         "open",
+        "overload",
+        "overload_ms",
         "partition",
         "topic",
         "topic_id",
@@ -244,6 +246,9 @@ class PartitionQueue:
     )
 
     def __init__(self, topic: TopicQueues, partition: int) -> None:
+        #: The latest refusal for lack of room, and its time.
+        self.overload: LogdError | None = None
+        self.overload_ms = 0.0
         self.topic = topic
         self.partition = partition
         self.open: ProducerBatch | None = None

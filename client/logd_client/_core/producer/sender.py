@@ -304,6 +304,8 @@ class Sender:
         self, queue: PartitionQueue, batch: ProducerBatch, error: LogdError, now_ms: float
     ) -> None:
         queue.window = 1
+        if error.code is ErrorCode.OVERLOADED:
+            queue.overload, queue.overload_ms = error, now_ms
         if error.code in STALE_METADATA:
             self.wants_metadata[queue.topic.name] = None
         if not self._has_moved(batch):
@@ -366,8 +368,14 @@ class Sender:
                 self._expire_batch(batch)
 
     def _expire_batch(self, batch: ProducerBatch) -> None:
-        queue = batch.queue
-        self._fail(queue, batch, expired(batch, self._accumulator.config.delivery_timeout_ms))
+        queue, timeout_ms = batch.queue, self._accumulator.config.delivery_timeout_ms
+        has_cause = (
+            batch.last_error and batch.last_error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE
+        )
+        if not has_cause and queue.overload and queue.overload_ms >= batch.deadline_ms - timeout_ms:
+            # It has waited behind a batch that was refused.
+            batch.last_error = queue.overload
+        self._fail(queue, batch, expired(batch, timeout_ms))
         self._look[queue] = None
 
     def on_metadata(self, topics: Iterable[str]) -> None:

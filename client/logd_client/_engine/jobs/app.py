@@ -112,6 +112,21 @@ class AppEngine:
             transport, clock, rng, config, lock=lock, call_on_loop=call_on_loop, new_loan=new_loan
         )
         self.clock = clock
+        self._new_engine = partial(
+            AppEngine,
+            transport,
+            clock,
+            rng,
+            config,
+            lock=lock,
+            call_on_loop=call_on_loop,
+            new_loan=new_loan,
+        )
+        #: Once a worker runs, this engine sends the jobs of its handlers. A producer keeps its
+        #: order, so here they would wait behind other jobs that a full queue refuses.
+        self.for_handlers: AppEngine | None = None
+        #: In that engine: `_topic_ids` of the App's first one.
+        self._declared_elsewhere: dict[str, bytes] = {}
         self._declared: dict[str, asyncio.Task[bytes]] = {}
         #: By queue, the topic id of its last declaration that succeeded.
         self._topic_ids: dict[str, bytes] = {}
@@ -147,13 +162,21 @@ class AppEngine:
         return await shield(task)
 
     async def _declare(self, queue: Declaration) -> bytes:
-        topic = await declare(self.admin, queue)
-        topic_id = bytes.fromhex(topic.id)
-        if limits := undeclared_limits(queue, topic):
-            self._undeclared_limits[queue.name] = limits
+        topic_id = self._declared_elsewhere.get(queue.name)
+        if topic_id is None or not await self._exists(queue.name, topic_id):
+            topic = await declare(self.admin, queue)
+            topic_id = bytes.fromhex(topic.id)
+            if limits := undeclared_limits(queue, topic):
+                self._undeclared_limits[queue.name] = limits
         await self.producer.partitions_for(queue.name)
         self._topic_ids[queue.name] = topic_id
         return topic_id
+
+    async def _exists(self, queue: str, topic_id: bytes) -> bool:
+        cluster = self.producer.cluster
+        await cluster.refresh_until_heard([queue], timeout_ms=cluster.config.request_timeout_ms)
+        state = cluster.metadata.topic(queue)
+        return state is not None and state.topic_id == topic_id
 
     def is_in_force(self, queue: Declaration) -> bool:
         """Whether it is declared, and not known to be deleted since; from any thread."""
@@ -398,6 +421,10 @@ class AppEngine:
         self, batch: ProducerBatch, offset: int, job_id: str, timeout_s: float | None
     ) -> queue_pb2.JobDescription:
         """Wait for the end of the job at `offset` of the partition that `batch` went to."""
+        if (
+            other := self.for_handlers
+        ) and batch.queue.topic.accumulator is other.producer.accumulator:
+            return await other.ended(batch, offset, job_id, timeout_s)
         results = self.results_of(batch.topic, batch.topic_id, batch.partition)
         if timeout_s == 0:
             for job in await results.look([offset]):
@@ -420,6 +447,10 @@ class AppEngine:
             warn_of_limits(queue.name, self._undeclared_limits.pop(queue.name, {}))
         if self._closed:
             raise ClosedError("the app is closed")
+        if self.for_handlers is None:
+            self.for_handlers = other = self._new_engine()
+            other._declared_elsewhere = self._topic_ids
+            other.producer.accumulator.process = self.producer.accumulator.process
         task = self._workers[worker] = asyncio.create_task(worker.run(), name="logd-client work")
         task.add_done_callback(lambda _: self._workers.pop(worker))
         return task
@@ -438,6 +469,8 @@ class AppEngine:
         await asyncio.gather(*tasks, return_exceptions=True)
         for results in list(self._results.values()):
             await results.close()
+        if self.for_handlers is not None:
+            await self.for_handlers.close()
         await self.producer.close()
         await self.admin.close()
 
