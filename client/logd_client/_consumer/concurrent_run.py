@@ -5,16 +5,18 @@ from __future__ import annotations
 import logging
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
-from logd_client._consumer.run import Failure, Run
+from logd_client._consumer.run import SENDS_WAIT_SECONDS, Failure, Run, warn_of_unstored
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._core.consumer.storing_calls import StoringCalls
+from logd_client._core.sends import SENDS, Sends
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
 from logd_client.on_error import DeadLetter, OnError, Retry, Skip, Stop
@@ -44,7 +46,7 @@ class ConcurrentRun(Run):
 
     A partition stays in hand while it has a backlog, so it is not handed over, and its finished
     offset is that of the backlog's first record. Only the caller of `run` uses the methods. Other
-    threads ask `_may_enter`, add to `_outcomes` and call `wake`.
+    threads call `_enter`, add to `_outcomes` and call `wake`.
     """
 
     def __init__(
@@ -63,6 +65,9 @@ class ConcurrentRun(Run):
         self._reading = self._engine.reading
         self._state = self._fetcher.state
         self._scheduler = KeyScheduler()
+        self._storing = StoringCalls(self._scheduler, wake)
+        #: How long its end waits for sends.
+        self.sends_wait_s = SENDS_WAIT_SECONDS
         self._backlogs: dict[PartitionReader, Backlog] = {}
         self._outcomes: deque[tuple[RecordCall, BaseException | None]] = deque()
         self._review_s = 0.0
@@ -85,8 +90,7 @@ class ConcurrentRun(Run):
         """Apply the outcomes of calls, and start others. False: the run is over."""
         now_s = self._clock_s()
         changed: dict[Backlog, None] = {}
-        while self._outcomes:
-            call, error = self._outcomes.popleft()
+        for call, error in self._ended_calls():
             self._apply(call, error, now_s)
             if self.breaker is not None:
                 self.breaker.circuit.release(call)
@@ -116,7 +120,7 @@ class ConcurrentRun(Run):
         return max(0.001, min(until_s - self._clock_s(), _WAIT_SECONDS_MAX))
 
     def _goes_on(self, now_s: float) -> bool:
-        if any(each.running or not each.reader.paused for each in self._backlogs.values()):
+        if any(it.running or it.storing or not it.reader.paused for it in self._backlogs.values()):
             self._was_busy = True
             return True
         if self.is_ending:
@@ -146,7 +150,7 @@ class ConcurrentRun(Run):
             return
         backlog = self._backlogs.setdefault(reader, Backlog(reader, reader.starts_at_take))
         if backlog.starts != reader.starts_at_take:
-            self._scheduler.discard(backlog)
+            self._discard(backlog)
             backlog.starts = reader.starts_at_take
         self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
@@ -170,12 +174,15 @@ class ConcurrentRun(Run):
             except LogdError as error:
                 self._report(call, error)
             else:
-                self._pool.start(
-                    record, partial(self._may_enter, call), partial(self._report, call)
-                )
+                self._pool.start(record, partial(self._enter, call), partial(self._report, call))
 
-    def _may_enter(self, call: RecordCall) -> bool:
-        """On the call's thread or task: another handler may have sought or paused meanwhile."""
+    def _enter(self, call: RecordCall) -> bool:
+        """On the call's thread or task: collect its sends, and return whether it may still run.
+
+        Another handler may have sought or paused meanwhile.
+        """
+        call.sends = Sends()
+        SENDS.set(call.sends)
         return self._may_run(call.backlog) and call.is_wanted
 
     def _may_run(self, backlog: Backlog) -> bool:
@@ -194,6 +201,25 @@ class ConcurrentRun(Run):
     def _report(self, call: RecordCall, error: BaseException | None) -> None:
         self._outcomes.append((call, error))
         self._wake()
+
+    def _ended_calls(self) -> Iterator[tuple[RecordCall, BaseException | None]]:
+        """Those that have failed, or have returned and have the outcomes of their sends."""
+        while self._outcomes:
+            call, error = self._outcomes.popleft()
+            sends, call.sends = call.sends, None
+            if sends is not None:
+                sends.close()
+                if sends.notes and error is None and call.is_wanted:
+                    self._storing.add(call, sends)
+                    call.backlog.reader.unstored.concurrent_calls += 1
+                    continue
+            yield call, error
+        if self._storing.lines:
+            yield from self._storing.outcomes()
+
+    def has_pending_sends(self) -> bool:
+        returned = [call.sends for call, error in self._outcomes.copy() if error is None]
+        return self._storing.has_pending() or any(it and it.pending() for it in returned)
 
     def _apply(self, call: RecordCall, error: BaseException | None, now_s: float) -> None:
         if error is not None and not isinstance(error, Exception):
@@ -269,12 +295,12 @@ class ConcurrentRun(Run):
     def _review(self, backlog: Backlog, now_s: float) -> None:
         reader = backlog.reader
         if self._is_obsolete(backlog):
-            self._scheduler.discard(backlog)
+            self._discard(backlog)
         if reader.hold and reader.hold & Hold.REVOKING:
             backlog.wind_down(now_s + self._wind_down_s)
         if now_s >= backlog.deadline_s or self._state.closed:
             backlog.limit = 0
-        if backlog.is_done:
+        if backlog.is_done and not self._waits_for_sends(backlog, now_s):
             self._hand_back(backlog)
             return
         self._note_finished(backlog)
@@ -291,6 +317,15 @@ class ConcurrentRun(Run):
                     first.record.offset,
                     OVERDUE_SECONDS,
                 )
+        reader.unstored.concurrent_calls = backlog.storing
+
+    def _waits_for_sends(self, backlog: Backlog, now_s: float) -> bool:
+        if not backlog.storing:
+            return False
+        is_revoked = backlog.reader.hold & Hold.REVOKING
+        seconds = self._reading.sends_wait_s if is_revoked else self.sends_wait_s
+        backlog.give_up_s = min(backlog.give_up_s, now_s + seconds)
+        return now_s < backlog.give_up_s
 
     def _note_finished(self, backlog: Backlog) -> None:
         if backlog.newly_finished:
@@ -328,10 +363,21 @@ class ConcurrentRun(Run):
         sought = reader.sought
         self._note_finished(backlog)
         offset = None if first is None or self._is_obsolete(backlog) else first.record.offset
+        if backlog.storing and offset is not None:
+            warn_of_unstored(reader, offset)
         self._reading.settle(reader, offset, unless_sought_since=sought)
         self._resume_reading(backlog)
+        reader.unstored.concurrent_calls = 0
         del self._backlogs[reader]
+        self._discard(backlog)
+
+    def _discard(self, backlog: Backlog) -> None:
         self._scheduler.discard(backlog)
+        if self.breaker is not None:
+            trial = self.breaker.circuit.trial
+            # One that has waited for its sends gets no outcome.
+            if isinstance(trial, RecordCall) and not (trial.runs or trial.is_wanted):
+                self.breaker.circuit.release(trial)
 
     # ---- the end -------------------------------------------------------------------------------
 
@@ -350,8 +396,7 @@ class ConcurrentRun(Run):
 
     def end(self) -> None:
         try:
-            while self._outcomes:
-                call, error = self._outcomes.popleft()
+            for call, error in self._ended_calls():
                 if error is None:
                     self._scheduler.finish(call)
         finally:

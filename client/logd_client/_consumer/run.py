@@ -46,6 +46,8 @@ logger = logging.getLogger("logd.client.consumer")
 #: In a transaction the clock is read after so many records at most.
 _PART_RECORDS_MAX: Final = 16
 CONCURRENCY_MAX: Final = 10_000
+#: How long a run that stops, or a partition that goes, waits for the sends of its handlers.
+SENDS_WAIT_SECONDS: Final = 10.0
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -240,6 +242,9 @@ class Run:
         self.breaker: StreamBreaker | None = None
         self.to_end: RunToEnd | None = None
         engine.reading.come_back()
+        group = engine.config.group
+        rebalance_s = math.inf if group is None else group.rebalance_timeout_ms / 1000
+        engine.reading.sends_wait_s = min(SENDS_WAIT_SECONDS, rebalance_s / 4)
 
     def take(self, most: float = math.inf) -> Work | None:
         """What to handle next, if something is there. Raises what stops a partition for good."""
@@ -318,14 +323,17 @@ class Run:
 
     # ---- what became of it ---------------------------------------------------------------------
 
-    def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
-        """The handler returned."""
+    def _succeeded(self, work: Work, batch: BatchView[Any, Any]) -> None:
         self._failed.pop(work.reader.tp, None)
         self._count_successes(work, batch, has_returned=True)
         if size := work.reader.batch_records_max:
             work.reader.batch_records_max = size * 2 if size < self._max_records else None
             if size >= self._max_records:
                 self._searching.pop(work.reader, None)
+
+    def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
+        """The handler returned."""
+        self._succeeded(work, batch)
         partly = batch.resolved_offset is not None or batch.told_to_stop
         if partly and batch.resolved_offset != work.records[-1].offset + 1:
             self.put_back(work, batch)
@@ -439,6 +447,14 @@ class Run:
 
     def _settle(self, work: Work, next_offset: int | None) -> None:
         self._engine.reading.settle(work.reader, next_offset, unless_sought_since=work.sought)
+
+
+def warn_of_unstored(reader: PartitionReader, offset: int) -> None:
+    logger.warning(
+        "%s[%d] will be handled again from offset %d: what the handler has sent is not stored",
+        *reader.tp,
+        offset,
+    )
 
 
 def check_handlers(

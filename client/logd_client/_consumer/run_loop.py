@@ -17,15 +17,16 @@ from logd_wire.errors import ClosedError, LogdError
 from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.dead_letter_check import check_dead_letter_topic
+from logd_client._consumer.ordered_run import REVIEW_SECONDS, OrderedRun
 from logd_client._consumer.policies import Policies
-from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._consumer.run import SENDS_WAIT_SECONDS, BatchView, Run, Work
 from logd_client._consumer.stop_timer import RunAbandoned, StopTimer
 from logd_client._consumer.to_end import RunToEnd
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.sends import Sends, when_done
 from logd_client._health.consumer_probe import RunProbe
 from logd_client._health.probe import START_RETRY_SECONDS, probes
-from logd_client._runtime import deliver_rest
 from logd_client._stopping.registry import registry
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Stoppable
@@ -90,9 +91,9 @@ class RunLoop:
         self._bell = Doorbell()
         self._probe = RunProbe(self._life, self._bell.loop)
         self._is_terminated = False
-        self._timer = StopTimer(
-            policies.stop_timeout_s, self._bell.ring, lambda: self._results.loop
-        )
+        timeout_s = policies.stop_timeout_s
+        self._timer = StopTimer(timeout_s, self._bell.ring, lambda: self._results.loop)
+        self._sends_wait_s = SENDS_WAIT_SECONDS if timeout_s is None else timeout_s
 
     def run(
         self, handler: RecordHandler, unit: units.Unit | None, concurrency: int, *, by_record: bool
@@ -190,8 +191,6 @@ class RunLoop:
         try:
             self._results.close()
             if self._is_terminated:
-                # What handlers have sent must arrive before their records are committed.
-                deliver_rest()
                 self._consumer.close()
         except Exception:
             logger.exception("run() could not end cleanly")
@@ -210,14 +209,28 @@ class RunLoop:
         driver = None
         if unit is not None:
             driver = units.UnitDriver(
-                self._life, unit, self._batch_type, self._arguments, bounded=self._is_bounded
+                self._life,
+                unit,
+                self._batch_type,
+                self._arguments,
+                self._await_sends,
+                bounded=self._is_bounded,
             )
-        run = Run(*self._arguments) if driver is None else driver.run
+        run = OrderedRun(self._arguments, self._bell.ring) if driver is None else driver.run
         try:
             with self._timer:
                 fetcher = self._begin(run)
-                while self._run_once(run, fetcher, handler, driver):
-                    pass
+                try:
+                    while self._run_once(run, fetcher, handler, driver):
+                        pass
+                except Exception:
+                    self._finish_sends(run, handler)
+                    raise
+                self._finish_sends(run, handler)
+        except BaseException as error:
+            if isinstance(run, OrderedRun) and not isinstance(error, Exception | GeneratorExit):
+                self._await_last_sends(run.has_pending_sends)
+            raise
         finally:
             run.end()
 
@@ -232,9 +245,9 @@ class RunLoop:
                 driver.place()
             work = run.take()
             if work is not None:
-                if driver is None:
+                if isinstance(run, OrderedRun):
                     self._handle(run, work, handler)
-                else:
+                elif driver is not None:
                     driver.handle(work, handler)
                 return True
             if run.is_at_end():
@@ -243,12 +256,12 @@ class RunLoop:
                 break
         return False
 
-    def _handle(self, run: Run, work: Work, handler: RecordHandler) -> None:
+    def _handle(self, run: OrderedRun, work: Work, handler: RecordHandler) -> None:
         batch = self._batch_type(self._life, work.reader, work.records)
         try:
             if work.error is not None:
                 raise work.error
-            with CancellationGuard("the handler"):
+            with run.calling(work, batch), CancellationGuard("the handler"):
                 handler(batch)
         except Exception as error:
             if self._timer.has_expired:
@@ -302,6 +315,41 @@ class RunLoop:
 
         return handle
 
+    # ---- what handlers have sent ---------------------------------------------------------------
+
+    def _finish_sends(self, run: Run, handler: RecordHandler) -> None:
+        """Before the run ends, wait for the sends, and give their failures to `on_error`."""
+        clock_s = self._consumer._environment.monotonic_s
+        end_s = clock_s() + self._sends_wait_s
+        while isinstance(run, OrderedRun) and run.is_storing and clock_s() < end_s:
+            self._timer.check()
+            self._bell.clear()
+            if (work := run.take_failed_send()) is not None:
+                self._handle(run, work, handler)
+            elif run.is_storing:
+                self._bell.wait(REVIEW_SECONDS)
+
+    def _await_last_sends(self, has_pending: Callable[[], bool]) -> None:
+        """A cancellation or Ctrl-C is a usual way to stop, and should repeat no record either."""
+        clock_s = self._consumer._environment.monotonic_s
+        end_s = clock_s() + _CANCELLED_SECONDS
+        while has_pending() and not self._timer.has_expired and clock_s() < end_s:
+            self._bell.clear()
+            self._bell.wait(REVIEW_SECONDS)
+
+    def _await_sends(self, sends: Sends, work: Work) -> bool:
+        """Wait for their outcomes in a transaction. False: the run or the partition goes first."""
+        reading, state = self._life.use().reading, self._life.use().fetcher.state
+        when_done(sends.pending(), self._bell.ring)
+
+        def is_over() -> bool:
+            return not sends.pending() or self._timer.has_expired
+
+        while not (is_over() or state.woken or state.closed or reading.is_going(work.reader)):
+            self._wait_until(is_over, REVIEW_SECONDS)
+        self._wait_until(is_over, self._sends_wait_s if state.woken else reading.sends_wait_s)
+        return not sends.pending()
+
     # ---- several calls at a time ---------------------------------------------------------------
 
     def _run_concurrently(self, handler: RecordHandler, concurrency: int) -> None:
@@ -311,6 +359,7 @@ class RunLoop:
         run = concurrent_run.ConcurrentRun(
             self._life, self._arguments, concurrency, pool, self._bell.ring
         )
+        run.sends_wait_s = self._sends_wait_s
         try:
             fetcher = self._begin(run)
             run.begin_wait(self._consumer._read_state.iteration_seconds)
@@ -320,6 +369,7 @@ class RunLoop:
         except BaseException as error:
             if not isinstance(error, GeneratorExit):
                 self._cancel_calls(pool)
+                self._await_last_sends(run.has_pending_sends)
             raise
         finally:
             run.end()

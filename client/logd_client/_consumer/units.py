@@ -28,6 +28,8 @@ from logd_client._consumer.run import BatchView, Work
 from logd_client._consumer.span import Fault, Places, Reached, SpanRun
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client._core.consumer.unstored import BatchSends
+from logd_client._core.sends import Sends
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.coordinator import passes
 from logd_client._producing import Appender, BaseProducer
@@ -186,6 +188,7 @@ class UnitDriver:
     """The part of `run` that wraps its batches in the transactions of a `Unit`.
 
     `arguments` are those of a `Run`. `bounded`: a transaction holds no more records than a batch.
+    `await_sends` waits for sends outside the transaction, and returns False if it gives up.
     """
 
     def __init__(
@@ -194,6 +197,7 @@ class UnitDriver:
         unit: Unit,
         batch_type: type[BatchView[Any, Any]],
         arguments: tuple[ConsumerEngine, OnError, int, Callable[[], float]],
+        await_sends: Callable[[Sends, Work], Any],
         *,
         bounded: bool,
     ) -> None:
@@ -204,7 +208,7 @@ class UnitDriver:
             span_seconds=unit.seconds_max,
             shares_offsets=unit.producer_engine is not None,
         )
-        self._unit = unit
+        self._unit, self._await_sends = unit, await_sends
         self._batch_type = batch_type
         #: What an error that the unit calls `Fault.RECORD` is due to at this step.
         self._record_fault = Fault.FATAL
@@ -267,30 +271,37 @@ class UnitDriver:
             self.run.roll_back(in_doubt=in_doubt and self._unit.producer_engine is not None)
 
     def _fill(self, work: Work | None, handler: Callable[[Any], object]) -> bool:
-        """False: a partition does not stand where the unit has it."""
+        """False: a partition does not stand where the unit has it, or sends lack their outcome."""
         run = self.run
         while work is not None:
             held = run.held(work.reader)
             if held is None or (run.is_first(work) and not self._unit.claim(held)):
                 return False
-            if work.error is None:
-                self._call(work, handler)
-            else:
+            if work.error is not None:
                 self._pass_failed(work, work.error)
+            elif not self._call(work, handler):
+                return False
             work = run.take_more()
         return True
 
-    def _call(self, work: Work, handler: Callable[[Any], object]) -> None:
+    def _call(self, work: Work, handler: Callable[[Any], object]) -> bool:
         batch = self._batch_type(self._life, work.reader, work.records)
         self.run.handling(work, batch)
+        sends = Sends(batch)
         try:
-            with CancellationGuard("the handler"):
+            with sends, CancellationGuard("the handler"):
                 handler(batch)
+            if sends.notes and not self._await_sends(sends, work):
+                return False
+            if (error := sends.error()) is not None:
+                batch.resolved_offset = BatchSends(work.raw[: work.given], sends).first_unstored()
+                raise error
         except Exception:
             self._record_fault = Fault.RECORD
             self.run.blame(work, batch)
             raise
         self.run.done(work, batch)
+        return True
 
     def _pass_failed(self, work: Work, error: Exception) -> None:
         """Do what `on_error` says about a record of which the transaction holds nothing."""

@@ -8,6 +8,7 @@ thing that is committed by itself.
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
@@ -62,6 +63,8 @@ class GroupReading:
         self._gone_uncommitted: TopicPartition | None = None
         #: Whether handlers finish records out of order. Only `run` then knows what is finished.
         self.is_concurrent = False
+        #: How long a partition that goes waits for the sends of its handlers; `run` sets it.
+        self.sends_wait_s = 0.0
         self.reads_committed = fetcher.state.config.read_committed
 
     # ---- partitions come and go ----------------------------------------------------------------
@@ -269,9 +272,37 @@ class GroupReading:
             return {
                 reader.tp: offset
                 for reader in self._readers(list(readers) if partitions is None else partitions)
-                if (offset := self.pinned.get(reader, reader.finished)) is not None
+                if (offset := self._committable(reader)) is not None
                 and _needs_commit(reader, offset)
             }
+
+    def _committable(self, reader: PartitionReader) -> int | None:
+        offset = self.pinned.get(reader, reader.finished)
+        return None if offset is None else _stored_until(reader, offset)
+
+    def stored(self, offsets: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:
+        """These offsets, each lowered to its first record with a send that is not stored."""
+        # The kind of dict says what the commit stores beside them.
+        lowered = copy.copy(offsets) if isinstance(offsets, dict) else dict(offsets)
+        with self._lock:
+            for reader in self._readers(offsets):
+                lowered[reader.tp] = _stored_until(reader, offsets[reader.tp])
+        return lowered
+
+    def with_unstored(self, partitions: Iterable[TopicPartition] | None) -> list[PartitionReader]:
+        with self._lock:
+            readers = self._readers(self._state.readers if partitions is None else partitions)
+        return [each for each in readers if each.unstored]
+
+    def repeat_unstored(self, reader: PartitionReader) -> int | None:
+        """Go back to the first record with a send that is not stored. None: there is none."""
+        with self._lock:
+            position, unstored = reader.position, reader.unstored
+            if position is None or (offset := unstored.capped(position, None)) == position:
+                return None
+            unstored.repeats_until = max(unstored.repeats_until, position)
+        self.roll_back(reader, offset)
+        return offset
 
     def finish_all(self) -> dict[TopicPartition, int]:
         """The application is done with everything it was handed; the offsets to go on from."""
@@ -402,6 +433,10 @@ class GroupReading:
             over = lease is not None and lease.over()
             return self._state.readers.get(reader.tp) is reader and not over
 
+    def is_going(self, reader: PartitionReader) -> bool:
+        """Whether the partition goes, or has gone, to another member."""
+        return bool(reader.hold & Hold.REVOKING) or not self.is_held(reader)
+
     def is_current(self, reader: PartitionReader, sought: int) -> bool:
         """Whether it is, stays so for now, and nobody has paused it or sought since `sought`."""
         stays = not (reader.paused or reader.hold & Hold.REVOKING)
@@ -462,6 +497,10 @@ class GroupReading:
                 reader.move_to(next_offset)
                 state.attend(reader)
             state.finish([reader])
+
+
+def _stored_until(reader: PartitionReader, offset: int) -> int:
+    return reader.unstored.capped(offset, reader.handed_until or reader.position)
 
 
 def _needs_commit(reader: PartitionReader, offset: int) -> bool:

@@ -6,11 +6,13 @@ import math
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from itertools import count
 from typing import Any
 
 from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client._core.consumer.unstored import size_of
+from logd_client._core.sends import Sends
 from logd_client.values import Record, TopicPartition
 
 Key = tuple[TopicPartition, bytes]
@@ -33,6 +35,9 @@ class Backlog:
     newly_finished: list[int] = field(default_factory=list)
     #: This includes calls whose records were discarded meanwhile.
     running: int = 0
+    #: The calls that wait for their sends, and when a hand-back stops waiting for those.
+    storing: int = 0
+    give_up_s: float = math.inf
     highest_started: int = -1
     #: No call with this number or a higher one starts.
     limit: float = math.inf
@@ -78,6 +83,10 @@ class RecordCall:
     #: The failures that have used an attempt.
     counted_failures: int = 0
     is_dead_letter: bool = False
+    #: What the handler sends, while it runs.
+    sends: Sends | None = None
+    #: Whether it has let the next record of its key go ahead, while its sends are under way.
+    has_left_key: bool = False
     #: When to warn that it holds up its partition's commits; None: it has not started.
     overdue_s: float | None = None
 
@@ -91,7 +100,7 @@ class KeyScheduler:
     """A queue of calls that gives out the oldest one whose key is free.
 
     A key is taken from the start of a record's first call until the record is finished or
-    discarded, and no call for it runs.
+    discarded, and no call for it runs. A call that only waits for its sends may leave its key.
     """
 
     def __init__(self) -> None:
@@ -109,7 +118,7 @@ class KeyScheduler:
     def add(self, backlog: Backlog, records: Iterable[Record[Any, Any]]) -> None:
         for record in records:
             key = None if record.key is None else (backlog.reader.tp, record.key)
-            call = RecordCall(backlog, record, next(self._numbers), key, _size_of(record))
+            call = RecordCall(backlog, record, next(self._numbers), key, size_of(record))
             backlog.unfinished[call.number] = call
             backlog.size_bytes += call.size_bytes
             if key in self._by_key:
@@ -168,7 +177,11 @@ class KeyScheduler:
         if call.backlog.unfinished.pop(call.number, None):
             call.backlog.size_bytes -= call.size_bytes
             call.backlog.newly_finished.append(call.record.offset)
-        if call.key is not None:
+        self._leave_key(call)
+
+    def _leave_key(self, call: RecordCall) -> None:
+        if call.key is not None and not call.has_left_key:
+            call.has_left_key = True
             calls = self._by_key[call.key]
             calls.popleft()
             if calls:
@@ -176,15 +189,56 @@ class KeyScheduler:
             else:
                 del self._by_key[call.key]
 
+    def suspend(self, call: RecordCall, *, keeps_key: bool) -> None:
+        """The call has returned, and its record stays unfinished while its sends are under way."""
+        self.stopped(call)
+        call.backlog.storing += 1
+        if not keeps_key:
+            self._leave_key(call)
+
+    def resume(self, call: RecordCall, *, needs_key: bool) -> bool:
+        """Count a suspended call as running. False: not yet, because another runs with its key."""
+        if needs_key and call.has_left_key and call.key is not None:
+            calls = self._by_key.setdefault(call.key, deque())
+            if calls and calls[0].runs:
+                return False
+            if calls:
+                self._withdraw(calls[0])
+            calls.appendleft(call)
+            call.has_left_key = False
+        call.runs = True
+        self.running += 1
+        call.backlog.running += 1
+        call.backlog.storing -= 1
+        return True
+
+    def _withdraw(self, call: RecordCall) -> None:
+        """It is no longer the first of its key."""
+        if (call.number, call) in self._ready:
+            self._ready.remove((call.number, call))
+            heapify(self._ready)
+        elif call in call.backlog.parked:
+            call.backlog.parked.remove(call)
+        else:
+            self._retries = sorted(each for each in self._retries if each[2] is not call)
+
+    def repeat_behind(self, call: RecordCall, later: list[RecordCall]) -> None:
+        """These suspended calls of its key run again after it, so the last output is the newest."""
+        for each in reversed(later):
+            assert call.key is not None
+            self._by_key[call.key].insert(1, each)
+            each.has_left_key = False
+            each.backlog.storing -= 1
+
     def discard(self, backlog: Backlog) -> None:
         """Forget its records. A call that runs keeps its key until `finish`."""
         backlog.newly_finished.clear()
         if not backlog.unfinished:
             return
-        keys = dict.fromkeys(call.key for call in backlog.unfinished.values())
+        keys = dict.fromkeys(it.key for it in backlog.unfinished.values() if not it.has_left_key)
         backlog.unfinished.clear()
         backlog.parked.clear()
-        backlog.size_bytes = 0
+        backlog.size_bytes = backlog.storing = 0
         self._ready = sorted(each for each in self._ready if each[1].is_wanted)
         self._retries = sorted(each for each in self._retries if each[2].is_wanted)
         for key in filter(None, keys):
@@ -196,10 +250,3 @@ class KeyScheduler:
 
     def _make_ready(self, call: RecordCall) -> None:
         heappush(self._ready, (call.number, call))
-
-
-def _size_of(record: Record[Any, Any]) -> int:
-    size = len(record.key or b"") + len(record.value or b"")
-    for name, value in record.headers:
-        size += len(name) + len(value or b"")
-    return size

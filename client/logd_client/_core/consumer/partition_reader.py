@@ -19,6 +19,7 @@ from logd_wire.errors import CorruptBatchError, LogdError, RecordTooLargeError
 from logd_wire.isolation import pass_markers
 
 from logd_client._core.consumer.finished_ahead import FinishedAhead
+from logd_client._core.consumer.unstored import Unstored
 from logd_client.read_errors import ReadCorruptBatchError, ReadError, located
 from logd_client.values import Record, TopicPartition
 
@@ -43,7 +44,7 @@ class Hold(IntFlag):
     REVOKING = 2
     #: It waits for a retry of its handler, or for a circuit breaker.
     RESTING = 4
-    #: A concurrent `run` has as many of its records waiting as it may.
+    #: A `run` has as many of its records waiting as it may.
     FULL = 8
     #: A read up to fixed ends has reached its end.
     AT_END = 16
@@ -100,6 +101,7 @@ class PartitionReader(Place):
         "topic_id",
         "tp",
         "trouble",
+        "unstored",
     )
 
     def __init__(self, tp: TopicPartition, reset: Reset, assigned_id: bytes = b"") -> None:
@@ -135,6 +137,8 @@ class PartitionReader(Place):
         self.paused = False
         self.hold = Hold.NONE
         self.finished = None
+        #: No commit passes these, whatever is `finished`.
+        self.unstored = Unstored()
         #: What a concurrent `run`, here or in another member, has finished beyond that.
         self.ahead = FinishedAhead()
         #: Where what a handler was given ends that gets record by record; None: at the position.

@@ -70,6 +70,7 @@ class AutoCommit:
             await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS)
             return
         wanted = None if partitions is None else list(partitions)
+        await self._offsets.wait_for_sends(wanted)
         try:
             await self._offsets.commit(
                 lambda: self._finished(wanted), timeout_ms=_LAST_COMMIT_TIMEOUT_MS

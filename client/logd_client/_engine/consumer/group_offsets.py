@@ -19,6 +19,7 @@ from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.group_reading import ChosenOffsets, GroupReading
 from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
+from logd_client._engine.consumer.send_waits import wait_for_sends
 from logd_client._engine.coordinator import Coordinator, by_topic
 from logd_client._engine.ports import Clock
 from logd_client._errors import from_proto
@@ -152,12 +153,18 @@ class GroupOffsets:
         membership = self._identity().membership
         async with self._commit_lock:
             offsets = wanted() if callable(wanted) else wanted
+            if within is None and not callable(wanted):
+                await self.wait_for_sends(offsets)
+                offsets = self._reading.stored(offsets)
             if offsets and not callable(wanted) and membership != self._identity().membership:
                 # It waited, and what was lost meanwhile may have come back from another member.
                 raise self._reading.not_ours(next(iter(offsets)))
             self.committed_at_ms = self._clock.monotonic_ms()
             if offsets:
                 await self._commit(offsets, self._clock.monotonic_ms() + limit_ms, within)
+
+    async def wait_for_sends(self, partitions: Iterable[TopicPartition] | None) -> None:
+        await wait_for_sends(self._reading, self._clock, partitions)
 
     async def until_done(self, timeout_ms: float) -> None:
         """Wait for the commits that were asked for before, so long at most."""

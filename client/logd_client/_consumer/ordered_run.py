@@ -1,0 +1,266 @@
+"""The bookkeeping of a `run` with one call at a time, which goes on while sends are under way."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+from logd_wire.errors import LogdError
+
+from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._core.consumer.unstored import BatchSends, size_of
+from logd_client._core.sends import Mark, Sends, when_done
+from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client.on_error import OnError
+from logd_client.values import Record
+
+#: What may wait for its sends. The assigned partitions get equal shares.
+STORING_RECORDS_MAX: Final = 50_000
+STORING_BYTES_MAX: Final = 64 * 2**20
+#: A batch counts as at least so many records, for the objects that describe it.
+_BATCH_RECORDS_MIN: Final = 10
+#: Measuring every record would cost a tenth of forwarding it.
+_MEASURED_RECORDS: Final = 16
+#: An outcome that comes just before a wait begins does not end that wait.
+REVIEW_SECONDS: Final = 0.05
+
+
+class _Call(BatchSends):
+    """A call of the handler, until each of its sends is stored or has been through `on_error`."""
+
+    def __init__(
+        self, work: Work, batch: BatchView[Any, Any], failed_before: tuple[int, int] | None
+    ) -> None:
+        super().__init__(work.raw[: work.given], Sends(batch))
+        self.work, self.batch, self.failed_before = work, batch, failed_before
+        #: It follows a failure, so its partition waits for it: another would repeat later records.
+        self.is_alone = failed_before is not None or bool(work.reader.batch_records_max)
+        self.has_returned = False
+        #: Its part of what may wait.
+        self.load = 0.0
+        #: Those that `on_error` has yet to get, the next one last. None: outcomes are missing.
+        self.failures: list[tuple[Mark, LogdError]] | None = None
+        #: The breaker has been told of so many records.
+        self.counted = 0
+
+    def index_of(self, offset: int) -> int:
+        return bisect_left(self.records, offset, key=lambda each: each.offset)
+
+
+class _FailedSend(Work):
+    """The next failure of `call`, as work for `on_error`."""
+
+    call: _Call
+
+
+class OrderedRun(Run):
+    """A `Run` whose records are finished once their handler's sends are stored.
+
+    Until then a call is in its reader's `unstored`, which caps commits. `wake` is called on any
+    thread when a call's sends have their outcomes.
+    """
+
+    def __init__(
+        self,
+        arguments: tuple[ConsumerEngine, OnError, int, Callable[[], float]],
+        wake: Callable[[], None],
+    ) -> None:
+        super().__init__(*arguments)
+        self._wake = wake
+        self._reading, self._state = self._engine.reading, self._fetcher.state
+        self._current: _Call | None = None
+        #: The calls that have ended, oldest first, and the sum of their loads.
+        self._calls: dict[PartitionReader, deque[_Call]] = {}
+        self._loads: dict[PartitionReader, float] = {}
+        self._answered: deque[PartitionReader] = deque()
+        #: The breaker's trial, for which all partitions wait.
+        self._trial: _Call | None = None
+
+    @property
+    def is_storing(self) -> bool:
+        return any(map(self._is_assigned, self._calls))
+
+    def has_pending_sends(self) -> bool:
+        return any(each.unstored.pending() for each in self._calls if self._is_assigned(each))
+
+    def _is_assigned(self, reader: PartitionReader) -> bool:
+        return self._state.readers.get(reader.tp) is reader
+
+    def take(self, most: float = math.inf) -> Work | None:
+        if (failed := self.take_failed_send()) is not None:
+            return failed
+        if self._trial is not None:
+            self._reading.hold(self._fetcher.assignment(), Hold.FULL)
+        return super().take(most)
+
+    def wait_until_s(self) -> float | None:
+        if not self.is_storing:
+            return super().wait_until_s()
+        return min((self._clock_s() + REVIEW_SECONDS, *self._resting.values()))
+
+    def is_over(self) -> bool:
+        return self._state.wakeups != self._wakeups if self.is_storing else super().is_over()
+
+    def is_at_end(self) -> bool:
+        return not self.is_storing and super().is_at_end()
+
+    def end(self) -> None:
+        for reader in list(self._calls):
+            if (offset := self._go_back(reader)) is not None:
+                warn_of_unstored(reader, offset)
+        super().end()
+
+    # ---- a call --------------------------------------------------------------------------------
+
+    @contextmanager
+    def calling(self, work: Work, batch: BatchView[Any, Any]) -> Iterator[None]:
+        """Collect the sends of the handler, which is called inside."""
+        call = self._current = _Call(work, batch, self._failed.get(work.reader.tp))
+        work.reader.unstored.batches.append(call)
+        try:
+            with call.sends:
+                yield
+            call.has_returned = True
+        finally:
+            if call.sends.notes:
+                self._keep(call)
+            else:
+                work.reader.unstored.batches.pop()
+                self._current = None
+
+    def _keep(self, call: _Call) -> None:
+        reader, records = call.work.reader, call.records
+        measured = records[:: -(-len(records) // _MEASURED_RECORDS)]
+        call.load = max(
+            max(len(records), _BATCH_RECORDS_MIN) / STORING_RECORDS_MAX,
+            sum(map(size_of, measured)) / len(measured) * len(records) / STORING_BYTES_MAX,
+        )
+        self._calls.setdefault(reader, deque()).append(call)
+        self._loads[reader] = self._loads.get(reader, 0) + call.load
+        if self.breaker is not None and self.breaker.circuit.trial is call.work:
+            self._trial = call
+        self._throttle(reader)
+
+    def _succeeded(self, work: Work, batch: BatchView[Any, Any]) -> None:
+        if self._current is None:
+            super()._succeeded(work, batch)
+
+    def _settle(self, work: Work, next_offset: int | None) -> None:
+        if isinstance(work, _FailedSend):
+            self._settle_failed(work, is_dropped=next_offset != work.raw[0].offset)
+            return
+        super()._settle(work, next_offset)
+        call, self._current = self._current, None
+        if call is None:
+            return
+        mark = call.batch.resolved_offset
+        if not call.has_returned and (mark or 0) <= call.records[-1].offset:
+            # The records of these sends have failed already.
+            call.sends.discard(mark)
+        when_done(call.sends.pending(), partial(self._on_answered, work.reader))
+
+    def _on_answered(self, reader: PartitionReader) -> None:
+        self._answered.append(reader)
+        self._wake()
+        with self._state.lock:
+            self._state.notify()
+
+    def _throttle(self, reader: PartitionReader) -> None:
+        """Stop reading a partition that has to wait for its sends, and resume it."""
+        calls = self._calls.get(reader)
+        if not self._is_assigned(reader):
+            return
+        if calls and (calls[-1].is_alone or self._loads[reader] * len(self._state.readers) >= 1):
+            self._reading.hold([reader.tp], Hold.FULL)
+        elif reader.hold and reader.hold & Hold.FULL:
+            self._reading.release([reader.tp], Hold.FULL)
+            self.begin_wait(self._idle_s)
+
+    # ---- the outcomes of its sends -------------------------------------------------------------
+
+    def take_failed_send(self) -> Work | None:
+        """Finish the calls whose sends are stored, up to the next failure."""
+        while self._answered:
+            reader = self._answered[0]
+            if not self._is_assigned(reader):
+                self._forget(reader, len(self._calls.get(reader, ())))
+            while (calls := self._calls.get(reader)) and not calls[0].sends.pending():
+                call = calls[0]
+                if call.failures is None:
+                    failures = call.sends.failures().items()
+                    call.failures = sorted(failures, key=lambda each: -call.offset_of(each[0]))
+                if call.failures:
+                    return self._failed_send(call, *call.failures[-1])
+                self._stored(call)
+            self._answered.popleft()
+        return None
+
+    def _stored(self, call: _Call) -> None:
+        if call.dropped:
+            self._count_until(call, call.index_of(call.batch.resolved_offset or 0))
+        elif call.has_returned and call.is_alone:
+            super()._succeeded(call.work, call.batch)
+        elif call.has_returned:
+            self._count_successes(call.work, call.batch, has_returned=True)
+        self._forget(call.work.reader, 1)
+
+    def _count_until(self, call: _Call, index: int) -> None:
+        """Tell the breaker of the records between two that have failed."""
+        if self.breaker is not None and call.has_returned and call.batch._is_one_by_one:
+            self.breaker.succeeded(call.work, index - call.counted)
+            call.counted = index + 1
+
+    def _failed_send(self, call: _Call, mark: Mark, error: LogdError) -> Work:
+        reader, index = call.work.reader, call.index_of(call.offset_of(mark))
+        self._count_until(call, index)
+        if call.failed_before is not None:
+            self._failed[reader.tp] = call.failed_before
+        # The records of a producer's batch share one error, whose traceback grows with each raise.
+        work = _FailedSend(reader, [call.records[index]], [], error.with_traceback(None))
+        work.call = call
+        if not call.batch._is_one_by_one and index < len(call.records) - 1:
+            work.suspects_end = call.records[-1].offset + 1
+        return work
+
+    def _judge(
+        self, call: object, record: Record[Any, Any], failures: int, error: Exception
+    ) -> Failure:
+        original = call.call.work if isinstance(call, _FailedSend) else call
+        return super()._judge(original, record, failures, error)
+
+    def _settle_failed(self, work: _FailedSend, *, is_dropped: bool) -> None:
+        call, reader = work.call, work.reader
+        if is_dropped:
+            while call.failures and call.offset_of(call.failures[-1][0]) <= work.raw[0].offset:
+                call.dropped.add(call.failures.pop()[0])
+            return
+        self._go_back(reader)
+        if call.batch._is_one_by_one:
+            reader.batch_records_max = 1
+            self._searching.setdefault(reader, 0)
+
+    def _go_back(self, reader: PartitionReader) -> int | None:
+        """Read again from the first record with an unstored send, and return its offset."""
+        offset = self._reading.repeat_unstored(reader)
+        self._forget(reader, len(self._calls[reader]))
+        return offset
+
+    def _forget(self, reader: PartitionReader, count: int) -> None:
+        """Its oldest calls hold nothing back any more."""
+        for _ in range(count):
+            call = self._calls[reader].popleft()
+            self._loads[reader] -= call.load
+            if call is self._trial:
+                self._trial = None
+                for each in list(self._state.readers.values()):
+                    self._throttle(each)
+        del reader.unstored.batches[:count]
+        if count and not self._calls[reader]:
+            del self._calls[reader], self._loads[reader]
+        self._throttle(reader)

@@ -1,0 +1,86 @@
+"""The calls of a concurrent `run` that have returned, and wait for their sends."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from logd_wire.errors import LogdError
+
+from logd_client._core.consumer.key_scheduler import Key, KeyScheduler, RecordCall
+from logd_client._core.sends import Sends, when_done
+
+if TYPE_CHECKING:
+    from logd_client._core.producer.batch import ProducerBatch
+
+#: A key, or the number of a call without one.
+LineId = Key | int
+
+
+class StoringCalls:
+    """A line of such calls for each key. They end in its order, so a retry can repeat later ones.
+
+    `wake` is called on any thread when there may be `outcomes`.
+    """
+
+    def __init__(self, scheduler: KeyScheduler, wake: Callable[[], None]) -> None:
+        self._scheduler, self._wake = scheduler, wake
+        self.lines: dict[LineId, deque[tuple[RecordCall, Sends]]] = {}
+        #: The lines whose first call waits for each batch.
+        self._waiting: dict[ProducerBatch, list[LineId]] = {}
+        self._answered: deque[ProducerBatch] = deque()
+        self._due: list[LineId] = []
+
+    def add(self, call: RecordCall, sends: Sends) -> None:
+        line_id = call.key or call.number
+        line = self.lines.get(line_id)
+        # A record that has failed before may fail again, and repeat those that have followed it.
+        self._scheduler.suspend(call, keeps_key=call.failures > 0 and not line)
+        if line is None:
+            line = self.lines[line_id] = deque()
+        if not (line and line[0][0].is_wanted):
+            self._due.append(line_id)
+        line.append((call, sends))
+
+    def has_pending(self) -> bool:
+        return any(sends.pending() for line in self.lines.values() for _, sends in line)
+
+    def outcomes(self) -> Iterator[tuple[RecordCall, LogdError | None]]:
+        """Each call counts as running again. End or retry it before asking for the next."""
+        due, self._due = self._due, []
+        while self._answered:
+            due += self._waiting.pop(self._answered.popleft())
+        for line_id in due:
+            line = self.lines.get(line_id)
+            while line:
+                call, sends = line[0]
+                if not call.is_wanted:
+                    line.popleft()
+                    continue
+                if pending := sends.pending():
+                    self._watch(pending[-1], line_id)
+                    break
+                error = sends.error()
+                if not self._scheduler.resume(call, needs_key=error is not None):
+                    self._due.append(line_id)
+                    break
+                line.popleft()
+                yield call, error
+                if error is not None and call.is_wanted and not call.runs:
+                    self._scheduler.repeat_behind(call, [each for each, _ in line])
+                    line.clear()
+            else:
+                self.lines.pop(line_id, None)
+
+    def _watch(self, batch: ProducerBatch, line_id: LineId) -> None:
+        if batch in self._waiting:
+            self._waiting[batch].append(line_id)
+        else:
+            self._waiting[batch] = [line_id]
+            when_done([batch], partial(self._on_answered, batch))
+
+    def _on_answered(self, batch: ProducerBatch) -> None:
+        self._answered.append(batch)
+        self._wake()

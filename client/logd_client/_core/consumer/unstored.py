@@ -1,0 +1,69 @@
+"""The records of a partition that a handler has had, and whose sends are not known to be stored."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from logd_client._core.sends import Mark, Sends
+from logd_client.values import Record
+
+if TYPE_CHECKING:
+    from logd_client._core.producer.batch import ProducerBatch
+
+
+class BatchSends:
+    """The records of one call, as they came, and what the handler has sent for them."""
+
+    def __init__(self, records: Sequence[Record[Any, Any]], sends: Sends) -> None:
+        self.records, self.sends = records, sends
+        #: The marks of records that were skipped, or are dead letters, after a send had failed.
+        self.dropped: set[Mark] = set()
+
+    def offset_of(self, mark: Mark) -> int:
+        """Where the records begin that a send may belong to. After the last, that is all."""
+        first = self.records[0].offset
+        return mark if mark is not None and first < mark <= self.records[-1].offset else first
+
+    def first_unstored(self) -> int | None:
+        return min(map(self.offset_of, self.sends.unstored() - self.dropped), default=None)
+
+
+class Unstored:
+    """What holds back the commits of one reader. `run` changes it, and any thread reads it."""
+
+    __slots__ = ("batches", "concurrent_calls", "give_up_ms", "repeats_until")
+
+    def __init__(self) -> None:
+        #: Oldest first. The last one may be with the handler.
+        self.batches: list[BatchSends] = []
+        #: The calls of a concurrent `run` that wait for sends. That run holds `finished` back.
+        self.concurrent_calls = 0
+        #: How far the reader had come when it went back for a send.
+        self.repeats_until = -1
+        #: When commits stop waiting for sends, because the partition goes.
+        self.give_up_ms = math.inf
+
+    def __bool__(self) -> bool:
+        return bool(self.batches or self.concurrent_calls)
+
+    def pending(self) -> list[ProducerBatch]:
+        return [batch for each in self.batches.copy() for batch in each.sends.pending()]
+
+    def capped(self, offset: int, handed_until: int | None) -> int:
+        """The part of a commit up to `offset` that loses no send."""
+        if offset <= self.repeats_until and handed_until is not None:
+            # The commit may have been asked for before the reader went back.
+            offset = min(offset, handed_until)
+        for each in self.batches.copy():
+            if each.records[0].offset < offset and (first := each.first_unstored()) is not None:
+                offset = min(offset, first)
+        return offset
+
+
+def size_of(record: Record[Any, Any]) -> int:
+    size = len(record.key or b"") + len(record.value or b"")
+    for name, value in record.headers:
+        size += len(name) + len(value or b"")
+    return size
