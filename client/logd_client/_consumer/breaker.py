@@ -28,6 +28,8 @@ class StreamBreaker:
         self._window, self._name, self._clock_s = settings.window, name, clock_s
         self._failed_trials: Counter[tuple[str, int, int]] = Counter()
         self.open_until_s = 0.0
+        #: After a failed send, so many records must have theirs stored to restore trust.
+        self._doubts = 0
 
     def state(self) -> str:
         """`closed`, `open` or `half-open`, as of now."""
@@ -42,6 +44,16 @@ class StreamBreaker:
         """`call` starts. If the breaker is half-open, it is the trial, in place of any other."""
         self.circuit.release(self.circuit.trial)
         self.circuit.admits(call)
+
+    def trusts_sends(self) -> bool:
+        """Whether a call counts as a success when it returns, before its sends are stored.
+
+        Exceptions would otherwise overtake the successes between them, and look like an outage.
+        """
+        return not self._doubts and self.circuit.state == "closed"
+
+    def sends_ended(self, records: int, *, has_failed: bool) -> None:
+        self._doubts = self._window if has_failed else max(0, self._doubts - records)
 
     def succeeded(self, call: object, times: int = 1) -> None:
         before = self.circuit.state

@@ -210,12 +210,21 @@ class ConcurrentRun(Run):
             if sends is not None:
                 sends.close()
                 if sends.notes and error is None and call.is_wanted:
-                    self._storing.add(call, sends)
-                    call.backlog.reader.unstored.concurrent_calls += 1
+                    self._suspend(call, sends)
                     continue
             yield call, error
         if self._storing.lines:
-            yield from self._storing.outcomes()
+            for call, error in self._storing.outcomes():
+                if self.breaker is not None:
+                    self.breaker.sends_ended(1, has_failed=error is not None)
+                yield call, error
+
+    def _suspend(self, call: RecordCall, sends: Sends) -> None:
+        self._storing.add(call, sends)
+        call.backlog.reader.unstored.concurrent_calls += 1
+        if self.breaker is not None and self.breaker.trusts_sends():
+            call.was_trusted = True
+            self.breaker.succeeded(call)
 
     def has_pending_sends(self) -> bool:
         returned = [call.sends for call, error in self._outcomes.copy() if error is None]
@@ -245,7 +254,8 @@ class ConcurrentRun(Run):
     def _count_success(self, breaker: StreamBreaker, call: RecordCall) -> None:
         if call is breaker.circuit.trial:
             self._scheduler.release_postponed()
-        breaker.succeeded(call)
+        if not (call.was_trusted and breaker.trusts_sends()):
+            breaker.succeeded(call)
 
     def _apply_policy(self, call: RecordCall, error: Exception, now_s: float) -> None:
         call.failures += 1

@@ -48,6 +48,8 @@ class _Call(BatchSends):
         self.failures: list[tuple[Mark, LogdError]] | None = None
         #: The breaker has been told of so many records.
         self.counted = 0
+        #: The breaker has counted it before its sends were stored.
+        self.was_trusted = False
 
     def index_of(self, offset: int) -> int:
         return bisect_left(self.records, offset, key=lambda each: each.offset)
@@ -150,6 +152,12 @@ class OrderedRun(Run):
     def _succeeded(self, work: Work, batch: BatchView[Any, Any]) -> None:
         if self._current is None:
             super()._succeeded(work, batch)
+        elif self._trusts_sends() and not self._current.is_alone:
+            self._current.was_trusted = True
+            self._count_successes(work, batch, has_returned=True)
+
+    def _trusts_sends(self) -> bool:
+        return self.breaker is not None and self.breaker.trusts_sends()
 
     def _settle(self, work: Work, next_offset: int | None) -> None:
         if isinstance(work, _FailedSend):
@@ -206,19 +214,23 @@ class OrderedRun(Run):
             self._count_until(call, call.index_of(call.batch.resolved_offset or 0))
         elif call.has_returned and call.is_alone:
             super()._succeeded(call.work, call.batch)
-        elif call.has_returned:
+        elif call.has_returned and not (call.was_trusted and self._trusts_sends()):
             self._count_successes(call.work, call.batch, has_returned=True)
+        if self.breaker is not None and not call.dropped:
+            self.breaker.sends_ended(len(call.records), has_failed=False)
         self._forget(call.work.reader, 1)
 
     def _count_until(self, call: _Call, index: int) -> None:
         """Tell the breaker of the records between two that have failed."""
-        if self.breaker is not None and call.has_returned and call.batch._is_one_by_one:
+        if self.breaker is not None and call.batch._is_one_by_one:
             self.breaker.succeeded(call.work, index - call.counted)
             call.counted = index + 1
 
     def _failed_send(self, call: _Call, mark: Mark, error: LogdError) -> Work:
         reader, index = call.work.reader, call.index_of(call.offset_of(mark))
         self._count_until(call, index)
+        if self.breaker is not None:
+            self.breaker.sends_ended(1, has_failed=True)
         if call.failed_before is not None:
             self._failed[reader.tp] = call.failed_before
         # The records of a producer's batch share one error, whose traceback grows with each raise.

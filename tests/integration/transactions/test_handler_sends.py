@@ -137,6 +137,7 @@ async def test_a_rebalance_hands_over_only_what_is_not_stored(cluster, way, reco
     service = await Forwarder(cluster, way).prepare(consumer_timeout_ms=None)
     running = await service.start_without_output(max_records=10)
     service.consumer.subscribe(["dead"])
+    await service.consumer.assignment()
     if recovers:
         asyncio.get_running_loop().call_later(5, service.mend_output)
     async with member(cluster, consumer_timeout_ms=25_000) as other:

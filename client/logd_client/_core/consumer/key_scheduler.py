@@ -87,6 +87,8 @@ class RecordCall:
     sends: Sends | None = None
     #: Whether it has let the next record of its key go ahead, while its sends are under way.
     has_left_key: bool = False
+    #: Whether the breaker has counted its success before its sends were stored.
+    was_trusted: bool = False
     #: When to warn that it holds up its partition's commits; None: it has not started.
     overdue_s: float | None = None
 
