@@ -172,7 +172,7 @@ class ScheduleKeeper:
             old, new = change
             assert old is not None
             mark = old.fingerprint()
-            if new is None:
+            if new is None and not self._code.is_counterpart(old):
                 self._warn(old, "has left the code, and goes once no connected worker declares it")
             if new and old.key == new.key and old.pause == Pause.WAITING:
                 self._pending_ms[mark] = now_ms
@@ -281,6 +281,13 @@ class ScheduleKeeper:
             if due_ms := max((job.due_ms or 0 for jobs, _ in pages for job in jobs), default=0):
                 marks[job_headers.RESUME] = str(due_ms)
         try:
+            if (found := look.stored.get(new.key)) and found.pause == Pause.YIELDED:
+                # A record that is replaced passes on the ticks of its pause. Two regions need
+                # them; after a rollback, `old` has made them.
+                if old.pause or {old.fingerprint(), found.fingerprint()} <= look.wanted():
+                    marks.pop(job_headers.RESUME, None)
+                else:
+                    await engine.calls(new.queue).unschedule(new.name.encode())
             is_waiting = await self._begin(engine, new, marks, look)
         except LogdError:
             with contextlib.suppress(LogdError):

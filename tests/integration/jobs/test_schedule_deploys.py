@@ -407,3 +407,30 @@ async def test_a_region_does_not_wait_for_the_end_of_another_regions_job(cluster
             await asyncio.sleep(40)
             assert await ticking(cluster, "a", "b") == ["a/t", "b/t"]
             assert (await cluster.app().queue("a").counts()).leased == 1
+
+
+@in_memory
+async def test_a_second_worker_of_a_paused_region_loses_no_tick(cluster):
+    ticks = {"a": [], "b": []}
+    async with contextlib.AsyncExitStack() as workers:
+        for region in "abab":
+            app = release(cluster, ticks[region], {f"{region}/t": SECOND}, "shop")
+            await workers.enter_async_context(cluster.worker(app))
+            await asyncio.sleep(5)
+        await asyncio.sleep(35)
+    for each in ticks.values():
+        check_each_second_once(each, 49)
+
+
+@in_memory
+async def test_a_rollback_during_the_pause_repeats_no_tick(cluster):
+    ticks = []
+    old, new, again = (release(cluster, ticks, {f"{it}/t": SECOND}, "shop") for it in "aba")
+    async with cluster.worker(old), cluster.worker(new):
+        await asyncio.sleep(8)
+        old.stop()
+        await asyncio.sleep(1)
+        assert await stored(cluster, "a", "b") == ["a/t", "b/t"]
+        async with cluster.worker(again):
+            await asyncio.sleep(5)
+    check_each_second_once(ticks, 13)
