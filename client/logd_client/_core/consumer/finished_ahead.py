@@ -12,8 +12,9 @@ from logd_client.values import Record
 
 #: Base64 adds a third. The remaining room is for the records that are taken already.
 _CROWDED_BYTES: Final = METADATA_BYTES_MAX // 2
-#: So many unfinished records always fit.
+#: So many unfinished records fit without measuring, and so do all records of so many keys.
 _FEW_RECORDS: Final = 600
+_FEW_KEYS: Final = 150
 #: Measuring visits every unfinished record, so it waits for changes to this part of them.
 _MEASURE_AFTER: Final = 1 / 4
 
@@ -93,7 +94,7 @@ class FinishedAhead:
             return False
         if self._changes >= len(known.unfinished) * _MEASURE_AFTER:
             self._changes = 0
-            self._is_crowded = len(known.packed(offset, known.end)) > _CROWDED_BYTES
+            self._is_crowded = _is_large(known, offset)
         return self._is_crowded
 
     def needs_commit(self, offset: int) -> bool:
@@ -107,3 +108,11 @@ class FinishedAhead:
 
     def committed(self) -> None:
         self._stored, self._kept_at = max(self._stored, self._sent), None
+
+
+def _is_large(finished: FinishedSet, start: int) -> bool:
+    end = finished.end
+    keys = {key for offset, key in finished.unfinished.items() if offset < end}
+    if None not in keys and len(keys) <= _FEW_KEYS:
+        return False
+    return len(finished.packed(start, end)) > _CROWDED_BYTES
