@@ -1,4 +1,4 @@
-"""The ends of a process that run no `atexit` functions, and yet are no crash.
+"""The ends of a process that are neither a plain exit nor a crash.
 
 A forked child ends with `os._exit`: in multiprocessing, Celery, RQ and socketserver alike. A
 daemon process of multiprocessing, such as a worker of `with Pool()`, ends by SIGTERM.
@@ -24,6 +24,13 @@ from logd_client import _fork, _threads
 #: The main thread has so long to end the process itself, which it cannot from inside of C code.
 _KILL_AFTER_SECONDS: Final = 1.0
 _LAST_SIGNAL: Final = "_logd_last_signal"
+
+
+class FlushLimit:
+    """How long a producer's `close` waits by default. SIGTERM must end a process whose output is
+    down, so a shutdown sets it."""
+
+    seconds: float | None = None
 
 
 class _Exit:
@@ -73,7 +80,12 @@ def raise_last_signal() -> None:
         last()
 
 
-register_at_fork(after_in_child=lambda: vars(sys).pop(_LAST_SIGNAL, None))
+def _forget_ending() -> None:
+    vars(sys).pop(_LAST_SIGNAL, None)
+    FlushLimit.seconds = None
+
+
+register_at_fork(after_in_child=_forget_ending)
 
 
 def before_exit_of_child(last: Callable[[], None]) -> None:

@@ -16,6 +16,7 @@ from logd_client._core.producer.batch import TopicQueues
 from logd_client._core.sends import current_sends
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
+from logd_client._process_end import FlushLimit
 from logd_client._transaction import TransactionCalls
 from logd_client._user_functions import check_function, check_result
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
@@ -268,7 +269,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
             return
         check_may_wait()
         try:
-            self.flush(timeout)
+            self.flush(FlushLimit.seconds if timeout is None else timeout)
         except TimeoutError:
             if self._appender.has_pending():
                 raise

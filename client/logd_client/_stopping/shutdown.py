@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import contextlib
 import enum
 import math
 import os
@@ -16,7 +17,8 @@ from collections.abc import Callable
 from typing import Final
 
 from logd_client import _threads
-from logd_client._process_end import end_by_sigterm
+from logd_client._process_end import FlushLimit, end_by_sigterm
+from logd_client._runtime import END_SECONDS
 from logd_client._stopping.exit_watch import ExitWatch
 from logd_client._stopping.main_thread import main_thread
 from logd_client._stopping.unwinding import Unwinding
@@ -26,6 +28,7 @@ POLL_S: Final = 0.01
 #: How long the program's cleanup may take, and how long if it may be waiting for hung calls.
 _CLEANUP_S: Final = 60.0
 _SHORT_CLEANUP_S: Final = 5.0
+_SHORT_FLUSH_S: Final = 2.0
 #: How long the exit waits for threads without a run, which the signal would have ended at once.
 _OTHER_THREADS_S: Final = 2.0
 #: A main thread that takes no interruption within this time is in C code.
@@ -70,6 +73,13 @@ class Stoppable:
         self.leads = self.is_in_main_thread and role is not Role.PART
         self.shutdown: Shutdown | None = None
         self.give_up_s = self.ended_s = math.inf
+        self._greenlet = sys.modules["greenlet"].getcurrent() if _threads.are_green() else None
+
+    def is_caller_alive(self) -> bool:
+        """Whether its thread or greenlet goes on. The main one does not count."""
+        if self._greenlet is not None and self._greenlet.parent is not None:
+            return not self._greenlet.dead
+        return not self.is_in_main_thread and self.thread in sys._current_frames()
 
     def bound_exit(self, *, is_clean: bool) -> None:
         """After a run that returns: keep what its handlers have left from holding up the exit.
@@ -173,6 +183,7 @@ class Shutdown:
     def _end_program(self, seconds: float, *, is_stuck: bool) -> None:
         self._watch = ExitWatch(_TERMINATED, kills_children=self._has_aborted)
         self._watch.end_within(seconds)
+        FlushLimit.seconds = _SHORT_FLUSH_S if self._has_aborted else END_SECONDS
         if is_stuck or not any(run.is_in_main_thread for run in self.runs):
             main_thread.call(lambda: self._interrupt_main(is_stuck=is_stuck))
             # The threads wait, or a main thread that joins them would take their runs as complete.
@@ -198,8 +209,9 @@ class Shutdown:
     def _wait_for_threads(self) -> None:
         """Let the threads of the runs unwind, daemons too. An interrupted `join` does not."""
         while time.monotonic() < self._cleanup_end_s:
-            alive, stuck = set(sys._current_frames()), self._unfinished() if self.is_over else []
-            runs = (run for run in self.runs if not (run.is_in_main_thread or run in stuck))
-            if not any(run.thread in alive for run in runs):
+            stuck = self._unfinished() if self.is_over else []
+            if not any(run.is_caller_alive() for run in self.runs if run not in stuck):
                 return
-            time.sleep(POLL_S)
+            # gevent raises each greenlet's SystemExit in the main one.
+            with contextlib.suppress(SystemExit):
+                time.sleep(POLL_S)

@@ -19,6 +19,7 @@ from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
 from logd_client._core.sends import current_sends
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
+from logd_client._process_end import FlushLimit
 from logd_client._user_functions import awaited, check_function, check_result
 from logd_client.aio._time_slices import SharesLoop
 from logd_client.aio._transaction import TransactionCalls
@@ -299,7 +300,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         if life.closed:
             return
         try:
-            await self.flush(timeout)
+            await self.flush(FlushLimit.seconds if timeout is None else timeout)
         except TimeoutError:
             if self._appender.has_pending():
                 raise

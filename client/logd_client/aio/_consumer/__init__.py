@@ -1,8 +1,10 @@
 """The parts of the asyncio `Consumer` that wait. `logd_client._consumer` has the rest.
 
-calls    the calls that wait
-units    the units of work around the batches of `run`
-waiting  how a task waits for records
+calls       the calls that wait
+run_loop    the loops of `run`
+units       the units of work around the batches of `run`
+stop_timer  the `stop_timeout` of `run`
+waiting     how a task waits for records
 
-`make sync-admin` generates the synchronous `calls` and `units` from these.
+`make sync-admin` generates the synchronous `calls`, `run_loop` and `units` from these.
 """
