@@ -63,6 +63,13 @@ def start_native(target: Callable[[], object]) -> None:
     _NativeThread(target).start()
 
 
+def sleep_native(seconds: float) -> None:
+    """Block this thread of the system. gevent's `sleep` would give it a hub, and a daemon thread
+    that is inside of one can crash the interpreter's exit."""
+    with (held := lock()):
+        held.acquire(timeout=seconds)
+
+
 def ident() -> int:
     """The identifier of the calling thread of the system."""
     return int(_native("get_ident")())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
+from _queue import Empty, SimpleQueue
 from collections.abc import Callable
 
 from logd_client import _threads
@@ -31,12 +32,12 @@ class StopTimer:
         self.timeout_s, self._ring, self._handler_loop = timeout_s, ring, handler_loop
         self._has_started = self.has_expired = self._is_in_block = False
         self._is_in_main_thread = threading.current_thread() is threading.main_thread()
-        self._closed = _threads.event()
+        self._closed: SimpleQueue[None] = SimpleQueue()
 
     def start(self) -> None:
         if self.timeout_s is not None and not self._has_started:
             self._has_started = True
-            self._expire_after(min(self.timeout_s, threading.TIMEOUT_MAX))
+            self._expire_after(min(self.timeout_s, threading.TIMEOUT_MAX / 2))
 
     def expire(self) -> None:
         if not self.has_expired:
@@ -51,7 +52,7 @@ class StopTimer:
             raise RunAbandoned
 
     def close(self) -> None:
-        self._closed.set()
+        self._closed.put(None)
 
     def __enter__(self) -> None:
         self._is_in_block = True
@@ -61,7 +62,9 @@ class StopTimer:
 
     def _expire_after(self, seconds: float) -> None:
         def wait() -> None:
-            if not self._closed.wait(seconds):
+            try:
+                self._closed.get(timeout=seconds)
+            except Empty:
                 self.expire()
 
         _threads.start_native(wait)

@@ -38,7 +38,7 @@ class ExitWatch:
         self._deadline_s = self._threads_deadline_s = math.inf
         self._are_threads_joined = False
         self._changes: SimpleQueue[None] = SimpleQueue()
-        self._forced = _threads.event()
+        self._forced: SimpleQueue[None] = SimpleQueue()
         atexit.register(self._on_threads_joined, os.getpid())
         # An interpreter that is exiting starts no threads.
         _threads.thread(self._run, "logd-client-exit").start()
@@ -74,7 +74,7 @@ class ExitWatch:
         while (left_s := self._seconds_left()) > 0:
             with contextlib.suppress(Empty):
                 self._changes.get(timeout=min(left_s, 3600))
-        self._forced.set()
+        self._forced.put(None)
         if not self._are_threads_joined:
             logger.warning("exiting although code of a handler or a thread still runs")
             self._kill_children()
@@ -85,8 +85,8 @@ class ExitWatch:
             self._exit()
 
     def _bound_exit_functions(self) -> None:
-        self._forced.wait()
-        time.sleep(_EXIT_FUNCTIONS_S)
+        self._forced.get()
+        _threads.sleep_native(_EXIT_FUNCTIONS_S)
         self._exit()
 
     def _exit(self) -> NoReturn:

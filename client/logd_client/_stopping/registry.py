@@ -10,6 +10,7 @@ from typing import Any, Final
 from logd_wire.platform.forks import register_at_fork
 from logd_wire.platform.stop_signals import stop_signals
 
+from logd_client import _threads
 from logd_client._process_end import before_termination_of_worker, sigterm_ends_process
 from logd_client._runtime import deliver_rest
 from logd_client._stopping.main_thread import main_thread
@@ -60,7 +61,7 @@ class Registry:
     def overhear_sigterm(self) -> None:
         """For another thread: begin the shutdown if the main thread does not."""
         if self._handles(signal.SIGTERM):
-            time.sleep(_UNHANDLED_S)
+            _threads.sleep_native(_UNHANDLED_S)
             if self._running:
                 self._begin(signal.SIGTERM)
 

@@ -71,6 +71,11 @@ class Stoppable:
         self.thread, self.is_in_main_thread = _threads.ident(), main_thread.is_current()
         #: Whether the program goes on after a shutdown, because this run returns to it.
         self.leads = self.is_in_main_thread and role is not Role.PART
+        #: Whether its SystemExit reaches the program. A Thread swallows it, also a green one.
+        self.unwinds_program = self.is_in_main_thread and (
+            threading.current_thread() is threading.main_thread()
+            or isinstance(threading.current_thread(), threading._DummyThread)
+        )
         self.shutdown: Shutdown | None = None
         self.give_up_s = self.ended_s = math.inf
         self._greenlet = sys.modules["greenlet"].getcurrent() if _threads.are_green() else None
@@ -116,7 +121,7 @@ class Shutdown:
             self.include(run)
         if self.code:
             end_by_sigterm()
-        atexit.register(self._wait_for_threads)
+        atexit.register(self._wait_for_threads, time.sleep)
         _threads.start_native(self._supervise)
 
     def include(self, run: Stoppable) -> None:
@@ -164,7 +169,7 @@ class Shutdown:
         finally:
             self.is_over = True
         if self._watch is not None:
-            self._wait_for_threads()
+            self._wait_for_threads(_threads.sleep_native)
             self._watch.bound_threads(_OTHER_THREADS_S)
 
     def _wait_for_runs(self) -> list[Stoppable]:
@@ -178,18 +183,18 @@ class Shutdown:
                     run.abort()
             if all(now_s >= run.give_up_s + run.abort_s for run in runs):
                 return runs
-            time.sleep(POLL_S)
+            _threads.sleep_native(POLL_S)
 
     def _end_program(self, seconds: float, *, is_stuck: bool) -> None:
         self._watch = ExitWatch(_TERMINATED, kills_children=self._has_aborted)
         self._watch.end_within(seconds)
         FlushLimit.seconds = _SHORT_FLUSH_S if self._has_aborted else END_SECONDS
-        if is_stuck or not any(run.is_in_main_thread for run in self.runs):
+        if is_stuck or not any(run.unwinds_program for run in self.runs):
             main_thread.call(lambda: self._interrupt_main(is_stuck=is_stuck))
             # The threads wait, or a main thread that joins them would take their runs as complete.
             end_s = time.monotonic() + _INTERRUPT_S
             while not self._is_main_interrupted and time.monotonic() < end_s:
-                time.sleep(POLL_S)
+                _threads.sleep_native(POLL_S)
             if not self._is_main_interrupted:
                 self._watch.end_within(0 if is_stuck else _SHORT_CLEANUP_S)
 
@@ -206,7 +211,7 @@ class Shutdown:
         if self.code and main_thread.is_current():
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
-    def _wait_for_threads(self) -> None:
+    def _wait_for_threads(self, sleep: Callable[[float], None]) -> None:
         """Let the threads of the runs unwind, daemons too. An interrupted `join` does not."""
         while time.monotonic() < self._cleanup_end_s:
             stuck = self._unfinished() if self.is_over else []
@@ -214,4 +219,4 @@ class Shutdown:
                 return
             # gevent raises each greenlet's SystemExit in the main one.
             with contextlib.suppress(SystemExit):
-                time.sleep(POLL_S)
+                sleep(POLL_S)

@@ -167,7 +167,7 @@ def test_the_program_unwinds_and_ends_by_the_signal(programs, kind):
     assert programs.committed() == 3
 
 
-@pytest.mark.parametrize("program", ["consume(stop_timeout=40)", "start(consume).join()"])
+@pytest.mark.parametrize("program", ["consume(stop_timeout=40)", "start(consume), time.sleep(600)"])
 def test_under_gevent(programs, program):
     patch = "from gevent import monkey; monkey.patch_all()"
     assert programs.run(program, patch) == (TERMINATED, {"consumer"})
@@ -177,7 +177,7 @@ def test_under_gevent(programs, program):
 def test_every_greenlet_unwinds(programs):
     program = """
     def idle():
-        with cleanup("later"), cleanup("idle"), Consumer(name) as consumer:
+        with cleanup("later"), cleanup("idle"), Consumer(name, auto_offset_reset="latest") as consumer:
             consumer.run(print)
     gevent.joinall([gevent.spawn(idle), gevent.spawn(consume)])
     """

@@ -79,7 +79,7 @@ def test_cancelling_the_run_skips_nothing(topic, options, concurrency):
 def test_a_listener_fails_the_run(topic, options):
     async def main():
         async with aio.Consumer(**options) as consumer:
-            await consumer.subscribe([topic], on_assign=await_cancelled)
+            consumer.subscribe([topic], on_assign=await_cancelled)
             await consumer.run(print)
 
     with pytest.raises(RuntimeError, match="listener has raised CancelledError"):
