@@ -126,6 +126,7 @@ nav:
       - reference/scripting.md
       - reference/queues.md
       - reference/workers.md
+      - reference/shutdown.md
       - reference/schedules.md
       - reference/job-events.md
       - reference/job-integrations.md
