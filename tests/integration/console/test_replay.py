@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+from logd_client import Acl, AuthError
 from logd_client.aio import Consumer, Producer
 
 from logd.console.topics import redrive
@@ -9,6 +11,7 @@ from tests.integration.console.test_exact_answers import agree
 from tests.integration.console.test_overview import kinds, showing
 from tests.integration.console.test_topic_pages import START_MS, all_pages, downloaded
 from tests.support.console import HOSTILE, assert_inert, console_at, text_of
+from tests.support.logins import set_mode, set_user
 
 
 async def fail(console, *values, origin="t"):
@@ -80,6 +83,25 @@ async def test_letters_that_were_not_stored_are_not_committed(console):
     await fail(console, b"1", origin="gone")
     assert (await console.post("/topics/dead/redrive", confirm="yes")).status_code == 404
     assert await console.admin.group_offsets("redrive") == {("dead", 0): 0}
+
+
+async def test_causes_searches_and_sending_back_need_their_rights(console):
+    await fail(console, b"1")
+    await console.admin.create_topic("closed", partitions=1)
+    async with Producer(console.address) as producer:
+        await producer.send("closed", b"", headers={"logd-dlq-topic": "secret"})
+    await set_user(console.node)
+    rights = ["DESCRIBE TOPIC *", "READ TOPIC dead", "READ GROUP redrive"]
+    await console.admin.create_acls([Acl("User:ann", *each.split()) for each in rights])
+    await set_mode(console.node, "enforced")
+    await console.login("ann", "right")
+    assert "secret" not in (await showing(console, "/", lambda text: "dead has 1" in text)).text
+    refused = await console.post("/topics/dead/redrive")
+    assert refused.status_code == 403 and "may not WRITE" in text_of(refused)
+    login = {"sasl_plain_username": "ann", "sasl_plain_password": "right"}
+    async with Consumer(bootstrap_servers=console.address, **login) as consumer:
+        with pytest.raises(AuthError, match="READ"):
+            await anext(consumer.offsets_between({("closed", 0): range(1)}, 0, 1))
 
 
 async def test_commands_leave_out_the_default_protocol(console):
