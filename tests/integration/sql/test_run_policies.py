@@ -113,6 +113,17 @@ def test_retries_and_failed_trials_leave_nothing_in_the_database(run, db, caplog
     assert (effects(db), caplog.text.count("breaker opens")) == (["a", "b", "c"], 4)
 
 
+def test_the_end_is_reached_from_the_databases_offset_and_not_the_groups(run, db, topic, producer):
+    def handle(tx, record):
+        effect(tx, record.value.decode())
+
+    run(handle, database=db)
+    producer.send_and_wait(topic, "d")
+    run(print)
+    run(handle, database=db)
+    assert effects(db) == ["a", "b", "c", "d"]
+
+
 @pytest.mark.parametrize("is_raised", [False, True])
 def test_a_dead_letter_topic_with_a_lower_limit_is_named(admin, address, topic, caplog, is_raised):
     large = {"max.message.bytes": 4_000_000}

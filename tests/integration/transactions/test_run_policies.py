@@ -5,7 +5,7 @@ import itertools
 from collections import defaultdict
 
 import pytest
-from logd_client import Breaker, ConfigError, Fail, Retry, TimeLimitError, on_error
+from logd_client import Breaker, ConfigError, Fail, Retry, TimeLimitError, TimeoutError, on_error
 
 from tests.integration.jobs.scenes import now
 from tests.integration.transactions.client_scenes import (
@@ -228,6 +228,20 @@ async def test_the_end_waits_for_a_paused_partition_whatever_the_timeouts(cluste
     service = Service(cluster, way, api, consumer_timeout_ms=100, request_timeout_ms=1_000)
     await service.run(max_records=10)
     assert sorted(await values(cluster)) == list(range(50))
+
+
+@pytest.mark.parametrize("concurrency", [1, 4])
+@in_memory
+async def test_an_outage_of_the_cluster_is_not_the_end(cluster, concurrency):
+    await fill(cluster, 1)
+    consumer = member(cluster, group_id=None, request_timeout_ms=2_000)
+
+    async def handle(_record):
+        await cluster.crash(1)
+        await consumer.seek(IN, 0)
+
+    with pytest.raises(TimeoutError, match=r"until_end=True\) has waited"):
+        await consumer.run(handle, concurrency=concurrency, until_end=True)
 
 
 # ---- checks at the start -------------------------------------------------------------------------
