@@ -310,7 +310,7 @@ class QueueCalls:
             answer, _ = await self._at_leader(
                 methods.QUEUE_CHANGE, request, attempt_ms=self.timeout_ms
             )
-            count += answer.count
+            count += int(answer.count)
             if not answer.cursor:
                 return count
             request.cursor[:] = answer.cursor
