@@ -177,7 +177,8 @@ def test_under_gevent(programs, program):
 def test_every_greenlet_unwinds(programs):
     program = """
     def idle():
-        with cleanup("later"), cleanup("idle"), Consumer(name, auto_offset_reset="latest") as consumer:
+        consumer = Consumer(name, auto_offset_reset="latest")
+        with cleanup("later"), cleanup("idle"), consumer:
             consumer.run(print)
     gevent.joinall([gevent.spawn(idle), gevent.spawn(consume)])
     """
