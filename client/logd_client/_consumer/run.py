@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 import math
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from logd_wire.deferred import dataclass
-from logd_wire.errors import ConfigError
+from logd_wire.errors import ConfigError, LogdError
 
 from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
@@ -19,6 +19,7 @@ from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.dead_letters import send_dead_letter
 from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._health.probe import probes
 from logd_client._runtime import Lifecycle
 from logd_client._user_functions import check_function
 from logd_client.on_error import (
@@ -48,6 +49,7 @@ _PART_RECORDS_MAX: Final = 16
 CONCURRENCY_MAX: Final = 10_000
 #: How long a run that stops, or a partition that goes, waits for the sends of its handlers.
 SENDS_WAIT_SECONDS: Final = 10.0
+_DEAD_LETTER_RETRY_MS: Final = 500.0
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -428,9 +430,23 @@ class Run:
         group_id = None if group is None else group.group_id
         letter = failure.action.topic, failure.record, error, failure.failures, group_id
         if producer is None:
-            await self._engine.dead_letters.send(*letter)
+            await self._outlast_outage(lambda: self._engine.dead_letters.send(*letter))
         else:
             await send_dead_letter(producer, *letter)
+
+    async def _outlast_outage(self, send: Callable[[], Awaitable[None]]) -> None:
+        """Under health checks, repeat `send` until the cluster is back or the run is stopped."""
+        state, level = self._fetcher.state, logging.WARNING
+        while True:
+            try:
+                return await send()
+            except LogdError as error:
+                is_stopped = state.woken or state.wakeups != self._wakeups
+                if is_stopped or not probes.is_watched_outage(error):
+                    raise
+                logger.log(level, "a dead letter waits for the cluster: %s", error)
+                level = logging.DEBUG
+            await self._engine.clock.sleep_ms(_DEAD_LETTER_RETRY_MS)
 
     def sent_away(self, work: Work, failure: Failure) -> None:
         """The record is in the topic of dead letters."""

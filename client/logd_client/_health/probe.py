@@ -63,8 +63,7 @@ class Probe(ABC):
 
     def retries_start(self, error: LogdError) -> bool:
         """Whether to wait out this failure of the start, because a health check reports it."""
-        is_outage = passes(error) or isinstance(error, BootstrapError | OutcomeUnknownError)
-        if not (probes.monitors and is_outage) or isinstance(error, UnknownTopicError):
+        if not probes.is_watched_outage(error):
             return False
         if not self._has_warned:
             self._has_warned = True
@@ -83,6 +82,11 @@ class Probes:
 
     def forked(self) -> None:
         self.running, self.deaths, self.monitors = {}, {}, 0
+
+    def is_watched_outage(self, error: LogdError) -> bool:
+        """Whether `error` is an outage that readiness reports, so that no run need end for it."""
+        is_outage = passes(error) or isinstance(error, BootstrapError | OutcomeUnknownError)
+        return self.monitors > 0 and is_outage and not isinstance(error, UnknownTopicError)
 
     @contextlib.contextmanager
     def watching(self, probe: Probe) -> Iterator[None]:
