@@ -135,6 +135,14 @@ class Decisions:
         holder = self.state.holders.get(session.id)
         return holder.jobs if holder else {}
 
+    def _fail_cancelled(
+        self, offsets: Iterable[int], session: Session, wall_ms: int, *, lost: bool = False
+    ) -> None:
+        """These leases end without a result, and a cancelled job does not wait again."""
+        if marked := self.state.cancelled:
+            found = [offset for offset in offsets if offset in marked]
+            self._fail(cancellations(found), wall_ms, session.id, lost=lost)
+
     def _fail(
         self,
         jobs: Sequence[JobFailure],

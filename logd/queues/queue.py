@@ -34,7 +34,6 @@ from logd.model.work import (
 from logd.queues import open_flows, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.changes import Changes
-from logd.queues.decisions import cancellations
 from logd.queues.deduplication import IDS_PER_STEP
 from logd.queues.kept import kept_jobs, reported
 from logd.queues.key_rate import KeyRateLimiter
@@ -189,14 +188,6 @@ class Queue(Changes):
                 self._limiter.refund(held[offset], charges[offset].until_ms)
             self._do(steps.Returned(wall_ms, (), session.id, lost=False, unstarted=some))
             self._key_limiter.drop_spent_leases()
-
-    def _fail_cancelled(
-        self, offsets: Iterable[int], session: Session, wall_ms: int, *, lost: bool = False
-    ) -> None:
-        """These leases end without a result, and a cancelled job does not wait again."""
-        if marked := self.state.cancelled:
-            found = [offset for offset in offsets if offset in marked]
-            self._fail(cancellations(found), wall_ms, session.id, lost=lost)
 
     def on_frame(self, session: Session, frame: WorkRequest, now_ms: int, wall_ms: int) -> None:
         """Take a frame, unless its stream is replaced or its session has ended."""

@@ -119,7 +119,6 @@ def test_protection_binds_a_super_user_on_two_of_three_nodes(caplog):
             lambda: admin.delete_records("q", {0: 0}),
             lambda: admin.delete_topic("q"),
             admin.queue("q").purge,
-            lambda: admin.queue("q").purge(key="k"),
             lambda: raw.queues.change(ME, "q", 0, "discard", offsets=[0]),
         ):
             with pytest.raises(InvalidConfigError, match=r"alter q -c deletion\.protection=false"):

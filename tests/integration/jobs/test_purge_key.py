@@ -86,3 +86,13 @@ async def test_a_slow_change_of_many_jobs_is_sent_once(cluster, monkeypatch):
     assert await queue.discard_many([job async for job in queue.jobs("waiting")][:2]) == 2
     assert await queue.purge() == 1
     assert actions == ["discard", "purge"]
+
+
+@in_memory()
+async def test_a_protected_queue_refuses(cluster):
+    queue = cluster.app().queue("q")
+    await queue.add("t", key="mega")
+    await cluster.admin().alter_topic_config("q", {"deletion.protection": "true"})
+    with pytest.raises(LogdError, match=r"deletion\.protection"):
+        await queue.purge(key="mega")
+    assert await keys_in(queue) == [b"mega"]
