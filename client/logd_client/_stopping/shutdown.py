@@ -127,8 +127,8 @@ class Shutdown:
     def include(self, run: Stoppable) -> None:
         if run.shutdown is not self:
             run.shutdown, run.give_up_s = self, time.monotonic() + run.timeout_s
-            self.runs.append(run)
             run.stop()
+            self.runs.append(run)
 
     def abort(self) -> None:
         for run in self.runs:
