@@ -54,7 +54,7 @@ class KeyPurge:
         return self._state.state_of(offset) in self._states
 
     async def _of_key(self, offsets: list[int]) -> list[int]:
-        """A job has a hash only if the queue used keys at its arrival. Otherwise the log tells."""
+        """The state does not have the hash of every key. For the other jobs, the log tells."""
         hashes = dict(zip(offsets, self._state.waiting.keys.get_all(offsets), strict=True))
         unknown = [at for at in offsets if not hashes[at] and self._is_in_states(at)]
         read = [at async for at, key in self._inspection.keys_of(unknown) if key == self._key]

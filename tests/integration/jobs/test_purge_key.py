@@ -96,3 +96,13 @@ async def test_a_protected_queue_refuses(cluster):
     with pytest.raises(LogdError, match=r"deletion\.protection"):
         await queue.purge(key="mega")
     assert await keys_in(queue) == [b"mega"]
+
+
+@in_memory()
+async def test_the_keys_of_plain_records_are_read_from_the_log(cluster):
+    queue, producer = cluster.app().queue("q"), cluster.producer()
+    await queue.counts()
+    for key in (b"mega", b"ann", None, b"mega"):
+        await producer.send_and_wait("q", b"{}", key=key)
+    assert await queue.purge(key="mega") == 2
+    assert await keys_in(queue) == [b"ann", None]
