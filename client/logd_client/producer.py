@@ -133,8 +133,11 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         delivery = add(value, Delivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if delivery is not None:
-            if (sends := current_sends()) is not None and appender.is_awaited:
-                sends.note(delivery, on_delivery)
+            # `Sends.note`, written out to save a call for each record.
+            sends = current_sends()
+            if sends is not None and appender.is_awaited and (at := sends.progress) is not None:
+                which = delivery._index if on_delivery is None else None
+                sends.notes += delivery._batch, which, at.resolved_offset
             return delivery
         fields = value, key, headers, partition, timestamp, on_delivery
         return appender.noted(self._append(queues, fields), on_delivery)

@@ -162,6 +162,7 @@ class ConcurrentRun(Run):
 
     def _start_calls(self, now_s: float) -> None:
         scheduler, deserialize = self._scheduler, self._fetcher.deserialize
+        enter, report = self._enter, self._report
         while self._may_start():
             call = scheduler.start_next(now_s, self._may_run)
             if call is None:

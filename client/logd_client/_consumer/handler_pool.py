@@ -11,6 +11,7 @@ import threading
 from _queue import SimpleQueue
 from collections.abc import Callable
 from functools import partial
+from types import CoroutineType
 from typing import Any
 
 from logd_client import _threads
@@ -20,6 +21,8 @@ from logd_client.values import Record
 
 #: Called once, on any thread, with what the handler has raised, or with None.
 Report = Callable[[BaseException | None], None]
+#: What a thread is to call; None: it ends.
+_Order = Callable[[], None] | None
 
 
 class NotStartedError(Exception):
@@ -46,19 +49,20 @@ class HandlerPool:
         self._owns_loop = loop is None
         self._loop_lock = threading.Lock()
         self._is_pending = inspect.iscoroutine if loop is None else inspect.isawaitable
-        self._tasks: dict[asyncio.Task[BaseException | None], None] = {}
-        self._work: queue.Queue[Callable[[], None] | None] = queue.Queue()
+        self._tasks: dict[Report, asyncio.Task[BaseException | None]] = {}
+        self._reports: dict[asyncio.Task[BaseException | None], Report] = {}
+        #: Made once, because each object that a call holds costs time in the collector.
+        self._on_done, self._context = self._task_ended, contextvars.Context()
+        self._work: queue.Queue[_Order] | queue.SimpleQueue[_Order]
+        # The compiled queue is several times as fast, but would block all green threads.
+        self._work = queue.Queue() if _threads.are_green() else queue.SimpleQueue()
         self._threads = 0
         self._is_cancelled = False
         #: The calls that have not ended.
         self.calls: set[Report] = set()
 
     def start(self, record: Record[Any, Any], may_run: Callable[[], bool], report: Report) -> None:
-        def call() -> object:
-            if not may_run():
-                raise NotStartedError
-            return self._handler(record)
-
+        call = partial(_call_if, may_run, self._handler, record)
         if self._uses_threads and self._threads <= len(self.calls):
             name = f"logd-handler-{self._threads}"
             threading.Thread(target=self._serve, name=name, daemon=True).start()
@@ -104,7 +108,7 @@ class HandlerPool:
     def _call(self, call: Callable[[], object], report: Report) -> None:
         try:
             answer = call()
-            if self._is_pending(answer):
+            if answer is not None and self._is_pending(answer):
                 # A lambda or a decorator has hidden a coroutine function.
                 self._running_loop().call_soon_threadsafe(self._start_task, lambda: answer, report)
                 return
@@ -123,28 +127,41 @@ class HandlerPool:
             return self._loop
 
     def _start_task(self, call: Callable[[], object], report: Report) -> None:
-        task = asyncio.create_task(self._await(call))
-        self._tasks[task] = None
-        task.add_done_callback(partial(self._task_ended, report))
+        task = asyncio.get_running_loop().create_task(self._await(call, report))
+        task.add_done_callback(self._on_done, context=self._context)
+        self._tasks[report], self._reports[task] = task, report
 
-    async def _await(self, call: Callable[[], Any]) -> BaseException | None:
+    async def _await(self, call: Callable[[], Any], report: Report) -> BaseException | None:
         try:
             answer = call()
-            if inspect.isawaitable(answer):
-                answer = await awaited(await answer)
-            check_result("the handler", answer)
+            if type(answer) is CoroutineType or inspect.isawaitable(answer):
+                answer = await answer
+            if answer is not None:
+                check_result("the handler", await awaited(answer))
         except BaseException as error:
             # Raised from a task, SystemExit would stop the loop.
             return error
+        # An eager task is not listed yet. For the others this saves a callback of the loop.
+        if (task := self._tasks.pop(report, None)) is not None:
+            del self._reports[task]
+            task.remove_done_callback(self._on_done)
+            self._ended(report, None)
         return None
 
-    def _task_ended(self, report: Report, task: asyncio.Task[BaseException | None]) -> None:
-        del self._tasks[task]
+    def _task_ended(self, task: asyncio.Task[BaseException | None]) -> None:
+        report = self._reports.pop(task)
+        del self._tasks[report]
         self._ended(report, asyncio.CancelledError() if task.cancelled() else task.result())
 
     def _cancel_tasks(self) -> None:
-        for task in self._tasks:
+        for task in self._reports:
             task.cancel()
+
+
+def _call_if(may_run: Callable[[], bool], handler: Callable[[Any], object], item: Any) -> object:
+    if not may_run():
+        raise NotStartedError
+    return handler(item)
 
 
 def _start_loop() -> asyncio.AbstractEventLoop:

@@ -5,16 +5,16 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
-from logd_client._core.consumer.partition_reader import Hold, PartitionReader
-from logd_client._core.consumer.unstored import BatchSends, size_of
+from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
+from logd_client._core.consumer.unstored import BatchSends
 from logd_client._core.sends import Mark, Sends, when_done
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client.on_error import OnError
@@ -25,8 +25,6 @@ STORING_RECORDS_MAX: Final = 50_000
 STORING_BYTES_MAX: Final = 64 * 2**20
 #: A batch counts as at least so many records, for the objects that describe it.
 _BATCH_RECORDS_MIN: Final = 10
-#: Measuring every record would cost a tenth of forwarding it.
-_MEASURED_RECORDS: Final = 16
 #: An outcome that comes just before a wait begins does not end that wait.
 REVIEW_SECONDS: Final = 0.05
 
@@ -37,8 +35,18 @@ class _Call(BatchSends):
     def __init__(
         self, work: Work, batch: BatchView[Any, Any], failed_before: tuple[int, int] | None
     ) -> None:
-        super().__init__(work.raw[: work.given], Sends(batch))
-        self.work, self.batch, self.failed_before = work, batch, failed_before
+        super().__init__(*work.given_range, Sends(batch))
+        self.work, self.failed_before = work, failed_before
+        self.origins, work.reader.taken_from = work.reader.taken_from, []
+        has_origins = sum(count for _, count in self.origins) == len(work.raw)
+        # A reader may leave finished records out, and decoding again would not.
+        if not has_origins or work.reader.ahead.records is not None:
+            self.records = list(work.raw[: work.given])
+        #: As its batch had them when the handler ended.
+        self.is_one_by_one = False
+        self.resolved_offset: int | None = None
+        #: The calls that the breaker counts, if all sends are stored.
+        self.successes = 0
         #: It follows a failure, so its partition waits for it: another would repeat later records.
         self.is_alone = failed_before is not None or bool(work.reader.batch_records_max)
         self.has_returned = False
@@ -51,8 +59,16 @@ class _Call(BatchSends):
         #: The breaker has counted it before its sends were stored.
         self.was_trusted = False
 
-    def index_of(self, offset: int) -> int:
-        return bisect_left(self.records, offset, key=lambda each: each.offset)
+    @cached_property
+    def records(self) -> list[Record[Any, Any]]:
+        """Decoded again after a failure. Keeping them would slow forwarding by a seventh."""
+        spans = (decode_next(self.work.reader, *each) for (each, _), _ in self.origins)
+        found = {each.offset: each for span in spans for each in span.records}
+        return [each for offset, each in found.items() if self.first <= offset <= self.last]
+
+
+def _index_of(records: Sequence[Record[Any, Any]], offset: int | None) -> int:
+    return bisect_left(records, offset or 0, key=lambda each: each.offset)
 
 
 class _FailedSend(Work):
@@ -76,6 +92,7 @@ class OrderedRun(Run):
         super().__init__(*arguments)
         self._wake = wake
         self._reading, self._state = self._engine.reading, self._fetcher.state
+        self._state.keeps_origins = True
         self._current: _Call | None = None
         #: The calls that have ended, oldest first, and the sum of their loads.
         self._calls: dict[PartitionReader, deque[_Call]] = {}
@@ -116,6 +133,7 @@ class OrderedRun(Run):
         for reader in list(self._calls):
             if (offset := self._go_back(reader)) is not None:
                 warn_of_unstored(reader, offset)
+        self._state.keeps_origins = False
         super().end()
 
     # ---- a call --------------------------------------------------------------------------------
@@ -131,17 +149,20 @@ class OrderedRun(Run):
             call.has_returned = True
         finally:
             if call.sends.notes:
-                self._keep(call)
+                self._keep(call, batch)
             else:
                 work.reader.unstored.batches.pop()
                 self._current = None
 
-    def _keep(self, call: _Call) -> None:
-        reader, records = call.work.reader, call.records
-        measured = records[:: -(-len(records) // _MEASURED_RECORDS)]
+    def _keep(self, call: _Call, batch: BatchView[Any, Any]) -> None:
+        reader = call.work.reader
+        call.is_one_by_one, call.resolved_offset = batch._is_one_by_one, batch.resolved_offset
+        if self.breaker is not None:
+            resolved = _index_of(call.work.raw, batch.resolved_offset)
+            call.successes = resolved if call.is_one_by_one else 1
         call.load = max(
-            max(len(records), _BATCH_RECORDS_MIN) / STORING_RECORDS_MAX,
-            sum(map(size_of, measured)) / len(measured) * len(records) / STORING_BYTES_MAX,
+            max(call.work.given, _BATCH_RECORDS_MIN) / STORING_RECORDS_MAX,
+            sum(size * count for (_, size), count in call.origins) / STORING_BYTES_MAX,
         )
         self._calls.setdefault(reader, deque()).append(call)
         self._loads[reader] = self._loads.get(reader, 0) + call.load
@@ -152,12 +173,9 @@ class OrderedRun(Run):
     def _succeeded(self, work: Work, batch: BatchView[Any, Any]) -> None:
         if self._current is None:
             super()._succeeded(work, batch)
-        elif self._trusts_sends() and not self._current.is_alone:
+        elif self.breaker is not None and self.breaker.trusts_sends():
             self._current.was_trusted = True
             self._count_successes(work, batch, has_returned=True)
-
-    def _trusts_sends(self) -> bool:
-        return self.breaker is not None and self.breaker.trusts_sends()
 
     def _settle(self, work: Work, next_offset: int | None) -> None:
         if isinstance(work, _FailedSend):
@@ -167,10 +185,11 @@ class OrderedRun(Run):
         call, self._current = self._current, None
         if call is None:
             return
-        mark = call.batch.resolved_offset
-        if not call.has_returned and (mark or 0) <= call.records[-1].offset:
+        mark = call.resolved_offset
+        if not call.has_returned and (mark or 0) <= call.last:
             # The records of these sends have failed already.
             call.sends.discard(mark)
+        work.raw = work.records = []
         when_done(call.sends.pending(), partial(self._on_answered, work.reader))
 
     def _on_answered(self, reader: PartitionReader) -> None:
@@ -211,23 +230,24 @@ class OrderedRun(Run):
 
     def _stored(self, call: _Call) -> None:
         if call.dropped:
-            self._count_until(call, call.index_of(call.batch.resolved_offset or 0))
-        elif call.has_returned and call.is_alone:
-            super()._succeeded(call.work, call.batch)
-        elif call.has_returned and not (call.was_trusted and self._trusts_sends()):
-            self._count_successes(call.work, call.batch, has_returned=True)
-        if self.breaker is not None and not call.dropped:
-            self.breaker.sends_ended(len(call.records), has_failed=False)
+            self._count_until(call, call.successes)
+        elif call.has_returned:
+            if call.is_alone:
+                self._recovered(call.work.reader)
+            if self.breaker is not None:
+                if not (call.was_trusted and self.breaker.trusts_sends()):
+                    self.breaker.succeeded(call.work, call.successes)
+                self.breaker.sends_ended(call.successes, has_failed=False)
         self._forget(call.work.reader, 1)
 
     def _count_until(self, call: _Call, index: int) -> None:
         """Tell the breaker of the records between two that have failed."""
-        if self.breaker is not None and call.batch._is_one_by_one:
+        if self.breaker is not None and call.is_one_by_one:
             self.breaker.succeeded(call.work, index - call.counted)
             call.counted = index + 1
 
     def _failed_send(self, call: _Call, mark: Mark, error: LogdError) -> Work:
-        reader, index = call.work.reader, call.index_of(call.offset_of(mark))
+        reader, index = call.work.reader, _index_of(call.records, call.offset_of(mark))
         self._count_until(call, index)
         if self.breaker is not None:
             self.breaker.sends_ended(1, has_failed=True)
@@ -236,8 +256,8 @@ class OrderedRun(Run):
         # The records of a producer's batch share one error, whose traceback grows with each raise.
         work = _FailedSend(reader, [call.records[index]], [], error.with_traceback(None))
         work.call = call
-        if not call.batch._is_one_by_one and index < len(call.records) - 1:
-            work.suspects_end = call.records[-1].offset + 1
+        if not call.is_one_by_one and index < len(call.records) - 1:
+            work.suspects_end = call.last + 1
         return work
 
     def _judge(
@@ -253,7 +273,7 @@ class OrderedRun(Run):
                 call.dropped.add(call.failures.pop()[0])
             return
         self._go_back(reader)
-        if call.batch._is_one_by_one:
+        if call.is_one_by_one:
             reader.batch_records_max = 1
             self._searching.setdefault(reader, 0)
 

@@ -104,28 +104,12 @@ class BatchView(Generic[K, V]):
         self.resolved_offset = max(offset + 1, self.resolved_offset or 0)
         self._engine.reading.resolve(self._reader, self.resolved_offset)
 
-    def _one_by_one(self) -> Iterator[Record[K, V]]:
-        """The records for a handler of single ones, while the run goes on and the batch is not
-        stale. Asking for the next resolves the one before.
-
-        The lock is taken only when there is a sign of a change: a seek, a pause and the loss of
-        the partition all begin a new generation.
-        """
-        reader, state = self._reader, self._engine.fetcher.state
-        generation, self._is_one_by_one = -1, True
-        records: Iterable[Record[K, V]] = self.records
-        if self._has_time is not None:
-            records = chain.from_iterable(self._parts(self._has_time))
-        for record in records:
-            lease = state.lease
-            changed = reader.generation != generation or reader.hold or state.woken or state.closed
-            if changed or (lease is not None and lease.over()):
-                generation = reader.generation
-                if not self.is_running() or self.is_stale():
-                    return
-            reader.handed_until = behind = record.offset + 1
-            yield record
-            reader.finished = self.resolved_offset = behind
+    def _one_by_one(self) -> Iterable[Record[K, V]]:
+        """The records for a handler of single ones, while its transaction takes more."""
+        self._is_one_by_one = True
+        if self._has_time is None:
+            return self.records
+        return chain.from_iterable(self._parts(self._has_time))
 
     def _parts(self, has_time: Callable[[], bool]) -> Iterator[Sequence[Record[K, V]]]:
         begin, size = 0, 1
@@ -183,6 +167,11 @@ class Work:
 
     def __post_init__(self) -> None:
         self.sought, self.given = self.reader.sought, len(self.records)
+
+    @property
+    def given_range(self) -> tuple[int, int]:
+        """The first and the last offset that the handler gets."""
+        return self.raw[0].offset, self.raw[self.given - 1].offset
 
 
 @dataclass(frozen=True, slots=True)
@@ -326,12 +315,15 @@ class Run:
     # ---- what became of it ---------------------------------------------------------------------
 
     def _succeeded(self, work: Work, batch: BatchView[Any, Any]) -> None:
-        self._failed.pop(work.reader.tp, None)
         self._count_successes(work, batch, has_returned=True)
-        if size := work.reader.batch_records_max:
-            work.reader.batch_records_max = size * 2 if size < self._max_records else None
+        self._recovered(work.reader)
+
+    def _recovered(self, reader: PartitionReader) -> None:
+        self._failed.pop(reader.tp, None)
+        if size := reader.batch_records_max:
+            reader.batch_records_max = size * 2 if size < self._max_records else None
             if size >= self._max_records:
-                self._searching.pop(work.reader, None)
+                self._searching.pop(reader, None)
 
     def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
         """The handler returned."""

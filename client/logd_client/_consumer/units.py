@@ -294,7 +294,7 @@ class UnitDriver:
             if sends.notes and not self._await_sends(sends, work):
                 return False
             if (error := sends.error()) is not None:
-                batch.resolved_offset = BatchSends(work.raw[: work.given], sends).first_unstored()
+                batch.resolved_offset = BatchSends(*work.given_range, sends).first_unstored()
                 raise error
         except Exception:
             self._record_fault = Fault.RECORD

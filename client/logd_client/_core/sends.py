@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 #: A call forgets its stored sends once its notes have so many items.
 _PRUNE_ITEMS_MIN: Final = 3 * 2048
+#: Whoever has taken its item may prune. Other threads only append meanwhile.
+_PRUNING: Final = [None]
 
 
 class Claim(Enum):
@@ -69,7 +71,7 @@ class Sends:
         self.progress: Progress | None = progress
         #: Three items a send: batch, `Which` and `Mark`. Objects would burden the collector.
         self.notes: list[Any] = []
-        self._prune_at = [_PRUNE_ITEMS_MIN]
+        self._prune_at = _PRUNE_ITEMS_MIN
         self._distinct: Iterable[ProducerBatch] | None = None
 
     def __enter__(self) -> None:
@@ -94,18 +96,21 @@ class Sends:
 
     def prune(self) -> None:
         """Forget what is stored, so that a call may send without end."""
+        if len(self.notes) < self._prune_at:
+            return
         try:
-            # Taking the threshold keeps other threads out, which meanwhile only append.
-            threshold = self._prune_at.pop()
+            _PRUNING.pop()
         except IndexError:
             return
-        if (count := len(self.notes)) >= threshold:
+        try:
+            count = len(self.notes)
             batches = self.notes[:count:3]
             unstored = {each for each in set(batches) if not is_stored(each)}
             kept = compress(self._each(), map(unstored.__contains__, batches))
             self.notes[:count] = list(chain.from_iterable(kept))
-            threshold = max(_PRUNE_ITEMS_MIN, 2 * len(self.notes))
-        self._prune_at.append(threshold)
+            self._prune_at = max(_PRUNE_ITEMS_MIN, 2 * len(self.notes))
+        finally:
+            _PRUNING.append(None)
 
     def close(self) -> None:
         """The call has ended."""
@@ -155,9 +160,11 @@ class Sends:
 
     def error(self) -> LogdError | None:
         """The first of `failures`, once the call has ended."""
-        if len(self.notes) == 3 and is_stored(self.notes[0]):
-            return None
-        return next(iter(self.failures().values()), None)
+        return None if self.is_one_stored() else next(iter(self.failures().values()), None)
+
+    def is_one_stored(self) -> bool:
+        """The usual outcome of an ended call, which is quick to tell."""
+        return len(self.notes) == 3 and is_stored(self.notes[0])
 
     def unstored(self) -> set[Mark]:
         """The marks of the sends that are pending or have failed."""

@@ -125,8 +125,11 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         made = add(value, AsyncDelivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if made is not None:
-            if (sends := current_sends()) is not None and appender.is_awaited:
-                sends.note(made, on_delivery)
+            # `Sends.note`, written out to save a call for each record.
+            sends = current_sends()
+            if sends is not None and appender.is_awaited and (at := sends.progress) is not None:
+                which = made._index if on_delivery is None else None
+                sends.notes += made._batch, which, at.resolved_offset
             return made
         if not is_admitted:
             queues = await self._admitted(topic)

@@ -171,6 +171,15 @@ async def test_only_the_records_of_failed_sends_become_dead_letters(cluster, way
         assert retries or service.calls == TEN
 
 
+@in_memory
+async def test_a_record_that_was_decoded_before_the_run_can_become_a_dead_letter(cluster):
+    service = await Forwarder(cluster, "records").prepare()
+    await service.consumer.getone()
+    service.refusals[2] = 1
+    await service.run(on_error=DEAD)
+    assert await values(cluster, "dead") == [2]
+
+
 @every_way
 @pytest.mark.parametrize("seed", range(3))
 @in_memory

@@ -101,6 +101,8 @@ class FetchState:
         #: One that every read raises.
         self.final_failure: LogdError | None = None
         self.closed = False
+        #: Whether readers note the `origin` of their records, which keeps its frame in memory.
+        self.keeps_origins = False
         #: Readers of which something was handed out that the application is not done with. True: a
         #: handler has it, and it says itself when it is.
         self.in_hand: dict[PartitionReader, bool] = {}

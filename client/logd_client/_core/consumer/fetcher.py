@@ -323,10 +323,9 @@ class Fetcher:
                     return taken, None
                 if generation == reader.generation:
                     state.in_hand[reader] = handled or state.in_hand.get(reader, False)
+                    if handled:
+                        reader.extend_batch(taken, len(made))
                     reader.hand_out(made)
-                    if handled and reader.starts_at_take != reader.starts:
-                        # A batch must not span a seek by another thread.
-                        taken, reader.starts_at_take = [], reader.starts
                     taken += made
                     if error is not None:
                         return taken, error
@@ -373,7 +372,8 @@ class Fetcher:
                 return
             frame, begin = reader.frames[0], reader.frame_position
             generation, position = reader.generation, reader.position or 0
-        result = decode_next(reader, frame, begin, position, (count, self._span_bytes))
+        arguments = frame, begin, position, (count, self._span_bytes)
+        result = decode_next(reader, *arguments)
         with self.lock:
             if reader.generation != generation:
                 return
@@ -382,6 +382,8 @@ class Fetcher:
             ):
                 return
             reader.decoded = result.records
+            size = result.size / (len(result.records) or 1)
+            reader.origin = (arguments, size) if self.state.keeps_origins else None
             # With a receipt in the metadata, only a database says what is finished.
             if not reader.metadata:
                 reader.decoded = reader.ahead.without_finished(result.records)

@@ -11,7 +11,6 @@ from itertools import count
 from typing import Any
 
 from logd_client._core.consumer.partition_reader import PartitionReader
-from logd_client._core.consumer.unstored import size_of
 from logd_client._core.sends import Sends
 from logd_client.values import Record, TopicPartition
 
@@ -83,7 +82,7 @@ class RecordCall:
     #: The failures that have used an attempt.
     counted_failures: int = 0
     is_dead_letter: bool = False
-    #: What the handler sends, while it runs.
+    #: What the handler sends, until all outcomes are known.
     sends: Sends | None = None
     #: Whether it has let the next record of its key go ahead, while its sends are under way.
     has_left_key: bool = False
@@ -120,7 +119,7 @@ class KeyScheduler:
     def add(self, backlog: Backlog, records: Iterable[Record[Any, Any]]) -> None:
         for record in records:
             key = None if record.key is None else (backlog.reader.tp, record.key)
-            call = RecordCall(backlog, record, next(self._numbers), key, size_of(record))
+            call = RecordCall(backlog, record, next(self._numbers), key, _size_of(record))
             backlog.unfinished[call.number] = call
             backlog.size_bytes += call.size_bytes
             if key in self._by_key:
@@ -132,7 +131,7 @@ class KeyScheduler:
 
     def start_next(self, now_s: float, may_run: Callable[[Backlog], bool]) -> RecordCall | None:
         """Return the next call, which counts as running until `stopped`."""
-        while self.next_retry_s <= now_s:
+        while self._retries and self._retries[0][0] <= now_s:
             self._make_ready(heappop(self._retries)[2])
         while self._ready:
             number, call = heappop(self._ready)
@@ -145,7 +144,8 @@ class KeyScheduler:
             call.runs = True
             self.running += 1
             backlog.running += 1
-            backlog.highest_started = max(backlog.highest_started, number)
+            if number > backlog.highest_started:  # noqa: PLR1730 (`max` is slower)
+                backlog.highest_started = number
             return call
         return None
 
@@ -229,7 +229,7 @@ class KeyScheduler:
         for each in reversed(later):
             assert call.key is not None
             self._by_key[call.key].insert(1, each)
-            each.has_left_key = False
+            each.has_left_key, each.sends = False, None
             each.backlog.storing -= 1
 
     def discard(self, backlog: Backlog) -> None:
@@ -252,3 +252,10 @@ class KeyScheduler:
 
     def _make_ready(self, call: RecordCall) -> None:
         heappush(self._ready, (call.number, call))
+
+
+def _size_of(record: Record[Any, Any]) -> int:
+    size = len(record.key or b"") + len(record.value or b"")
+    for name, value in record.headers:
+        size += len(name) + len(value or b"")
+    return size

@@ -59,6 +59,11 @@ class Frame(NamedTuple):
     account: str
 
 
+#: How to decode some records again: the arguments of `decode_next` after the reader. Then the
+#: mean size of those records in the frame.
+Origin = tuple[tuple[Frame, int, int, tuple[int, int]], float]
+
+
 class PartitionReader(Place):
     """The fetched batches and the position of one assigned partition.
 
@@ -88,6 +93,7 @@ class PartitionReader(Place):
         "log_start_offset",
         "looking_up",
         "metadata",
+        "origin",
         "paused",
         "reset",
         "resets",
@@ -98,6 +104,7 @@ class PartitionReader(Place):
         "starts",
         "starts_at_take",
         "subscription_id",
+        "taken_from",
         "topic_id",
         "tp",
         "trouble",
@@ -119,6 +126,10 @@ class PartitionReader(Place):
         self.decoded: Sequence[Record[Any, Any]] = ()
         self.cursor = 0
         self.decoded_next_offset = -1
+        #: That of `decoded`.
+        self.origin: Origin | None = None
+        #: Those of the last batch that was taken for a handler, with the records taken from each.
+        self.taken_from: list[tuple[Origin, int]] = []
         #: Changes whenever what is under way becomes meaningless (seek, pause, unassign).
         self.generation = 0
         self.subscription_id = 0
@@ -189,7 +200,7 @@ class PartitionReader(Place):
         """Forget what is buffered."""
         self.frames.clear()
         self.frame_position = 0
-        self.decoded = ()
+        self.decoded, self.origin = (), None
         self.cursor = 0
         self.generation += 1
 
@@ -202,12 +213,21 @@ class PartitionReader(Place):
         self.blocked_until_ms = 0.0
         self.attempts = 0
 
+    def extend_batch(self, batch: list[Record[Any, Any]], count: int) -> None:
+        """So many decoded records are about to be added to a handler's `batch`."""
+        if not batch or self.starts_at_take != self.starts:
+            # A batch must not span a seek by another thread.
+            batch.clear()
+            self.taken_from, self.starts_at_take = [], self.starts
+        if self.origin is not None:
+            self.taken_from.append((self.origin, count))
+
     def hand_out(self, records: Sequence[Record[Any, Any]]) -> None:
         """Move the position behind `records`, which are the next decoded ones."""
         self.cursor += len(records)
         if self.cursor == len(self.decoded):
             self.position = self.decoded_next_offset
-            self.decoded = ()
+            self.decoded, self.origin = (), None
             self.cursor = 0
         elif records:
             self.position = records[-1].offset + 1

@@ -27,7 +27,7 @@ class StoringCalls:
 
     def __init__(self, scheduler: KeyScheduler, wake: Callable[[], None]) -> None:
         self._scheduler, self._wake = scheduler, wake
-        self.lines: dict[LineId, deque[tuple[RecordCall, Sends]]] = {}
+        self.lines: dict[LineId, list[RecordCall]] = {}
         #: The lines whose first call waits for each batch.
         self._waiting: dict[ProducerBatch, list[LineId]] = {}
         self._answered: deque[ProducerBatch] = deque()
@@ -39,13 +39,18 @@ class StoringCalls:
         # A record that has failed before may fail again, and repeat those that have followed it.
         self._scheduler.suspend(call, keeps_key=call.failures > 0 and not line)
         if line is None:
-            line = self.lines[line_id] = deque()
-        if not (line and line[0][0].is_wanted):
+            line = self.lines[line_id] = []
+            if pending := sends.pending():
+                self._watch(pending[-1], line_id)
+            else:
+                self._due.append(line_id)
+        elif not line[0].is_wanted:
             self._due.append(line_id)
-        line.append((call, sends))
+        call.sends = sends
+        line.append(call)
 
     def has_pending(self) -> bool:
-        return any(sends.pending() for line in self.lines.values() for _, sends in line)
+        return any(it.sends and it.sends.pending() for line in self.lines.values() for it in line)
 
     def outcomes(self) -> Iterator[tuple[RecordCall, LogdError | None]]:
         """Each call counts as running again. End or retry it before asking for the next."""
@@ -55,21 +60,23 @@ class StoringCalls:
         for line_id in due:
             line = self.lines.get(line_id)
             while line:
-                call, sends = line[0]
-                if not call.is_wanted:
-                    line.popleft()
+                call = line[0]
+                if (sends := call.sends) is None or not call.is_wanted:
+                    del line[0]
                     continue
-                if pending := sends.pending():
+                is_stored = sends.is_one_stored()
+                if not is_stored and (pending := sends.pending()):
                     self._watch(pending[-1], line_id)
                     break
-                error = sends.error()
+                error = None if is_stored else sends.error()
                 if not self._scheduler.resume(call, needs_key=error is not None):
                     self._due.append(line_id)
                     break
-                line.popleft()
+                del line[0]
+                call.sends = None
                 yield call, error
                 if error is not None and call.is_wanted and not call.runs:
-                    self._scheduler.repeat_behind(call, [each for each, _ in line])
+                    self._scheduler.repeat_behind(call, line)
                     line.clear()
             else:
                 self.lines.pop(line_id, None)

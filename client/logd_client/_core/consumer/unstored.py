@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from logd_client._core.sends import Mark, Sends
-from logd_client.values import Record
 
 if TYPE_CHECKING:
     from logd_client._core.producer.batch import ProducerBatch
 
 
 class BatchSends:
-    """The records of one call, as they came, and what the handler has sent for them."""
+    """The first and last offset of one call, and what the handler has sent in it."""
 
-    def __init__(self, records: Sequence[Record[Any, Any]], sends: Sends) -> None:
-        self.records, self.sends = records, sends
+    def __init__(self, first: int, last: int, sends: Sends) -> None:
+        self.first, self.last, self.sends = first, last, sends
         #: The marks of records that were skipped, or are dead letters, after a send had failed.
         self.dropped: set[Mark] = set()
 
     def offset_of(self, mark: Mark) -> int:
         """Where the records begin that a send may belong to. After the last, that is all."""
-        first = self.records[0].offset
-        return mark if mark is not None and first < mark <= self.records[-1].offset else first
+        return mark if mark is not None and self.first < mark <= self.last else self.first
 
     def first_unstored(self) -> int | None:
         return min(map(self.offset_of, self.sends.unstored() - self.dropped), default=None)
@@ -57,13 +54,6 @@ class Unstored:
             # The commit may have been asked for before the reader went back.
             offset = min(offset, handed_until)
         for each in self.batches.copy():
-            if each.records[0].offset < offset and (first := each.first_unstored()) is not None:
+            if each.first < offset and (first := each.first_unstored()) is not None:
                 offset = min(offset, first)
         return offset
-
-
-def size_of(record: Record[Any, Any]) -> int:
-    size = len(record.key or b"") + len(record.value or b"")
-    for name, value in record.headers:
-        size += len(name) + len(value or b"")
-    return size
