@@ -175,7 +175,7 @@ class ConcurrentRun(Run):
             except LogdError as error:
                 self._report(call, error)
             else:
-                self._pool.start(record, partial(self._enter, call), partial(self._report, call))
+                self._pool.start(record, partial(enter, call), partial(report, call))
 
     def _enter(self, call: RecordCall) -> bool:
         """On the call's thread or task: collect its sends, and return whether it may still run.
