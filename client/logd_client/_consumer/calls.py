@@ -370,6 +370,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         TimeLimitError: a coroutine is cancelled, and a function runs to its end. A `breaker` stops
         the calls while many of them fail, so that an outage does not use up their retries.
 
+        A record is finished once what its handler has sent is stored. A failed send counts as the
+        handler's failure, unless the program asks for that send's result.
+
         With a transactional `producer`, what the handler sends with it is committed together with
         the offsets. With a `database`, the handler gets an SQL transaction first, which holds the
         offsets too. A transaction takes the batches at hand for 100 ms, `max_records` at most if

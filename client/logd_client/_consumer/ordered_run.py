@@ -61,7 +61,7 @@ class _Call(BatchSends):
 
     @cached_property
     def records(self) -> list[Record[Any, Any]]:
-        """Decoded again after a failure. Keeping them would slow forwarding by a seventh."""
+        """Decoded again after a failure. Keeping them would slow forwarding by a tenth."""
         spans = (decode_next(self.work.reader, *each) for (each, _), _ in self.origins)
         found = {each.offset: each for span in spans for each in span.records}
         return [each for offset, each in found.items() if self.first <= offset <= self.last]

@@ -19,6 +19,7 @@ runner              one `App.run`, from declaring its queues to the last answer
 slots               runs the handlers; a `slot` is one unit of concurrency
 handlers            which handler a record is for; `hooks` has the calls around it
 outcomes            turns what a handler returns or raises into its job's answer
+storing             holds that answer back until the handler's sends are stored
 breakers            carries out what the circuit breakers decide
 time_limit          holds a handler to its time limit
 handler_thread      a thread for functions that block

@@ -147,6 +147,13 @@ def test_backlog(shell: Shell, tmp_path: Path) -> None:
     assert b"| delays: longest wait, ms | " in said, errors
 
 
+def test_forwarding_handlers(shell: Shell, tmp_path: Path) -> None:
+    checkout = Path(__file__).parents[3]
+    arguments = f"bench.handlers --records 300 --rounds 1 --baseline {checkout}"
+    said, errors = python(shell, tmp_path, arguments).communicate()
+    assert said.count(b" | forwards | ") == said.count(b" | sends nothing | ") == 4, errors
+
+
 def test_handlers(shell: Shell, tmp_path: Path) -> None:
     need_linux("/proc")
     arguments = "bench.handlers --records 1500 --rounds 1 --seconds 0.05"
