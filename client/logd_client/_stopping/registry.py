@@ -31,6 +31,8 @@ class Registry:
     def __init__(self) -> None:
         self._running: list[Stoppable] = []
         self._replaced: dict[int, Any] = {}
+        #: The application's handlers that are called beside this one, during a blocking `App.run`.
+        self._shared: dict[int, Any] = {}
         self._signals = 0
         self.shutdown: Shutdown | None = None
 
@@ -44,7 +46,15 @@ class Registry:
         self._running.append(run)
         if (shutdown := self.shutdown) is not None:
             shutdown.include(run)
+        elif run.leads and run.role is Role.PROGRAM:
+            self._share_signals()
         self._update_handlers()
+
+    def _share_signals(self) -> None:
+        """Programs rely on a signal to stop `App.run`, whatever handler a library has set."""
+        for number in stop_signals():
+            if not (_is_free(number) or self._handles(number)):
+                self._replaced[number] = self._shared[number] = signal.signal(number, self._handle)
 
     def remove(self, run: Stoppable) -> None:
         run.ended_s = time.monotonic()
@@ -85,7 +95,8 @@ class Registry:
             # A producer that starts during the run would find the signal taken, and not do this.
             before_termination_of_worker(deliver_rest)
         for number in stop_signals():
-            if not (self._running if number == signal.SIGTERM else leaders):
+            is_for_all = number == signal.SIGTERM and number not in self._shared
+            if not (self._running if is_for_all else leaders):
                 self._restore(number)
             elif Role.COMMAND in leaders or _is_free(number):
                 replaced = signal.signal(number, self._handle)
@@ -96,10 +107,11 @@ class Registry:
         return signal.getsignal(number) == self._handle
 
     def _restore(self, number: int) -> None:
+        self._shared.pop(number, None)
         if self._handles(number):
             signal.signal(number, self._replaced.get(number) or signal.SIG_DFL)
 
-    def _handle(self, number: int, _frame: object) -> None:
+    def _handle(self, number: int, frame: object) -> None:
         # An application's handler may call the one that it has replaced. That stops only a run
         # which then returns to the application.
         if not (self._handles(number) or any(run.leads for run in self._running)):
@@ -121,6 +133,8 @@ class Registry:
             shutdown.abort()
         if self._signals > may_abort:
             shutdown.restore_default()
+        if self._signals == 1 and callable(handler := self._shared.get(number)):
+            handler(number, frame)
 
     def _begin(self, number: int) -> Shutdown:
         if self.shutdown is None:

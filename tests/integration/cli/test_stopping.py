@@ -299,6 +299,17 @@ def test_the_handler_of_the_application_wins_over_a_worker(programs, run):
     assert programs.run(program) == (0, {"own"})
 
 
+def test_a_blocking_worker_stops_beside_the_handler_of_a_library(programs):
+    program = """
+    app = worker(App)
+    signal.signal(signal.SIGTERM, handler := lambda *_: say("own"))
+    app.on_start(terminate)
+    app.run()
+    assert signal.getsignal(signal.SIGTERM) is handler
+    """
+    assert programs.run(program) == (0, {"own"})
+
+
 def test_uvicorn_hands_the_signal_back(programs):
     program = """
     import uvicorn
