@@ -71,7 +71,8 @@ class Sender:
 
     After any call look at `sequences.wants_identity` and `wants_metadata`, and call `drain` again
     no later than `next_deadline_ms`. All times are monotonic milliseconds. `on_lost` is told how
-    many records of a batch have failed for good.
+    many records of a batch have failed for good. Without `waits_for_gone_partitions`, a batch for a
+    partition that its topic no longer has fails with UNKNOWN_PARTITION.
     """
 
     def __init__(
@@ -81,6 +82,7 @@ class Sender:
         leader_of: Callable[[str, int], Leader | None],
         *,
         idempotent: bool,
+        waits_for_gone_partitions: bool = True,
         backoff: Backoff | None = None,
         on_lost: Callable[[ProducerBatch, int, LogdError], None] = lambda *_: None,
     ) -> None:
@@ -89,6 +91,7 @@ class Sender:
         self._rng = rng
         self._leader_of = leader_of
         self._idempotent = idempotent
+        self._waits_for_gone_partitions = waits_for_gone_partitions
         self._backoff = backoff or Backoff()
         self._budget = RetryBudget()
         self._linger_ms = accumulator.config.linger_ms
@@ -174,10 +177,15 @@ class Sender:
         if leader is None:
             self.wants_metadata[queue.topic.name] = None
             self._block(queue, now_ms + self._backoff.ceiling_ms)
-            why = "has no leader now"
+            where, why = f"{queue.topic.name}[{queue.partition}]", "has no leader now"
             if queue.partition >= queue.topic.partitions:
                 why = f"is gone: the topic was made again with {queue.topic.partitions} partitions"
-            where = f"{queue.topic.name}[{queue.partition}]"
+                if not self._waits_for_gone_partitions:
+                    gone = error_for(ErrorCode.UNKNOWN_PARTITION, f"{where} {why}")
+                    for batch in self._close_waiting(queue):
+                        self._fail(queue, batch, gone)
+                    # Otherwise it would go on asking for a leader.
+                    queue.closed.clear()
             _note(queue, error_for(ErrorCode.NOT_LEADER, f"{where} {why}"))
             return None
         if leader.epoch != queue.leader_epoch or leader.topic_id != queue.topic_id:
@@ -416,14 +424,17 @@ class Sender:
     def _refuse(self, queue: PartitionQueue, error: LogdError) -> None:
         """Fail every batch that waits in `queue`."""
         error = as_refusal_to("WRITE", queue.topic.name, error)
-        with self._accumulator.lock:
-            if queue.open is not None:
-                self._accumulator.close(queue)
-            waiting = [batch for batch in queue.closed if not batch.done]
-        for batch in waiting:
+        for batch in self._close_waiting(queue):
             cause = refused_after_silence(batch, error) if batch.maybe_appended else error
             self._fail(queue, batch, cause)
         self._look[queue] = None
+
+    def _close_waiting(self, queue: PartitionQueue) -> list[ProducerBatch]:
+        """The batches that wait in `queue`. None of them takes another record."""
+        with self._accumulator.lock:
+            if queue.open is not None:
+                self._accumulator.close(queue)
+            return [batch for batch in queue.closed if not batch.done]
 
 
 def _note(queue: PartitionQueue, error: LogdError) -> None:

@@ -6,7 +6,7 @@ import traceback
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import deferred
-from logd_wire.errors import ClosedError
+from logd_wire.errors import ClosedError, ErrorCode, UnknownTopicError
 from logd_wire.limits import (
     BASE_RECORD_BYTES_MAX,
     BATCH_HEADER_BYTES,
@@ -61,9 +61,19 @@ class DeadLetters:
             raise ClosedError("the consumer is closed")
         if self._engine is None:
             batching = accumulator.BatchingConfig(linger_ms=0)
-            config = producer.ProducerConfig(cluster=self._cluster, batching=batching)
+            config = producer.ProducerConfig(
+                cluster=self._cluster, batching=batching, waits_for_gone_partitions=False
+            )
             self._engine = producer.ProducerEngine(self._transport, self._clock, self._rng, config)
-        await send_dead_letter(self._engine, topic, record, error, failures, group_id)
+        while True:
+            try:
+                return await send_dead_letter(
+                    self._engine, topic, record, error, failures, group_id
+                )
+            except UnknownTopicError as refusal:
+                # The producer knows the topic's new partitions by now, and chooses one of those.
+                if refusal.code is not ErrorCode.UNKNOWN_PARTITION:
+                    raise
 
     async def close(self) -> None:
         self._closed = True

@@ -72,6 +72,8 @@ class ProducerConfig:
     asks_for_right: bool = False
     #: Let a node that is set to do so create a missing topic.
     creates_topics: bool = True
+    #: False: records fail at once if their topic was made again without their partition.
+    waits_for_gone_partitions: bool = True
     #: Empty: it has no transactions.
     transactional_id: str = ""
     transaction_timeout_ms: int = 60_000
@@ -115,6 +117,7 @@ class ProducerEngine:
             rng,
             self.cluster.metadata.leader,
             idempotent=idempotent,
+            waits_for_gone_partitions=config.waits_for_gone_partitions,
             on_lost=self._on_lost,
         )
         self._backoff = Backoff()
