@@ -102,6 +102,8 @@ class ConcurrentRun(Run):
             changed = dict.fromkeys(self._backlogs.values())
         for backlog in changed:
             self._review(backlog, now_s)
+        if self.breaker is not None:
+            self._release_lost_trial(self.breaker)
         self._start_calls(now_s)
         if self.wants_records:
             self._take_records(now_s)
@@ -150,7 +152,7 @@ class ConcurrentRun(Run):
             return
         backlog = self._backlogs.setdefault(reader, Backlog(reader, reader.starts_at_take))
         if backlog.starts != reader.starts_at_take:
-            self._discard(backlog)
+            self._scheduler.discard(backlog)
             backlog.starts = reader.starts_at_take
         self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
@@ -205,16 +207,19 @@ class ConcurrentRun(Run):
 
     def _ended_calls(self) -> Iterator[tuple[RecordCall, BaseException | None]]:
         """Those that have failed, or have returned and have the outcomes of their sends."""
+        lines = self._storing.lines
         while self._outcomes:
             call, error = self._outcomes.popleft()
             sends, call.sends = call.sends, None
             if sends is not None:
                 sends.close()
-                if sends.notes and error is None and call.is_wanted:
+                # Even without sends of its own, it runs again if an earlier call of its key does.
+                must_wait = sends.notes or (lines and call.key in lines)
+                if must_wait and error is None and call.is_wanted:
                     self._suspend(call, sends)
                     continue
             yield call, error
-        if self._storing.lines:
+        if lines:
             for call, error in self._storing.outcomes():
                 if self.breaker is not None:
                     self.breaker.sends_ended(1, has_failed=error is not None)
@@ -257,6 +262,12 @@ class ConcurrentRun(Run):
             self._scheduler.release_postponed()
         if not (call.was_trusted and breaker.trusts_sends()):
             breaker.succeeded(call)
+
+    def _release_lost_trial(self, breaker: StreamBreaker) -> None:
+        """A trial that waits for its sends gets no outcome if it is discarded or must run again."""
+        trial = breaker.circuit.trial
+        if isinstance(trial, RecordCall) and not (trial.runs or (trial.sends and trial.is_wanted)):
+            breaker.circuit.release(trial)
 
     def _apply_policy(self, call: RecordCall, error: Exception, now_s: float) -> None:
         call.failures += 1
@@ -306,7 +317,7 @@ class ConcurrentRun(Run):
     def _review(self, backlog: Backlog, now_s: float) -> None:
         reader = backlog.reader
         if self._is_obsolete(backlog):
-            self._discard(backlog)
+            self._scheduler.discard(backlog)
         if reader.hold and reader.hold & Hold.REVOKING:
             backlog.wind_down(now_s + self._wind_down_s)
         if now_s >= backlog.deadline_s or self._state.closed:
@@ -380,15 +391,7 @@ class ConcurrentRun(Run):
         self._resume_reading(backlog)
         reader.unstored.concurrent_calls = 0
         del self._backlogs[reader]
-        self._discard(backlog)
-
-    def _discard(self, backlog: Backlog) -> None:
         self._scheduler.discard(backlog)
-        if self.breaker is not None:
-            trial = self.breaker.circuit.trial
-            # One that has waited for its sends gets no outcome.
-            if isinstance(trial, RecordCall) and not (trial.runs or trial.is_wanted):
-                self.breaker.circuit.release(trial)
 
     # ---- the end -------------------------------------------------------------------------------
 
@@ -410,6 +413,8 @@ class ConcurrentRun(Run):
             for call, error in self._ended_calls():
                 if error is None:
                     self._scheduler.finish(call)
+                else:
+                    self._scheduler.stopped(call)
         finally:
             for backlog in list(self._backlogs.values()):
                 self._hand_back(backlog)

@@ -171,6 +171,29 @@ async def test_only_the_records_of_failed_sends_become_dead_letters(cluster, way
         assert retries or service.calls == TEN
 
 
+@pytest.mark.parametrize("way", ["records", "concurrent"])
+@in_memory
+async def test_dead_letters_reach_a_topic_that_was_made_again_with_fewer_partitions(cluster, way):
+    service = await Forwarder(cluster, way).prepare(keys=10)
+    await cluster.create_topic("letters", partitions=8)
+    is_made_again = asyncio.Event()
+
+    async def each_record(record):
+        if record.offset:
+            await is_made_again.wait()
+        raise ValueError
+
+    policy = on_error.dead_letter("letters")
+    running = asyncio.create_task(service.run(each_record=each_record, on_error=policy))
+    await asyncio.sleep(5)
+    assert await committed(cluster) == 1
+    await cluster.admin().delete_topic("letters")
+    await cluster.create_topic("letters")
+    is_made_again.set()
+    await asyncio.wait_for(running, 20)
+    assert (sorted(await values(cluster, "letters")), await committed(cluster)) == (TEN[1:], 10)
+
+
 @in_memory
 async def test_a_record_that_was_decoded_before_the_run_can_become_a_dead_letter(cluster):
     service = await Forwarder(cluster, "records").prepare()
@@ -213,6 +236,61 @@ async def test_a_breaker_stays_open_while_the_output_is_down(cluster, way, caplo
     assert len(dead) <= 4
     assert {*dead, *await service.stored()} == set(range(40))
     assert "breaker opens" in caplog.text
+
+
+@pytest.mark.parametrize("way", ["records", "concurrent"])
+@pytest.mark.parametrize("keys", [1, 3])
+@in_memory
+async def test_a_trial_behind_a_send_that_fails_is_made_again(cluster, way, keys):
+    sending = {"delivery_timeout_ms": 3_000, "request_timeout_ms": 300}
+    service = await Forwarder(cluster, way).prepare(keys=keys, sending=sending)
+    errors = {keys: ConnectionError()}
+
+    async def each_record(record):
+        if record.offset in errors:
+            raise errors.pop(record.offset)
+        await service.send(record)
+
+    service.each_record = each_record
+    service.cut_output()
+    asyncio.get_running_loop().call_later(10, service.mend_output)
+    async with asyncio.timeout(60):
+        breaker = Breaker(window=1, cooldown=1)
+        await service.run(on_error=on_error.retry(9, 0.01), breaker=breaker, until_end=True)
+    assert (set(await service.stored()), await committed(cluster)) == (set(TEN), 10)
+
+
+@pytest.mark.parametrize("way", ["records", "concurrent"])
+@in_memory
+async def test_a_retry_also_repeats_the_later_records_of_its_key_that_sent_nothing(cluster, way):
+    service = await Forwarder(cluster, way).prepare(3)
+    service.refusals[0] = 1
+    handled = []
+
+    async def each_record(record):
+        handled.append(record.offset)
+        if record.offset == 0:
+            await service.send(record)
+
+    await service.run(each_record=each_record, on_error=on_error.retry(1, 0.01), until_end=True)
+    assert handled == [0, 1, 2, 0, 1, 2]
+
+
+@pytest.mark.parametrize("way", ["records", "concurrent"])
+@in_memory
+async def test_a_send_that_fails_after_a_cancellation_hands_over_the_rest_of_its_key(cluster, way):
+    service = await Forwarder(cluster, way).prepare()
+    service.refusals[8] = 1
+
+    async def each_record(record):
+        await service.send(record)
+        if record.offset == 9:
+            running.cancel()
+
+    running = asyncio.create_task(service.run(each_record=each_record))
+    await asyncio.wait([running])
+    async with member(cluster) as successor:
+        assert [record.offset async for record in successor] == [8, 9]
 
 
 @pytest.mark.parametrize("way", ["records", "concurrent", "transaction"])
