@@ -24,9 +24,9 @@ class Forwarder:
         self.cluster, self.way = cluster, way
         self.calls, self.refusals = [], Counter()
 
-    async def prepare(self, count=10, keys=1, sending=None, **reading):
+    async def prepare(self, count=10, keys=1, sending=None, partitions=1, **reading):
         cluster = self.cluster
-        await cluster.create_topic("in")
+        await cluster.create_topic("in", partitions=partitions)
         await cluster.create_topic("dead")
         await cluster.create_topic("out", config={"cleanup.policy": "compact"})
         records = [ProducerRecord(str(n), str(n % keys)) for n in range(count)]
@@ -111,6 +111,25 @@ async def test_no_end_commits_without_the_output(cluster, way, end):
         running.cancel() if end == "cancel" else service.consumer.wakeup()
     await asyncio.wait([running], timeout=2 if end == "stop_timeout" else 13)
     assert running.cancelled() if end == "cancel" else running.result() is None
+    assert not await committed(cluster)
+    service.mend_output()
+
+
+@pytest.mark.parametrize("way", ["records", "concurrent"])
+@in_memory
+async def test_stop_timeout_does_not_hide_the_error_that_ends_the_run(cluster, way):
+    service = await Forwarder(cluster, way).prepare()
+
+    async def each_record(record):
+        await service.send(record)
+        if record.offset == 1:
+            service.consumer.wakeup()
+            await asyncio.sleep(0.5)
+            raise ValueError("bad record")
+
+    service.cut_output()
+    with pytest.raises(ValueError, match="bad record"):
+        await service.run(each_record=each_record, stop_timeout=1)
     assert not await committed(cluster)
     service.mend_output()
 

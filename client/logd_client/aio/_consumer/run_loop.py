@@ -94,6 +94,8 @@ class RunLoop:
         self._bell = Doorbell()
         self._probe = RunProbe(self._life, self._bell.loop)
         self._is_terminated = False
+        #: What ends the run. It is raised even if `stop_timeout` cuts the last waits short.
+        self._error: BaseException | None = None
         timeout_s = policies.stop_timeout_s
         self._timer = StopTimer(timeout_s, self._bell.ring, lambda: self._results.loop)
         self._sends_wait_s = SENDS_WAIT_SECONDS if timeout_s is None else timeout_s
@@ -132,6 +134,8 @@ class RunLoop:
                 raise
             self._consumer._read_state.fetcher.take_wakeup()
             logger.warning("stopping at once: unfinished records will be handled again")
+        if self._error is not None:
+            raise self._error
 
     async def _reach_cluster(self) -> bool:
         """Begin to read. False: the run was stopped while it waited for the end of an outage."""
@@ -224,7 +228,8 @@ class RunLoop:
                 try:
                     while await self._run_once(run, fetcher, handler, driver):
                         pass
-                except Exception:
+                except Exception as failure:
+                    self._error = failure
                     await self._finish_sends(run, handler)
                     raise
                 await self._finish_sends(run, handler)
@@ -393,9 +398,8 @@ class RunLoop:
                 await self._await_last_sends(run.has_pending_sends)
             raise
         finally:
+            self._error = run.error
             run.end()
-        if run.error is not None:
-            raise run.error
 
     async def _cancel_calls(self, pool: handler_pool.HandlerPool) -> None:
         """The partitions must not go to another member while their calls still run."""
