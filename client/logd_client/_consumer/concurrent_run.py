@@ -154,6 +154,7 @@ class ConcurrentRun(Run):
         if backlog.starts != reader.starts_at_take:
             self._scheduler.discard(backlog)
             backlog.starts = reader.starts_at_take
+        reader.unstored.concurrent_sends = backlog.sends
         self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
         self._review(backlog, now_s)
@@ -344,8 +345,10 @@ class ConcurrentRun(Run):
     def _waits_for_sends(self, backlog: Backlog, now_s: float) -> bool:
         if not backlog.storing:
             return False
-        is_revoked = backlog.reader.hold & Hold.REVOKING
-        seconds = self._reading.sends_wait_s if is_revoked else self.sends_wait_s
+        seconds = self.sends_wait_s
+        if backlog.reader.hold & Hold.REVOKING:
+            left_s = self._reading.time_for_sends_s(backlog.reader)
+            seconds = min(seconds, left_s) if self.is_ending else left_s
         backlog.give_up_s = min(backlog.give_up_s, now_s + seconds)
         return now_s < backlog.give_up_s
 
@@ -387,6 +390,8 @@ class ConcurrentRun(Run):
         offset = None if first is None or self._is_obsolete(backlog) else first.record.offset
         if backlog.storing and offset is not None:
             warn_of_unstored(reader, offset)
+            reader.unstored.remember(backlog.sends())
+        reader.unstored.concurrent_sends = list
         self._reading.settle(reader, offset, unless_sought_since=sought)
         self._resume_reading(backlog)
         reader.unstored.concurrent_calls = 0

@@ -15,9 +15,10 @@ from logd_wire.errors import LogdError
 from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
 from logd_client._core.consumer.unstored import BatchSends
+from logd_client._core.consumer.verdicts import Verdicts
 from logd_client._core.sends import Mark, Sends, when_done
 from logd_client._engine.consumer.engine import ConsumerEngine
-from logd_client.on_error import OnError
+from logd_client.on_error import OnError, Skip
 from logd_client.values import Record
 
 #: What may wait for its sends. The assigned partitions get equal shares.
@@ -97,6 +98,7 @@ class OrderedRun(Run):
         #: The calls that have ended, oldest first, and the sum of their loads.
         self._calls: dict[PartitionReader, deque[_Call]] = {}
         self._loads: dict[PartitionReader, float] = {}
+        self._verdicts: dict[PartitionReader, Verdicts] = {}
         self._answered: deque[PartitionReader] = deque()
         #: The breaker's trial, for which all partitions wait.
         self._trial: _Call | None = None
@@ -116,7 +118,10 @@ class OrderedRun(Run):
             return failed
         if self._trial is not None:
             self._reading.hold(self._fetcher.assignment(), Hold.FULL)
-        return super().take(most)
+        work = super().take(most)
+        while self._verdicts and work is not None and not self._cut_at_dropped(work):
+            work = super().take(most)
+        return work
 
     def wait_until_s(self) -> float | None:
         if not self.is_storing:
@@ -209,6 +214,49 @@ class OrderedRun(Run):
             self._reading.release([reader.tp], Hold.FULL)
             self.begin_wait(self._idle_s)
 
+    # ---- records that come again behind a failed send ------------------------------------------
+
+    def failed(self, work: Work, batch: BatchView[Any, Any] | None, error: Exception) -> Failure:
+        failure = super().failed(work, batch, error)
+        if isinstance(failure.action, Skip):
+            self._note_dropped(work, failure)
+        return failure
+
+    def sent_away(self, work: Work, failure: Failure) -> None:
+        super().sent_away(work, failure)
+        self._note_dropped(work, failure)
+
+    def _note_dropped(self, work: Work, failure: Failure) -> None:
+        if work.reader in self._calls and not isinstance(work, _FailedSend):
+            self._verdicts_of(work.reader).drop(failure.record.offset)
+
+    def _verdicts_of(self, reader: PartitionReader) -> Verdicts:
+        if reader not in self._verdicts:
+            self._verdicts = {it: v for it, v in self._verdicts.items() if self._is_assigned(it)}
+            self._verdicts[reader] = Verdicts(reader.starts_at_take)
+        return self._verdicts[reader]
+
+    def _cut_at_dropped(self, work: Work) -> bool:
+        """End it before a record that is skipped or a dead letter. False: nothing is left."""
+        reader, first = work.reader, work.raw[0].offset
+        if (verdicts := self._verdicts.get(reader)) is None:
+            return True
+        calls = self._calls.get(reader)
+        verdicts.forget_below(calls[0].first if calls else first)
+        if not verdicts or verdicts.starts != reader.starts_at_take:
+            del self._verdicts[reader]
+            return True
+        dropped = verdicts.first_dropped(first, work.raw[-1].offset)
+        if dropped == first:
+            if self.breaker is not None:
+                self.breaker.circuit.release(work)
+            self._settle(work, first + 1)
+            return False
+        if dropped is not None:
+            del work.records[_index_of(work.raw, dropped) :]
+            work.given = len(work.records)
+        return True
+
     # ---- the outcomes of its sends -------------------------------------------------------------
 
     def take_failed_send(self) -> Work | None:
@@ -251,6 +299,9 @@ class OrderedRun(Run):
         self._count_until(call, index)
         if self.breaker is not None:
             self.breaker.sends_ended(1, has_failed=True)
+        offset, failures = self._failed.get(reader.tp, (-1, 0))
+        if offset > call.records[index].offset:
+            self._verdicts_of(reader).failures[offset] = failures
         if call.failed_before is not None:
             self._failed[reader.tp] = call.failed_before
         # The records of a producer's batch share one error, whose traceback grows with each raise.
@@ -264,6 +315,8 @@ class OrderedRun(Run):
         self, call: object, record: Record[Any, Any], failures: int, error: Exception
     ) -> Failure:
         original = call.call.work if isinstance(call, _FailedSend) else call
+        if isinstance(call, Work) and (verdicts := self._verdicts.get(call.reader)):
+            failures = max(failures, verdicts.failures.pop(record.offset, 0))
         return super()._judge(original, record, failures, error)
 
     def _settle_failed(self, work: _FailedSend, *, is_dropped: bool) -> None:
@@ -280,6 +333,7 @@ class OrderedRun(Run):
     def _go_back(self, reader: PartitionReader) -> int | None:
         """Read again from the first record with an unstored send, and return its offset."""
         offset = self._reading.repeat_unstored(reader)
+        reader.unstored.remember(self._calls[reader])
         self._forget(reader, len(self._calls[reader]))
         return offset
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
@@ -47,7 +47,7 @@ logger = logging.getLogger("logd.client.consumer")
 #: In a transaction the clock is read after so many records at most.
 _PART_RECORDS_MAX: Final = 16
 CONCURRENCY_MAX: Final = 10_000
-#: How long a run that stops, or a partition that goes, waits for the sends of its handlers.
+#: How long a run that stops, or a member that leaves, waits for the sends of its handlers.
 SENDS_WAIT_SECONDS: Final = 10.0
 _DEAD_LETTER_RETRY_MS: Final = 500.0
 
@@ -260,7 +260,10 @@ class Run:
         return work
 
     def _rest_all(self, until_s: float) -> None:
-        partitions = self._fetcher.assignment()
+        self._rest(self._fetcher.assignment(), until_s)
+
+    def _rest(self, partitions: Collection[TopicPartition], until_s: float) -> None:
+        """Hand out nothing of these until then. A longer wait stays."""
         self._engine.reading.hold(partitions, Hold.RESTING)
         for tp in partitions:
             self._resting[tp] = max(until_s, self._resting.get(tp, until_s))
@@ -380,8 +383,7 @@ class Run:
         match failure.action:
             case Retry(seconds):
                 self._settle(work, record.offset)
-                self._engine.reading.hold([reader.tp], Hold.RESTING)
-                self._resting[reader.tp] = self._clock_s() + seconds
+                self._rest([reader.tp], self._clock_s() + seconds)
             case Stop():
                 self._settle(work, record.offset)
             case Skip():

@@ -171,6 +171,20 @@ class Sends:
         # In this order, a send that fails meanwhile is not missed.
         return {mark for _, mark in self._pending()}.union(self.failures())
 
+    def withdraw(self, is_repeated: Callable[[Mark], bool]) -> None:
+        """Ask the producers not to deliver these, except where the program wants the result."""
+        bulks: dict[int, BulkSend] = {}
+        for batch, which, mark in self._each():
+            if which is None or batch.done or _claim_on(batch, which) or not is_repeated(mark):
+                continue
+            if isinstance(which, int):
+                batch.withdraw(which)
+            else:
+                bulks[id(which)] = which
+        for bulk in bulks.values():
+            for batch, index, _ in bulk._records():
+                batch.withdraw(index)
+
     def _each(self) -> Iterator[tuple[ProducerBatch, Which, Mark]]:
         items = iter(self.notes.copy())
         return zip(items, items, items, strict=True)

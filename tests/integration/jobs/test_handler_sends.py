@@ -13,7 +13,8 @@ node, app, queue, python = (
 )
 
 FORWARDING = """
-import contextlib, os
+import asyncio, contextlib, os
+from concurrent.futures import ThreadPoolExecutor
 from logd_client import App, LogdError, Producer, fixed
 
 app, producer = App(), Producer()
@@ -29,8 +30,12 @@ def function(job, keyed_from: int, checks: bool = False):
 async def coroutine(job, keyed_from: int, checks: bool = False):
     return function(job, keyed_from, checks)
 
+async def executor(job, keyed_from: int, checks: bool = False):
+    pool = ThreadPoolExecutor(1) if job.delivery_count == 2 else None
+    return await asyncio.get_running_loop().run_in_executor(pool, function, job, keyed_from, checks)
+
 for kind, options in {"plain": {}, "timed": {"time_limit": 60}, "child": {"process": True}}.items():
-    for each in (function, coroutine):
+    for each in (function, coroutine, executor):
         name = f"{kind} {each.__name__}"
         queue.task(name=name, attempts=2, backoff=fixed(0), **options)(each)
 """
@@ -42,7 +47,7 @@ def test_a_refused_send_uses_an_attempt_of_any_kind_of_task(node, python, queue,
     (tmp_path / "forwarding.py").write_text(FORWARDING)
     python(*test_processes.WORKER, "forwarding:app", "--processes", "1")
     for kind in ("plain", "timed", "child"):
-        for name in (f"{kind} function", f"{kind} coroutine"):
+        for name in (f"{kind} function", f"{kind} coroutine", f"{kind} executor"):
             assert queue.add(name, {"keyed_from": 1}).result(60) == 1
             assert queue.add(name, {"keyed_from": 2}).result(60) == 2
             assert queue.add(name, {"keyed_from": 3, "checks": True}).result(60) == 1

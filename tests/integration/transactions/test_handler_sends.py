@@ -153,7 +153,9 @@ async def test_an_end_waits_for_sends_under_way(cluster, way, end):
 @pytest.mark.parametrize("recovers", [False, True])
 @in_memory
 async def test_a_rebalance_hands_over_only_what_is_not_stored(cluster, way, recovers):
-    service = await Forwarder(cluster, way).prepare(consumer_timeout_ms=None)
+    service = await Forwarder(cluster, way).prepare(
+        consumer_timeout_ms=None, rebalance_timeout_ms=28_000
+    )
     running = await service.start_without_output(max_records=10)
     service.consumer.subscribe(["dead"])
     await service.consumer.assignment()

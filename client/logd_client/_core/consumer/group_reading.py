@@ -63,7 +63,7 @@ class GroupReading:
         self._gone_uncommitted: TopicPartition | None = None
         #: Whether handlers finish records out of order. Only `run` then knows what is finished.
         self.is_concurrent = False
-        #: How long a partition that goes waits for the sends of its handlers; `run` sets it.
+        #: How long a member that leaves waits for the sends of its handlers; `run` sets it.
         self.sends_wait_s = 0.0
         self.reads_committed = fetcher.state.config.read_committed
 
@@ -287,12 +287,35 @@ class GroupReading:
         with self._lock:
             for reader in self._readers(offsets):
                 lowered[reader.tp] = _stored_until(reader, offsets[reader.tp])
+                unstored = reader.unstored
+                unstored.requested_until = max(unstored.requested_until, lowered[reader.tp])
         return lowered
 
     def with_unstored(self, partitions: Iterable[TopicPartition] | None) -> list[PartitionReader]:
         with self._lock:
             readers = self._readers(self._state.readers if partitions is None else partitions)
         return [each for each in readers if each.unstored]
+
+    def assigned(self, partitions: Iterable[TopicPartition]) -> list[PartitionReader]:
+        with self._lock:
+            return self._readers(partitions)
+
+    def begin_rebalance(self, partitions: Iterable[TopicPartition], deadline_ms: float) -> None:
+        """These may wait for sends, but must leave time for the listener and the last commit."""
+        with self._lock:
+            # The timeout runs from the first revocation that is still open.
+            others = filter(None, (it.unstored.hand_over_ms for it in self._state.readers.values()))
+            hand_over_ms = min(others, default=deadline_ms - self.sends_wait_s * 1000)
+            for reader in self._readers(partitions):
+                reader.unstored.hand_over_ms = hand_over_ms
+
+    def time_for_sends_s(self, reader: PartitionReader) -> float:
+        """How much longer a partition that goes may wait for the sends of its handlers."""
+        lease, hand_over_ms = self._state.lease, reader.unstored.hand_over_ms
+        if lease is None or hand_over_ms is None:
+            return self.sends_wait_s
+        # A handler that returns late still gets a moment for an output that works.
+        return max((hand_over_ms - lease.now_ms()) / 1000, self.sends_wait_s / 10)
 
     def repeat_unstored(self, reader: PartitionReader) -> int | None:
         """Go back to the first record with a send that is not stored. None: there is none."""

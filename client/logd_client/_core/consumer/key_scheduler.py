@@ -11,6 +11,7 @@ from itertools import count
 from typing import Any
 
 from logd_client._core.consumer.partition_reader import PartitionReader
+from logd_client._core.consumer.unstored import BatchSends
 from logd_client._core.sends import Sends
 from logd_client.values import Record, TopicPartition
 
@@ -56,6 +57,14 @@ class Backlog:
         """Whether no call runs, and none will start."""
         return not self.running and ((first := self.first) is None or first.number >= self.limit)
 
+    def sends(self) -> list[BatchSends]:
+        """Those of its unfinished calls. Any thread may ask."""
+        return [
+            BatchSends(call.record.offset, call.record.offset, sends)
+            for call in list(self.unfinished.values())
+            if (sends := call.sends) is not None
+        ]
+
     def wind_down(self, deadline_s: float) -> None:
         """Start only the calls that close gaps between started ones, and wait for no retry.
 
@@ -90,6 +99,8 @@ class RecordCall:
     was_trusted: bool = False
     #: When to warn that it holds up its partition's commits; None: it has not started.
     overdue_s: float | None = None
+    #: When its latest retry is due. That holds even if an earlier call takes the key back.
+    retry_s: float | None = None
 
     @property
     def is_wanted(self) -> bool:
@@ -163,6 +174,7 @@ class KeyScheduler:
         self.stopped(call)
         if call.backlog.deadline_s < math.inf:
             call.backlog.limit = min(call.backlog.limit, call.number)
+        call.retry_s = at_s if at_s < math.inf else None
         heappush(self._retries, (at_s, call.number, call))
 
     def release_postponed(self) -> None:
@@ -186,10 +198,12 @@ class KeyScheduler:
             call.has_left_key = True
             calls = self._by_key[call.key]
             calls.popleft()
-            if calls:
-                self._make_ready(calls[0])
-            else:
+            if not calls:
                 del self._by_key[call.key]
+            elif (following := calls[0]).retry_s is None:
+                self._make_ready(following)
+            else:
+                heappush(self._retries, (following.retry_s, following.number, following))
 
     def suspend(self, call: RecordCall, *, keeps_key: bool) -> None:
         """The call has returned, and its record stays unfinished while its sends are under way."""

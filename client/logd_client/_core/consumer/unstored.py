@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from logd_client._core.sends import Mark, Sends
@@ -23,6 +24,9 @@ class BatchSends:
         """Where the records begin that a send may belong to. After the last, that is all."""
         return mark if mark is not None and self.first < mark <= self.last else self.first
 
+    def withdraw_from(self, offset: int) -> None:
+        self.sends.withdraw(lambda mark: self.offset_of(mark) >= offset)
+
     def first_unstored(self) -> int | None:
         return min(map(self.offset_of, self.sends.unstored() - self.dropped), default=None)
 
@@ -30,7 +34,16 @@ class BatchSends:
 class Unstored:
     """What holds back the commits of one reader. `run` changes it, and any thread reads it."""
 
-    __slots__ = ("batches", "concurrent_calls", "give_up_ms", "repeats_until")
+    __slots__ = (
+        "_remembered",
+        "batches",
+        "concurrent_calls",
+        "concurrent_sends",
+        "give_up_ms",
+        "hand_over_ms",
+        "repeats_until",
+        "requested_until",
+    )
 
     def __init__(self) -> None:
         #: Oldest first. The last one may be with the handler.
@@ -41,6 +54,12 @@ class Unstored:
         self.repeats_until = -1
         #: When commits stop waiting for sends, because the partition goes.
         self.give_up_ms = math.inf
+        #: When a rebalance needs the partition; None: none does.
+        self.hand_over_ms: float | None = None
+        #: The highest offset that the application has tried to commit.
+        self.requested_until = -1
+        self.concurrent_sends: Callable[[], list[BatchSends]] = list
+        self._remembered: list[BatchSends] = []
 
     def __bool__(self) -> bool:
         return bool(self.batches or self.concurrent_calls)
@@ -57,3 +76,12 @@ class Unstored:
             if each.first < offset and (first := each.first_unstored()) is not None:
                 offset = min(offset, first)
         return offset
+
+    def remember(self, calls: Iterable[BatchSends]) -> None:
+        """Their sends cap no commit, but may have to be withdrawn."""
+        self._remembered = [each for each in (*self._remembered, *calls) if each.sends.pending()]
+
+    def under_way(self) -> list[BatchSends]:
+        """All calls with sends that a producer may still deliver."""
+        calls = (*self.batches, *self.concurrent_sends(), *self._remembered)
+        return [each for each in calls if each.sends.pending()]

@@ -91,6 +91,7 @@ class ProducerBatch:
         "topic_id",
         "waiter",
         "whole",
+        "withdrawn",
     )
 
     def __init__(
@@ -140,6 +141,8 @@ class ProducerBatch:
         self.whole: ProducerBatch | None = None
         self.indices: Sequence[int] = ()
         # sending
+        #: The indices of records that should not be delivered any more.
+        self.withdrawn: set[int] | None = None
         self.address = ""
         self.topic_id = b""
         self.leader_epoch = -1
@@ -175,6 +178,19 @@ class ProducerBatch:
         self.sequence = sequence
         if self.encoded is not None:
             self.encoded = with_identity(self.encoded, producer_id, producer_epoch, sequence)
+
+    def withdraw(self, index: int) -> None:
+        """Have this record left out of the next attempt, if that is safe then."""
+        if self.withdrawn is None:
+            self.withdrawn = set()
+        self.withdrawn.add(index)
+
+    def withdrawn_indices(self) -> set[int]:
+        """As `withdrawn`, also for a part."""
+        if self.whole is None:
+            return self.withdrawn or set()
+        places = self.whole.withdrawn_indices()
+        return {index for index, place in enumerate(self.indices) if place in places}
 
     def has_company(self) -> bool:
         """Whether other records of its producer lack their outcome too. It must be closed."""

@@ -33,8 +33,18 @@ def divide(batch: ProducerBatch, error: LogdError) -> list[ProducerBatch]:
         return []
     if batch.is_atomic:
         return []
-    records = decode_batch(batch.encoded)
-    groups = _to_send_again(records, error)
+    return _parts(batch, _to_send_again(decode_batch(batch.encoded), error), error)
+
+
+def without(batch: ProducerBatch, indices: set[int], error: LogdError) -> list[ProducerBatch]:
+    """Return the parts to send in place of `batch`, of which some records fail with `error`."""
+    kept = [each for each in decode_batch(batch.encode()) if each.offset not in indices]
+    return _parts(batch, [kept], error)
+
+
+def _parts(
+    batch: ProducerBatch, groups: list[list[WireRecord]], error: LogdError
+) -> list[ProducerBatch]:
     if groups:
         # Until a part says otherwise.
         batch.outcomes = [error] * batch.count

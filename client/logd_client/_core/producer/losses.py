@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from logd_wire.errors import LogdError, OutcomeUnknownError, TimeoutError
+from logd_wire.errors import ErrorCode, LogdError, OutcomeUnknownError, RebalanceError, TimeoutError
 from logd_wire.words import counted
 
 from logd_client._core.producer.batch import ProducerBatch
@@ -39,6 +39,15 @@ def refused_after_silence(batch: ProducerBatch, error: LogdError) -> LogdError:
         hint=error.hint,
         broker=error.broker,
     )
+
+
+def withdrawn(batch: ProducerBatch) -> LogdError:
+    """The error of the records that a consumer has withdrawn."""
+    what = f"a send to {batch.topic}[{batch.partition}] was withdrawn"
+    hint = "its handler's partition has gone, and the next member handles the record again"
+    if batch.maybe_appended:
+        return OutcomeUnknownError(f"{what}, but may be in the log", hint=hint)
+    return RebalanceError(what, hint=hint, code=ErrorCode.STALE_MEMBER_EPOCH)
 
 
 def _records_of(batch: ProducerBatch) -> str:

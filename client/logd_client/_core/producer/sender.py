@@ -35,9 +35,9 @@ from logd_client._core.metadata import STALE_METADATA, Leader
 from logd_client._core.ports import Rng
 from logd_client._core.producer.accumulator import Accumulator
 from logd_client._core.producer.batch import Ack, PartitionQueue, ProducerBatch
-from logd_client._core.producer.dividing import divide
+from logd_client._core.producer.dividing import divide, without
 from logd_client._core.producer.linger import Linger
-from logd_client._core.producer.losses import expired, refused_after_silence
+from logd_client._core.producer.losses import expired, refused_after_silence, withdrawn
 from logd_client._core.producer.sequences import SEQUENCE_MASK, Position, Sequences, position_after
 from logd_client._core.refusals import as_refusal_to, is_refusal
 
@@ -151,6 +151,8 @@ class Sender:
         holds = linger.holds
         while not in_flight or queue.has_room(window, self._accumulator.config.alone_bytes):
             batch = self._next(queue, linger, now_ms, holds=holds)
+            if batch and (batch.withdrawn or batch.whole) and self._drop_withdrawn(queue, batch):
+                continue
             if batch is None or (self._idempotent and not self.sequences.assign(queue, batch)):
                 return
             queue.closed.popleft()
@@ -162,6 +164,21 @@ class Sender:
                 return
             # A producer that has filled one batch will soon fill the next, so that one lingers.
             holds = True
+
+    def _drop_withdrawn(self, queue: PartitionQueue, batch: ProducerBatch) -> bool:
+        """Fail the withdrawn records of the next batch. False: it is sent as it is."""
+        indices = batch.withdrawn_indices()
+        has_others = len(indices) < batch.count
+        # The leader recognises a repeated batch only if it is unchanged.
+        if not indices or (has_others and (batch.maybe_appended or batch.is_atomic)):
+            return False
+        queue.closed.popleft()
+        error = withdrawn(batch)
+        if has_others:
+            self._replace(queue, batch, without(batch, indices, error), error)
+        else:
+            self._fail(queue, batch, error)
+        return True
 
     def _window(self, queue: PartitionQueue, now_ms: float) -> int:
         """How many batches of `queue` may be in flight; the first rule above says why."""
@@ -282,7 +299,7 @@ class Sender:
         parts: list[ProducerBatch],
         error: LogdError,
     ) -> None:
-        """Send `parts` in place of `batch`, which was refused for some of its records."""
+        """Send `parts` in place of `batch`, some of whose records have failed."""
         self._on_lost(batch, batch.count - sum(part.count for part in parts), error)
         self._accumulator.add_parts(batch, parts)
         queue.window = 1

@@ -37,6 +37,7 @@ from logd_client._engine.consumer.auto_commit import AutoCommit
 from logd_client._engine.consumer.group_config import GroupConfig
 from logd_client._engine.consumer.group_log import GroupLog
 from logd_client._engine.consumer.group_offsets import GroupOffsets, Identity
+from logd_client._engine.consumer.send_waits import withdraw_sends
 from logd_client._engine.coordinator import (
     ATTEMPT_TIMEOUT_MS,
     Coordinator,
@@ -167,6 +168,8 @@ class GroupSession:
         self._leaving = True
         self._cancel_handovers()
         self.reading.hold(self._ids, Hold.REVOKING)
+        for reader in self.reading.assigned(self._ids):
+            reader.unstored.hand_over_ms = None
         if waits_for_calls:
             await self._wait_for_calls()
         return self._known(tuple(self._ids))
@@ -200,6 +203,7 @@ class GroupSession:
         await self.stop_reading()
         self._carry_out(self.member.tick(self._clock.monotonic_ms()))
         await self.auto_commit.last(list(self._ids))
+        self._withdraw_sends(self._ids)
         self._ids.clear()
         self._silent.clear()
         self.reading.drop_all()
@@ -340,7 +344,9 @@ class GroupSession:
         return Reset.EARLIEST if is_new else self._reset
 
     def _hand_over(self, partitions: tuple[Held, ...]) -> None:
-        self.reading.hold([each.tp for each in partitions], Hold.REVOKING)
+        tps, now_ms = [each.tp for each in partitions], self._clock.monotonic_ms()
+        self.reading.begin_rebalance(tps, now_ms + self.config.rebalance_timeout_ms)
+        self.reading.hold(tps, Hold.REVOKING)
         # Whoever does not come back in time loses all, and with it what was not committed yet.
         self.auto_commit.soon()
         task = self._loop.create_task(self._handover(partitions), name="logd-client group handover")
@@ -362,11 +368,17 @@ class GroupSession:
             self._silent.update(told)
             self.reading.announce(News.REVOKED, told, hear)
             await heard.wait()
+        await self.offsets.wait_for_sends(tps)
         await self.auto_commit.last(tps)
+        self._withdraw_sends(tps)
         self.reading.drop(tps)
         self._silent.difference_update(tps)
         for tp in tps:
             self._ids.pop(tp, None)
+
+    def _withdraw_sends(self, partitions: Iterable[TopicPartition]) -> None:
+        for reader in self.reading.assigned(partitions):
+            withdraw_sends(reader, self._reset, auto_commit=self.config.auto_commit)
 
     def _handed_over(self, task: asyncio.Task[None]) -> None:
         self._handovers.pop(task, None)
@@ -382,6 +394,7 @@ class GroupSession:
         self._memberships += 1
         tps = tuple(each.tp for each in partitions)
         told = self._known(tps)
+        self._withdraw_sends(tps)
         self.reading.lose(tps, why)
         self._ids.clear()
         self._silent.clear()
