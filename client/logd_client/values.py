@@ -452,11 +452,20 @@ class ConsumerStatus:
 Committable = Mapping[TopicPartition, int] | Record[Any, Any] | Iterable[Record[Any, Any]] | None
 
 
+def epoch_seconds(when: datetime) -> float:
+    """`when.timestamp()`, also for `datetime.min` and `datetime.max`."""
+    try:
+        return when.timestamp()
+    except (ValueError, OverflowError, OSError):
+        # The platform knows no local time that far out.
+        return when.replace(tzinfo=UTC).timestamp()
+
+
 def time_to_ms(when: Time) -> int:
     """Milliseconds since the Unix epoch; a naive datetime is read as local time. Raises ConfigError
     for anything else, seconds in a float too."""
     if isinstance(when, datetime):
-        return round(when.timestamp() * 1000)
+        return round(epoch_seconds(when) * 1000)
     try:
         return operator.index(when)
     except TypeError:

@@ -65,6 +65,12 @@ class Selection:
         return TimeRange(**times) if times else None
 
     @property
+    def is_reversed(self) -> bool:
+        """Whether it ends before it begins, whatever the log holds."""
+        since, until = self.since, self.until
+        return until is not None and since.kind is until.kind and since.value > until.value
+
+    @property
     def last(self) -> Bound | None:
         """Where reading stops. For a time that is the end: an old record may follow new ones."""
         return END if self.until and self.until.kind is BoundKind.TIME else self.until

@@ -20,6 +20,7 @@ from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import ANY, Codec
 from logd_client._engine.jobs.envelope import Envelope
 from logd_client._engine.jobs.queue_setup import Declaration
+from logd_client.values import epoch_seconds
 
 COUNT_MAX: Final = 2**31 - 1
 
@@ -185,7 +186,7 @@ def delay_ms_of(delay: object, wall_ms: Callable[[], int]) -> int:
     if isinstance(delay, datetime):
         if delay.utcoffset() is None:
             _warn_of_naive_time()
-        delay = max(0, math.ceil(delay.timestamp() * 1000) - wall_ms()) / 1000
+        delay = max(0, math.ceil(epoch_seconds(delay) * 1000) - wall_ms()) / 1000
     return duration_ms("delay", delay)
 
 

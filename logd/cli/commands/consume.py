@@ -194,6 +194,8 @@ def _consume(
         selection = parse_selection("start" if offset is None else offset, wall_ms())
     except ValueError as error:
         raise UsageProblem(f"-o: {error}") from None
+    if selection.is_reversed:
+        invocation.say(f"-o {offset} ends before it begins, so it is empty: swap its two ends")
     if reading.number != 0:
         _consume_alone(invocation, reading, numbers, selection)
 

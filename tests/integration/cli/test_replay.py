@@ -3,6 +3,7 @@
 import re
 import sqlite3
 from contextlib import closing
+from datetime import datetime
 
 import pytest
 from logd_client import Admin, Consumer, Producer, TopicPartition
@@ -37,6 +38,14 @@ def test_a_range_of_times_has_its_records_wherever_they_are(node):
         assert node.out("consume", "unsorted", "-o", place).split() == printed.split()
     with Consumer("unsorted", bootstrap_servers=address) as consumer:
         assert [each.value for each in consumer.read_between(since, until)] == [b"3", b"5", b"4"]
+        assert len(list(consumer.read_between(datetime.min, datetime.max))) == 8
+
+
+def test_a_reversed_range_is_pointed_out(node):
+    fill(node, "reversed", range(3))
+    for place, is_reversed in {"@-1h:@-2h": True, "2:1": True, "2:-1": False}.items():
+        done = node.run("consume", "reversed", "-o", place)
+        assert (done.returncode, done.stdout, b"swap" in done.stderr) == (0, b"", is_reversed)
 
 
 @pytest.mark.parametrize("form", ["table", "json"])

@@ -15,6 +15,8 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ConfigError
 
+from logd_client.values import epoch_seconds
+
 EventPosition = tuple[int, ...]
 OLDEST: Final[EventPosition] = (0,)
 NOW: Final[EventPosition] = (-1,)
@@ -35,7 +37,7 @@ class Start(NamedTuple):
 def start_of(since: object) -> Start:
     """Raises ConfigError."""
     if isinstance(since, datetime):
-        return Start((max(math.floor(since.timestamp() * 1000), 0),))
+        return Start((max(math.floor(epoch_seconds(since) * 1000), 0),))
     if since in (None, "now", "start"):
         return Start(OLDEST if since == "start" else NOW)
     if not isinstance(since, str) or not is_cursor(since):
