@@ -7,6 +7,7 @@ import logging
 import math
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from logd_wire import BatchBuilder, Compression, deferred
@@ -307,6 +308,15 @@ def number(name: str, value: object, low: float, high: float = math.inf) -> floa
         bound = f"at least {low:g}" if high == math.inf else f"from {low:g} to {high:.15g}"
         raise ConfigError(f"{name} is {value!r}", hint=f"a number, {bound}")
     return value
+
+
+def stop_timeout_seconds(value: object) -> float | None:
+    """A `stop_timeout`, which may be infinite. Raises ConfigError."""
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    try:
+        return None if seconds is None else number("stop_timeout", seconds, 0)
+    except ConfigError as error:
+        raise ConfigError(error.message, hint="seconds or a timedelta, at least 0") from None
 
 
 def integer(name: str, value: object, low: int, high: float = math.inf) -> int:

@@ -27,10 +27,12 @@ _LAST_SIGNAL: Final = "_logd_last_signal"
 
 
 class FlushLimit:
-    """How long a producer's `close` waits by default. SIGTERM must end a process whose output is
-    down, so a shutdown sets it."""
+    """How long the exit waits for sends, and a producer's `close` by default. SIGTERM must end a
+    process whose output is down, so a shutdown sets it."""
 
     seconds: float | None = None
+    #: Whether a run has given work up, whose sends will be repeated.
+    is_work_abandoned = False
 
 
 class _Exit:
@@ -82,7 +84,7 @@ def raise_last_signal() -> None:
 
 def _forget_ending() -> None:
     vars(sys).pop(_LAST_SIGNAL, None)
-    FlushLimit.seconds = None
+    FlushLimit.seconds, FlushLimit.is_work_abandoned = None, False
 
 
 register_at_fork(after_in_child=_forget_ending)

@@ -26,7 +26,7 @@ from logd_wire.uptime import uptime_ms
 from logd_client import _fork, _threads
 from logd_client._engine.ports import Clock, Rng
 from logd_client._io_thread import IoThread, io_thread, wait_for
-from logd_client._process_end import before_exit_of_child, before_termination_of_worker
+from logd_client._process_end import FlushLimit, before_exit_of_child, before_termination_of_worker
 from logd_client._securing import security_of
 from logd_client._transport.api import Transport
 from logd_client._transport.channel import Http2Transport
@@ -38,6 +38,14 @@ logger = logging.getLogger("logd.client")
 
 #: How long the end of the process waits for clients that nobody has closed.
 END_SECONDS: Final = 10.0
+_UNCLOSED: Final = (
+    "the process ends before its clients are done, and what they have sent may be lost: "
+    "use `with`, or close() them"
+)
+_ABANDONED: Final = (
+    "the process ends before its clients are done: unfinished jobs and records run again and "
+    "repeat their sends; other pending sends, if any, are given up"
+)
 
 
 class Engine(Protocol):
@@ -336,15 +344,12 @@ def deliver_rest() -> None:
 
 
 def _wait_at_end(work: list[Future[None] | None]) -> None:
-    end_s = time.monotonic() + END_SECONDS
+    end_s = time.monotonic() + (FlushLimit.seconds or END_SECONDS)
     for future in filter(None, work):
         with contextlib.suppress(Exception):
             wait_for(future, max(0.0, end_s - time.monotonic()))
         if not future.done():
-            logger.warning(
-                "the process ends before its clients are done, and what they have sent may be "
-                "lost: use `with`, or close() them"
-            )
+            logger.warning(_ABANDONED if FlushLimit.is_work_abandoned else _UNCLOSED)
             break
     if work:
         io_thread().log.drain()

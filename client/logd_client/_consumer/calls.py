@@ -325,7 +325,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None: ...
     @overload
     def run(
@@ -339,7 +339,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None: ...
     def run(
         self,
@@ -354,7 +354,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None:
         """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says

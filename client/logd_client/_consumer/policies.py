@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from logd_wire import deferred
 from logd_wire.errors import ConfigError
 
-from logd_client._config import number
+from logd_client._config import stop_timeout_seconds
 
 if TYPE_CHECKING:
     from logd_client._core import job_breaker, job_policy
@@ -27,7 +27,7 @@ class Policies(NamedTuple):
 
 
 def checked_policies(
-    time_limit: object, breaker: object, until_end: object, stop_timeout: float | None
+    time_limit: object, breaker: object, until_end: object, stop_timeout: object
 ) -> Policies:
     """Raises ConfigError."""
     if breaker is not None and not isinstance(breaker, job_breaker.Breaker):
@@ -35,5 +35,4 @@ def checked_policies(
     if not isinstance(until_end, bool):
         raise ConfigError(f"until_end is {until_end!r}", hint="True or False")
     limit_ms = None if time_limit is None else job_policy.positive_ms("time_limit", time_limit)
-    timeout_s = None if stop_timeout is None else number("stop_timeout", stop_timeout, 0)
-    return Policies(limit_ms, breaker, until_end, timeout_s)
+    return Policies(limit_ms, breaker, until_end, stop_timeout_seconds(stop_timeout))

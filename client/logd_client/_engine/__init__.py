@@ -10,6 +10,7 @@ admin           the calls of `Admin`
 cluster         the connections to the nodes, and the metadata learned from them. Start here
 conversation    a stream to one node, written and read side by side
 retrying_calls  calls that any node may answer
+retry_log       logs failed attempts without repeating itself
 coordinator     calls to the coordinator of a group or a transactional id
 offsets         asks the leaders of partitions for offsets
 tasks           small operations on the tasks and events of the loop

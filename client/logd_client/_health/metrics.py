@@ -10,6 +10,7 @@ METRICS: Final = {
     "logd_client_ready": "1 while /readyz returns 200.",
     "logd_client_running_calls": "Calls of handlers under way.",
     "logd_client_oldest_call_seconds": "The age of the oldest such call, without outages.",
+    "logd_client_oldest_send_seconds": "How long the oldest unacknowledged send has waited.",
     "logd_client_open_breakers": "Circuit breakers that are open or half open.",
     "logd_consumer_position": "The offset of the next record to be read.",
     "logd_consumer_lag_records": "Records from the position to the last known end.",

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from logd_proto.v1 import log_pb2
-from logd_wire.errors import LogdError
+from logd_wire.errors import BootstrapError, LogdError
 
 from logd_client._engine.cluster import METADATA_TIMEOUT_MS
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -25,7 +25,7 @@ from logd_client._transport.methods import GET_METADATA
 _SAMPLE_SECONDS: Final = 0.5
 _PING_SECONDS: Final = 1.0
 #: An output that has not acknowledged a record for so long may be what a handler waits for.
-_OUTPUT_LATE_MS: Final = 1_000.0
+_OUTPUT_LATE_SECONDS: Final = 1.0
 
 
 class _Watch:
@@ -52,8 +52,10 @@ class _Watch:
                 answer = await self.probe.cluster.ask(
                     GET_METADATA, log_pb2.GetMetadataRequest(), timeout_ms=METADATA_TIMEOUT_MS
                 )
-        except (LogdError, TimeoutError):
-            return "cluster_unreachable", "gets no answer from the cluster"
+        except (LogdError, TimeoutError) as error:
+            # The port has no login, and the message of a refusal may name a user.
+            cause = error if isinstance(error, BootstrapError) else type(error).__name__
+            return "cluster_unreachable", f"gets no answer from the cluster: {cause}"
         if answer.controller_id < 0:
             return "cluster_unreachable", "finds the cluster without a controller"
         return None
@@ -129,12 +131,13 @@ class Monitor(Endpoints):
         samples: list[Sample] = [
             ("logd_client_alive", {}, not any(self.why_not_alive())),
             ("logd_client_ready", {}, not any(self.why_not_ready())),
+            ("logd_client_oldest_send_seconds", {}, round(_oldest_send_s(), 3)),
         ]
         return render(samples + [each for watch in self._current() for each in watch.samples()])
 
     def _sample(self) -> None:
         self._timer = asyncio.get_running_loop().call_later(_SAMPLE_SECONDS, self._sample)
-        is_output_late = any(map(_is_late, open_engines()))
+        is_output_late = _oldest_send_s() >= _OUTPUT_LATE_SECONDS
         for watch in self._current():
             watch.sample(is_output_late=is_output_late)
 
@@ -158,12 +161,17 @@ def _reading_consumers() -> Iterator[ConsumerEngine]:
             yield engine
 
 
-def _is_late(engine: object) -> bool:
-    """Whether it is a producer or an App whose records wait for their acknowledgement."""
+def _oldest_send_s() -> float:
+    return max([0.0, *map(_send_wait_ms, open_engines())]) / 1000
+
+
+def _send_wait_ms(engine: object) -> float:
+    """How long a producer or an App has waited for an acknowledgement, beyond `linger_ms`."""
     producer = engine.producer if isinstance(engine, AppEngine) else engine
     if not isinstance(producer, ProducerEngine):
-        return False
+        return 0.0
     with producer.accumulator.lock:
         oldest = next((batch for batch in producer.accumulator.by_age if not batch.done), None)
-    late_ms = _OUTPUT_LATE_MS + producer.config.batching.linger_ms
-    return oldest is not None and producer.clock.monotonic_ms() - oldest.created_ms >= late_ms
+    if oldest is None:
+        return 0.0
+    return producer.clock.monotonic_ms() - oldest.created_ms - producer.config.batching.linger_ms

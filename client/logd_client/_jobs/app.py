@@ -11,13 +11,15 @@ from weakref import WeakValueDictionary
 
 from logd_wire.errors import ConfigError
 
+from logd_client._config import stop_timeout_seconds
+from logd_client._core.job_policy import Duration
 from logd_client._jobs import own_loop
 from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
 from logd_client._jobs.options import QueueOptions, declaration_of, text_of
 from logd_client._jobs.process_pool import NO_OPTIONS, ProcessOptions, size_of
-from logd_client._jobs.queue import BaseQueue, Q, checked_timeout
+from logd_client._jobs.queue import BaseQueue, Q
 from logd_client._jobs.runner import Runner
 from logd_client._jobs.schedule_keeper import ScheduleKeeper, code_of
 from logd_client._runtime import Environment
@@ -148,7 +150,7 @@ class BaseApp(Generic[Q]):
         self,
         concurrency: int | None,
         names: Sequence[str] | None,
-        stop_timeout: float | None,
+        stop_timeout: Duration | None,
         processes: ProcessOptions = NO_OPTIONS,
     ) -> Iterator[Runner]:
         worked, known = self._to_work_on(names), self._to_work_on(None)
@@ -158,7 +160,7 @@ class BaseApp(Generic[Q]):
             worked,
             self._hooks,
             size_of(concurrency, processes),
-            checked_timeout(stop_timeout, "stop_timeout"),
+            stop_timeout_seconds(stop_timeout),
             keeper=ScheduleKeeper(code, known, [queue.name for queue in worked]),
         )
         self._runners.append(runner)
@@ -171,7 +173,7 @@ class BaseApp(Generic[Q]):
         self,
         concurrency: int | None,
         names: Sequence[str] | None,
-        stop_timeout: float | None,
+        stop_timeout: Duration | None,
         *,
         owns_process: bool = False,
         processes: ProcessOptions = NO_OPTIONS,

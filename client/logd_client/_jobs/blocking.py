@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from logd_proto.v1 import queue_pb2
 from logd_wire.errors import ConfigError
 
+from logd_client._core.job_policy import Duration
 from logd_client._jobs.app import BaseApp
 from logd_client._jobs.connection import Work
 from logd_client._jobs.process_pool import ProcessOptions
@@ -21,7 +22,7 @@ class BlockingApp(BaseApp[Q]):
         concurrency: int | None = None,
         *,
         queues: Sequence[str] | None = None,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
         processes: int | None = None,
         max_jobs: int | None = None,
         max_memory: int | str | None = None,

@@ -384,8 +384,8 @@ class BaseAdded:
         return f"<Added {printable(self.id)}{' (deduplicated)' if self.deduplicated else ''}>"
 
 
-def checked_timeout(seconds: float | None, name: str = "timeout") -> float | None:
-    return None if seconds is None else number(name, seconds, 0)
+def checked_timeout(seconds: float | None) -> float | None:
+    return None if seconds is None else number("timeout", seconds, 0)
 
 
 def mixed_jobs() -> ConfigError:

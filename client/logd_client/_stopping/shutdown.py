@@ -95,6 +95,10 @@ class Stoppable:
         applies = self.role is Role.COMMAND or (self.leads and self.shutdown and not is_clean)
         if applies and left_s < math.inf:
             ExitWatch(0 if is_clean else 1).bound_threads(left_s)
+        # A program may go on for long after Ctrl-C.
+        is_terminated = self.shutdown is not None and self.shutdown.number == signal.SIGTERM
+        if not is_clean and (self.role is Role.COMMAND or is_terminated):
+            _limit_flushes(is_work_abandoned=True)
 
 
 class Shutdown:
@@ -188,7 +192,7 @@ class Shutdown:
     def _end_program(self, seconds: float, *, is_stuck: bool) -> None:
         self._watch = ExitWatch(_TERMINATED, kills_children=self._has_aborted)
         self._watch.end_within(seconds)
-        FlushLimit.seconds = _SHORT_FLUSH_S if self._has_aborted else END_SECONDS
+        _limit_flushes(is_work_abandoned=self._has_aborted)
         if is_stuck or not any(run.unwinds_program for run in self.runs):
             main_thread.call(lambda: self._interrupt_main(is_stuck=is_stuck))
             # The threads wait, or a main thread that joins them would take their runs as complete.
@@ -220,3 +224,8 @@ class Shutdown:
             # gevent raises each greenlet's SystemExit in the main one.
             with contextlib.suppress(SystemExit):
                 sleep(POLL_S)
+
+
+def _limit_flushes(*, is_work_abandoned: bool) -> None:
+    FlushLimit.seconds = _SHORT_FLUSH_S if is_work_abandoned else END_SECONDS
+    FlushLimit.is_work_abandoned = is_work_abandoned

@@ -10,6 +10,7 @@ from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, cas
 
 from logd_wire.errors import ClosedError
 
+from logd_client._core.job_policy import Duration
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.app import Bulk
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
@@ -218,7 +219,7 @@ class App(BaseApp[Queue]):
         concurrency: int | None = None,
         *,
         queues: Sequence[str] | None = None,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
         processes: int | None = None,
         max_jobs: int | None = None,
         max_memory: int | str | None = None,

@@ -162,3 +162,14 @@ def test_it_needs_nothing_of_the_server(run_program):
         assert b"logd_client_alive 1" in metrics
         """
     run_program(program, preamble="")
+
+
+def test_readiness_says_why_no_node_is_reached(run_program):
+    run_program("""
+        consumer = Consumer(name, security_protocol="SSL")
+        with serve_health("127.0.0.1:0") as address, consumer:
+            (running := threading.Thread(target=consumer.run, args=[print], daemon=True)).start()
+            wait_for("the cause is given", lambda: b"TLS" in Probes(address).get("/readyz")[1])
+            consumer.wakeup()
+            running.join()
+        """)

@@ -15,6 +15,7 @@ from tests.support.nodes import RealNode
 TERMINATED = -signal.SIGTERM
 PRELUDE = """
 import asyncio, atexit, contextlib, multiprocessing, os, signal, sys, threading, time
+from datetime import timedelta
 
 def say(word):
     os.write(1, f"{word}\\n".encode())
@@ -199,6 +200,41 @@ with cleanup("main"), contextlib.suppress(TimeoutError), producer:
     consume(function, **more)
     """
     assert programs.run(HANGS + program) == (TERMINATED, {"consumer", "main-returned", "main"})
+
+
+def test_a_worker_with_a_dead_output_reports_it_and_exits_soon(programs):
+    program = """
+    import logging, re, urllib.request
+    from logd.testing import serve
+    from logd_client import _runtime, serve_health
+    _runtime.END_SECONDS = 600
+    with serve() as output:
+        producer = Producer(output.grpc)
+        producer.send_and_wait("out", "stored")
+    logging.basicConfig(filename="log", level="INFO", force=True)
+    app = App()
+    @app.queue(name + "-jobs").task
+    def job():
+        producer.send("out", "never stored")
+    def is_late():
+        with urllib.request.urlopen(f"http://{address}/metrics") as answer:
+            return re.search(b"oldest_send_seconds [1-9]", answer.read())
+    job.send()
+    with serve_health("127.0.0.1:0") as address:
+        start(lambda: (until(is_late), terminate()))
+        app.run(stop_timeout=timedelta(seconds=0.2))
+    say(app.queue(name + "-jobs").counts().waiting)
+    """
+    assert programs.run(program) == (0, {"1"})
+    *lines, last = (programs.folder / "log").read_text().splitlines()
+    assert "run again and repeat their sends" in last
+    retries = [line for line in lines if line.startswith("INFO:logd.client.producer")]
+    assert 0 < len(retries) == len(set(retries))
+
+
+def test_stop_timeout_may_be_a_timedelta(programs):
+    program = "stop = terminate\nconsume(function, stop_timeout=timedelta(seconds=0.2))"
+    assert programs.run(HANGS + program) == (TERMINATED, {"consumer"})
 
 
 def test_a_file_that_is_left_open_is_flushed(programs):

@@ -27,7 +27,7 @@ async def test_only_that_key_goes(cluster, settings):
     assert set(await keys_in(queue)) == {b"mega2", None}
     assert await keys_in(queue, "delayed") == [None]
     for key in (17, "\ud800"):
-        with pytest.raises(ConfigError, match="key"):
+        with pytest.raises(ConfigError, match=r"key.*give.*bytes"):
             await queue.purge(key=key)
 
 

@@ -201,3 +201,8 @@ def test_a_cell_that_runs_again_replaces_its_task_and_schedule(queue):
 def test_a_file_cannot_define_a_task_twice(queue, source):
     with pytest.raises(ConfigError, match="has a task 'f' already"):
         exec(compile(source, "shop.py", "exec"), {"__file__": "shop.py", "queue": queue})
+
+
+def test_a_rate_without_a_period_is_shown_its_form():
+    with pytest.raises(ConfigError, match=r'rate_per_key is 2.*"50/s"'):
+        App("127.0.0.1:1").queue("q", rate_per_key=2)

@@ -37,6 +37,7 @@ from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.ports import Clock, Rng
 from logd_client._engine.producer.lender import Lender, Loan
 from logd_client._engine.producer.produce_link import EncodeAhead, ProduceLink
+from logd_client._engine.retry_log import RetryLog
 from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._engine.tasks import is_idle
 from logd_client._transport.api import Transport
@@ -112,6 +113,7 @@ class ProducerEngine:
         # Without answers a gap in the sequence could not be noticed.
         idempotent = config.idempotent and config.acks != 0
         self._losses = LossLog(clock.monotonic_ms)
+        self._retry_log = RetryLog(logger, clock.monotonic_ms)
         self.sender = Sender(
             self.accumulator,
             rng,
@@ -178,6 +180,7 @@ class ProducerEngine:
                     self.clock,
                     self._on_result,
                     self._pump_soon,
+                    retry_log=self._retry_log,
                     encode_ahead=self._encode_ahead,
                     transactional_id=self.config.transactional_id,
                 )
@@ -227,7 +230,7 @@ class ProducerEngine:
         news = self.cluster.apply_hint(batch.topic, batch.topic_id, batch.partition, answer)
         self.sender.on_failure(batch, answer, now_ms, sent=sent)
         if isinstance(answer, StorageFullError | NotEnoughReplicasError):
-            logger.info("the node refuses records for %s: %s", batch.topic, answer)
+            self._retry_log.note("the node refuses records for %s: %s", batch.topic, answer)
         if news:
             self.sender.on_metadata([batch.topic])
 
@@ -246,7 +249,7 @@ class ProducerEngine:
             creates = self.config.creates_topics and self._waits_for(names)
             await self.cluster.refresh(names, allow_auto_create=creates)
         except LogdError as error:
-            logger.info("metadata of %s could not be refreshed: %s", names, error)
+            self._retry_log.note("metadata of %s could not be refreshed: %s", names, error)
             for name in names:
                 self.sender.note_cause(name, error)
             await self.clock.sleep_ms(self._backoff.delay_ms(3, self.rng))
@@ -269,7 +272,7 @@ class ProducerEngine:
         for name in names:
             state = self.cluster.metadata.topic(name)
             if state is not None and state.error is not None:
-                logger.info("topic %s cannot be written to: %s", name, state.error)
+                self._retry_log.note("topic %s cannot be written to: %s", name, state.error)
                 self.sender.note_cause(name, state.error)
 
     def _learn_partitions(self, name: str) -> None:
@@ -318,7 +321,7 @@ class ProducerEngine:
                 )
             except LogdError as error:
                 attempt += 1
-                logger.info("no producer id yet: %s", error)
+                self._retry_log.note("no producer id yet: %s", error)
                 self.sender.note_no_identity(error)
                 if is_refusal(error):
                     self._pump_soon()

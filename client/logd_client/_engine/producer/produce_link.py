@@ -21,6 +21,7 @@ from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Clock
+from logd_client._engine.retry_log import RetryLog
 from logd_client._errors import from_proto
 from logd_client._transport.api import Stream
 from logd_client._transport.methods import PRODUCE
@@ -64,6 +65,7 @@ class ProduceLink:
         on_result: OnResult,
         on_progress: Callable[[], None],
         *,
+        retry_log: RetryLog,
         encode_ahead: EncodeAhead | None = None,
         transactional_id: str = "",
     ) -> None:
@@ -77,6 +79,7 @@ class ProduceLink:
         self._clock = clock
         self._acks = acks
         self._on_result = on_result
+        self._retry_log = retry_log
         self._on_progress = on_progress
         self._queue: deque[Send] = deque()
         self._in_flight: dict[int, ProducerBatch] = {}
@@ -279,7 +282,7 @@ class ProduceLink:
         queued, self._queue = list(self._queue), deque()
         self._expect()
         if in_flight or queued:
-            logger.info(
+            self._retry_log.note(
                 "produce stream to %s ended with %d batches in flight: %s",
                 self.connection.address,
                 len(in_flight),

@@ -338,7 +338,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None: ...
     @overload
     async def run(
@@ -352,7 +352,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None: ...
     async def run(
         self,
@@ -367,7 +367,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         time_limit: Duration | None = None,
         breaker: Breaker | None = None,
         until_end: bool = False,
-        stop_timeout: float | None = None,
+        stop_timeout: Duration | None = None,
     ) -> None:
         """Call a handler, a coroutine or not, with what comes, record by record or by batches
         of one partition, until `wakeup`, `close`, or so long as `consumer_timeout_ms` says
