@@ -17,7 +17,7 @@ from logd_client._config import Acks, CompressionName, cluster_config, producer_
 from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import TopicQueues
-from logd_client._core.sends import BulkSend, current_sends
+from logd_client._core.sends import BulkSend, current_sends, note_send
 from logd_client._delivery import place_of
 from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import Loan, LoneRecord
@@ -367,7 +367,7 @@ class Appender:
         """Tell the calling handler's `Sends` of a record that the intake has declined."""
         if (sends := current_sends()) is not None and self.is_awaited:
             sends.prune()
-            sends.note(receipt, callback)
+            note_send(receipt, callback)
         return receipt
 
     def noted_bulk(self, bulk: B) -> B:

@@ -13,7 +13,7 @@ from logd_wire.errors import LogdError, RecordTooLargeError
 from logd_client import _fork, _threads
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
-from logd_client._core.sends import current_sends
+from logd_client._core.sends import note_send
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._process_end import FlushLimit
@@ -133,11 +133,8 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         delivery = add(value, Delivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if delivery is not None:
-            # `Sends.note`, written out to save a call for each record.
-            sends = current_sends()
-            if sends is not None and appender.is_awaited and (at := sends.progress) is not None:
-                which = delivery._index if on_delivery is None else None
-                sends.notes += delivery._batch, which, at.resolved_offset
+            if appender.is_awaited:
+                note_send(delivery, on_delivery)
             return delivery
         fields = value, key, headers, partition, timestamp, on_delivery
         return appender.noted(self._append(queues, fields), on_delivery)

@@ -63,6 +63,7 @@ if TYPE_CHECKING or CODEC == "pure":
     )
     from logd_wire._pure_encode import BatchBuilder, encode_batch
     from logd_wire._pure_filter import filter_batch
+    from logd_wire._pure_handling import Walk, send_noter
     from logd_wire._pure_intake import Budget, Intake, RecordFields
     from logd_wire._pure_keymap import KeyMap
     from logd_wire._pure_outlet import Lease, Outlet, Place, convert_row, shortcut
@@ -79,6 +80,7 @@ else:
         Place,
         Receipt,
         RecordFields,
+        Walk,
         call_back,
         convert_row,
         decode_batch,
@@ -92,6 +94,7 @@ else:
         locate,
         murmur2,
         partition_for_key,
+        send_noter,
         shortcut,
         verify_chain,
     )
@@ -114,6 +117,7 @@ __all__ = [
     "RecordFields",
     "RecordView",
     "Runs",
+    "Walk",
     "WireRecord",
     "call_back",
     "convert_row",
@@ -132,6 +136,7 @@ __all__ = [
     "note_call",
     "partition_for_key",
     "read_header",
+    "send_noter",
     "shortcut",
     "stamp",
     "stamped_parts",

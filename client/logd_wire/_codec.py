@@ -16,7 +16,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "remove_wide"
+_NEWEST_NAME: Final = "send_noter"
 
 
 def _chosen(wanted: str) -> str:

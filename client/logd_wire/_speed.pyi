@@ -10,6 +10,8 @@ from logd_wire._pure_decode import iter_records as iter_records
 from logd_wire._pure_encode import BatchBuilder as BatchBuilder
 from logd_wire._pure_encode import encode_batch as encode_batch
 from logd_wire._pure_filter import filter_batch as filter_batch
+from logd_wire._pure_handling import Walk as Walk
+from logd_wire._pure_handling import send_noter as send_noter
 from logd_wire._pure_intake import Budget as Budget
 from logd_wire._pure_intake import Intake as Intake
 from logd_wire._pure_intake import RecordFields as RecordFields

@@ -99,6 +99,9 @@ static PyMethodDef speed_methods[] = {
     {"call_back", (PyCFunction)(void (*)(void))speed_call_back, METH_FASTCALL,
      "call_back($module, calls, count, outcome, on_raised, /)\n--\n\n"
      "Call the callbacks of a batch of `count` records, in their order."},
+    {"send_noter", (PyCFunction)(void (*)(void))speed_send_noter, METH_FASTCALL,
+     "send_noter($module, current, _sends_type, _progress_type, /)\n--\n\n"
+     "Make the function that notes a send in the `current` sends."},
     {"locate", (PyCFunction)(void (*)(void))speed_locate, METH_FASTCALL,
      "locate($module, runs, first_rows, /)\n--\n\nReturn the row of each record of `runs`."},
     {"_ignore", (PyCFunction)(void (*)(void))ignore_all, METH_FASTCALL, NULL},
@@ -230,6 +233,9 @@ static int speed_exec(PyObject *module)
         || PyModule_AddType(module, state->key_map_type) < 0
         || PyModule_AddType(module, state->receipt_type) < 0
         || PyModule_AddType(module, state->intake_type) < 0)
+        return -1;
+    state->walk_type = (PyTypeObject *)PyType_FromModuleAndSpec(module, &speed_walk_spec, NULL);
+    if (!state->walk_type || PyModule_AddType(module, state->walk_type) < 0)
         return -1;
     return PyModule_AddType(module, state->builder_type);
 }

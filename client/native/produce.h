@@ -1,4 +1,4 @@
-/* What the producer's half shares: encode.c, fields.c, intake.c and receipts.c. */
+/* What the producer's half shares: encode.c, fields.c, handling.c, intake.c and receipts.c. */
 #ifndef LOGD_PRODUCE_H
 #define LOGD_PRODUCE_H
 
@@ -88,7 +88,8 @@ int64_t speed_builder_add(builder *self, int64_t timestamp, const content *recor
 /* `partitions` is 1 to INT32_MAX. */
 int64_t speed_partition_of(span key, int64_t partitions);
 
-/* receipts.c: both run no Python code, and return -1 with MemoryError. */
+/* receipts.c: these run no Python code, and return -1 with MemoryError. */
+int speed_append_all(PyObject *list, PyObject **items, int count);
 int speed_note_call(PyObject *calls, int64_t index, int64_t timestamp, PyObject *callback);
 int speed_note_run(PyObject *runs, PyObject *batch, int64_t first, int64_t count, PyObject *stamp);
 

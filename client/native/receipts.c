@@ -75,7 +75,7 @@ PyType_Spec speed_receipt_spec = {
 /* ---- noting runs ----------------------------------------------------------------------------- */
 
 /* Appends all `items` or none, and gives up the references to them. NULL: it could not be made. */
-static int append_all(PyObject *list, PyObject **items, int count)
+int speed_append_all(PyObject *list, PyObject **items, int count)
 {
     Py_ssize_t size = PyList_GET_SIZE(list);
     int failed = 0;
@@ -106,14 +106,14 @@ int speed_note_call(PyObject *calls, int64_t index, int64_t timestamp, PyObject 
         return 0;
     PyObject *run[] = {PyLong_FromLongLong(index), PyLong_FromLongLong(timestamp),
                        Py_NewRef(callback)};
-    return append_all(calls, run, 3);
+    return speed_append_all(calls, run, 3);
 }
 
 int speed_note_run(PyObject *runs, PyObject *batch, int64_t first, int64_t count, PyObject *stamp)
 {
     PyObject *run[] = {Py_NewRef(batch), PyLong_FromLongLong(first), PyLong_FromLongLong(count),
                        Py_NewRef(stamp)};
-    return append_all(runs, run, 4);
+    return speed_append_all(runs, run, 4);
 }
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -235,7 +235,7 @@ static int locate_run(PyObject *const *run, PyObject *first_rows, PyObject *rows
                  || !small_number(run[2], &count);
     for (int64_t i = 0; !failed && i < count; i++) {
         PyObject *row = row_of(first, base, index + i, run[3]);
-        failed = append_all(rows, &row, 1) < 0;
+        failed = speed_append_all(rows, &row, 1) < 0;
     }
     Py_XDECREF(first);
     return -failed;

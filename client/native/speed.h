@@ -82,6 +82,7 @@ typedef struct {
     PyTypeObject *shortcut_type;
     PyTypeObject *step_type;
     PyTypeObject *key_map_type;
+    PyTypeObject *walk_type;
     PyObject *sliced[SLICED_ROWS]; /* a ring of the latest rows of slices of spans, or NULL */
     int64_t batch_bytes_max;
     int64_t records_max;
@@ -236,6 +237,10 @@ PyObject *speed_empty_slot(PyObject *module, PyObject *slot);
 PyObject *speed_produced_header(PyObject *module, PyObject *bytes);
 PyObject *speed_read_kafka_produce(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 PyObject *speed_write_kafka_produced(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+
+/* handling.c */
+extern PyType_Spec speed_walk_spec;
+PyObject *speed_send_noter(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
 
 /* receipts.c */
 extern PyType_Spec speed_receipt_spec;

@@ -10,6 +10,7 @@ from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
+from logd_wire import Walk
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
@@ -17,6 +18,7 @@ from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._core.sends import Progress
 from logd_client._engine.consumer.dead_letters import send_dead_letter
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._health.probe import probes
@@ -55,7 +57,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class BatchView(Generic[K, V]):
+class BatchView(Progress, Generic[K, V]):
     """Records of one partition, and how far the handler is with them.
 
     Whoever returns from the handler is done with all of them, unless it has called `resolve`, or
@@ -105,11 +107,15 @@ class BatchView(Generic[K, V]):
         self._engine.reading.resolve(self._reader, self.resolved_offset)
 
     def _one_by_one(self) -> Iterable[Record[K, V]]:
-        """The records for a handler of single ones, while its transaction takes more."""
+        """The records for a handler of single ones. Asking for the next resolves the last."""
         self._is_one_by_one = True
-        if self._has_time is None:
-            return self.records
-        return chain.from_iterable(self._parts(self._has_time))
+        records: Iterable[Record[K, V]] = self.records
+        if self._has_time is not None:
+            records = chain.from_iterable(self._parts(self._has_time))
+        return Walk(records, self._reader, self._engine.fetcher.state, self, self._may_go_on)
+
+    def _may_go_on(self) -> bool:
+        return self.is_running() and not self.is_stale()
 
     def _parts(self, has_time: Callable[[], bool]) -> Iterator[Sequence[Record[K, V]]]:
         begin, size = 0, 1

@@ -313,25 +313,10 @@ class RunLoop:
     def _by_record(self, each_record: RecordHandler) -> RecordHandler:
 
         def handle(batch: BatchView[Any, Any]) -> None:
-            reader, state, generation = batch._reader, batch._engine.fetcher.state, -1
             for record in batch._one_by_one():
-                # The lock is taken only when there is a sign of a change: a seek, a pause and the
-                # loss of the partition all begin a new generation.
-                if (
-                    reader.generation != generation
-                    or reader.hold
-                    or state.woken
-                    or state.closed
-                    or ((lease := state.lease) is not None and lease.over())
-                ):
-                    generation = reader.generation
-                    if not batch.is_running() or batch.is_stale():
-                        return
-                reader.handed_until = behind = record.offset + 1
                 answer = each_record(record)
                 if answer is not None and is_pending(answer):
                     self._results.complete(answer)
-                reader.finished = batch.resolved_offset = behind
 
         return handle
 

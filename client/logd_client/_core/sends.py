@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import chain, compress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from logd_wire import Receipt
+from logd_wire import send_noter
 from logd_wire.errors import LogdError
 
 if TYPE_CHECKING:
@@ -43,17 +43,16 @@ class BulkSend(Protocol):
     def _records(self) -> Iterator[tuple[ProducerBatch, int, int]]: ...
 
 
-class Progress(Protocol):
+class Progress:
     """How far a handler is with its batch."""
 
-    resolved_offset: int | None
+    __slots__ = ("resolved_offset",)
+
+    def __init__(self) -> None:
+        self.resolved_offset: int | None = None
 
 
-class _NoProgress:
-    resolved_offset: int | None = None
-
-
-_NO_PROGRESS: Final = _NoProgress()
+_NO_PROGRESS: Final = Progress()
 
 #: Records of a producer's batch: an index, those of a `send_many`, or None for one with a callback.
 Which = int | BulkSend | None
@@ -82,11 +81,6 @@ class Sends:
         # The collector closes an abandoned coroutine in another context.
         if kind is not GeneratorExit:
             SENDS.reset(self._token)
-
-    def note(self, receipt: Receipt, callback: object) -> None:
-        if (progress := self.progress) is not None:
-            which = receipt._index if callback is None else None
-            self.notes.extend((receipt._batch, which, progress.resolved_offset))
 
     def note_bulk(self, bulk: BulkSend) -> None:
         if (progress := self.progress) is not None:
@@ -138,7 +132,9 @@ class Sends:
         if self._distinct is not None:
             return self._distinct
         is_closed = self.progress is None
-        found = dict.fromkeys(self.notes[::3])
+        batches = self.notes[::3]
+        # Comparing is quicker than hashing, and often all are the same.
+        found = dict.fromkeys(batches[:1] if batches == batches[:1] * len(batches) else batches)
         if is_closed:
             self._distinct = found
         return found
@@ -224,3 +220,4 @@ def _failure(batch: ProducerBatch, which: Which) -> LogdError | None:
 
 SENDS: Final[ContextVar[Sends | None]] = ContextVar("logd_sends", default=None)
 current_sends: Final = SENDS.get
+note_send: Final = send_noter(SENDS, Sends, Progress)

@@ -17,7 +17,7 @@ from logd_wire.shield import shield
 from logd_client import _fork
 from logd_client._config import ProducerOptions, options_from
 from logd_client._core.producer.batch import TopicQueues
-from logd_client._core.sends import current_sends
+from logd_client._core.sends import note_send
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
 from logd_client._process_end import FlushLimit
 from logd_client._user_functions import awaited, check_function, check_result
@@ -125,11 +125,8 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         add = queues.add
         made = add(value, AsyncDelivery, time_ns, key, headers, partition, timestamp, on_delivery)
         if made is not None:
-            # `Sends.note`, written out to save a call for each record.
-            sends = current_sends()
-            if sends is not None and appender.is_awaited and (at := sends.progress) is not None:
-                which = made._index if on_delivery is None else None
-                sends.notes += made._batch, which, at.resolved_offset
+            if appender.is_awaited:
+                note_send(made, on_delivery)
             return made
         if not is_admitted:
             queues = await self._admitted(topic)

@@ -74,6 +74,9 @@ class FetchState:
     `wake` has the I/O thread look at `work`; it must be cheap.
     """
 
+    # A compiled `Walk` reads these in place.
+    __slots__ = ("__dict__", "closed", "lease", "woken")
+
     def __init__(self, config: FetchConfig, lock: Lock, wake: Callable[[], None]) -> None:
         self.config = config
         self.lock = lock
