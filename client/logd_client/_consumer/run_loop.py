@@ -24,7 +24,9 @@ from logd_client._consumer.stop_timer import RunAbandoned, StopTimer
 from logd_client._consumer.to_end import RunToEnd
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._core.consumer.unstored import BatchSends
 from logd_client._core.sends import Sends, when_done
+from logd_client._executors import tracking_sends
 from logd_client._health.consumer_probe import RunProbe
 from logd_client._health.probe import START_RETRY_SECONDS, probes
 from logd_client._stopping.registry import registry
@@ -104,7 +106,7 @@ class RunLoop:
         with Service(stoppable, is_real=self._consumer._environment.has_threads):
             self._consumer._on_wakeup = self._timer.start
             try:
-                with probes.watching(self._probe):
+                with probes.watching(self._probe), tracking_sends(self._bell.loop):
                     self._run(handler, unit, concurrency, by_record=by_record)
             except ClosedError:
                 if not self._life.closed:
@@ -350,9 +352,14 @@ class RunLoop:
         def is_over() -> bool:
             return not sends.pending() or self._timer.has_expired
 
-        while not (is_over() or state.woken or state.closed or reading.is_going(work.reader)):
+        work.reader.unstored.remember([BatchSends(*work.given_range, sends)])
+        clock_s, end_s = self._consumer._environment.monotonic_s, math.inf
+        while not is_over() and (now_s := clock_s()) < end_s:
+            if state.woken:
+                end_s = min(end_s, now_s + self._sends_wait_s)
+            if state.closed or reading.is_going(work.reader):
+                end_s = min(end_s, now_s + reading.time_for_sends_s(work.reader))
             self._wait_until(is_over, REVIEW_SECONDS)
-        self._wait_until(is_over, self._sends_wait_s if state.woken else reading.sends_wait_s)
         return not sends.pending()
 
     # ---- several calls at a time ---------------------------------------------------------------
