@@ -28,6 +28,8 @@ from logd.queues.columns import (
     text_pieces,
     two_columns,
 )
+from logd.queues.containers.offsets import OffsetSet
+from logd.queues.containers.packing import handed_over
 from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies, Dependency, Family, Start, Terms, Tie
 from logd.queues.flows import Flows, Parent
@@ -35,8 +37,6 @@ from logd.queues.forwards import Forwards, Move, PendingForward
 from logd.queues.jobs import Charge, Holder
 from logd.queues.key_columns import dump_keys, restore_keys
 from logd.queues.minutes import Minutes
-from logd.queues.offsets import OffsetSet
-from logd.queues.packing import handed_over
 from logd.queues.schedules import Schedule, Schedules
 from logd.queues.state import State
 from logd.queues.steps import (

@@ -19,12 +19,12 @@ from logd_wire.limits import KIB
 
 from logd.model.ids import ID_BYTES
 from logd.model.machines import InconsistentLogError
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.offsets import OffsetSet
+from logd.queues.containers.packing import from_bytes, handed_over, to_bytes
+from logd.queues.containers.sorted_pairs import SortedPairs
 from logd.queues.forwards import PendingForward
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.offsets import OffsetSet
-from logd.queues.packing import from_bytes, handed_over, to_bytes
-from logd.queues.sorted_pairs import SortedPairs
 
 Piece = tuple[str, bytes]
 

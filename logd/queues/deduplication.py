@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from logd.queues.containers.offset_rows import OffsetRows
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.sorted_pairs import SortedPairs
 from logd.queues.job_ids import JobIds
-from logd.queues.offset_rows import OffsetRows
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.sorted_pairs import SortedPairs
 from logd.queues.steps import Deferred
 
 ID_BYTES_MAX: Final = 1_024

@@ -11,7 +11,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from logd.model.queue_config import Keep
-from logd.queues.offset_rows import RECENT_BYTES, Column, joined
+from logd.queues.containers.offset_rows import RECENT_BYTES, Column, joined
 
 #: So many jobs stay Python objects, so that a queue that keeps few never packs any.
 UNPACKED_MAX: Final = 4_096

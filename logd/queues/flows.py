@@ -19,8 +19,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from logd.model.ids import ID_BYTES
-from logd.queues.offset_rows import offset_numbers
-from logd.queues.offsets import OffsetSet
+from logd.queues.containers.offset_rows import offset_numbers
+from logd.queues.containers.offsets import OffsetSet
 from logd.queues.steps import Member, Outcome, Report
 
 #: By the byte that stands for each in `policies`.

@@ -22,12 +22,12 @@ from logd.queues.columns import (
     packed_rows,
     text_pieces,
 )
+from logd.queues.containers.offset_rows import OffsetRows, joined
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.sorted_pairs import Chunk, SortedPairs
 from logd.queues.deduplication import Claims, Holding
 from logd.queues.ended import Ended
 from logd.queues.jobs import Jobs
-from logd.queues.offset_rows import OffsetRows, joined
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.sorted_pairs import Chunk, SortedPairs
 
 #: The compact columns whose values are offsets that the log must keep. The record of a claim's
 #: holder is kept when that job is gone, because it tells the job's id.

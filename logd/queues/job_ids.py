@@ -8,8 +8,8 @@ from hashlib import blake2s
 from itertools import chain
 from typing import Final
 
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.sorted_pairs import SortedPairs
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.sorted_pairs import SortedPairs
 
 #: So many ids are kept in dicts, which are several times as quick and as large as packed ids.
 LOOSE_MAX: Final = 16_384

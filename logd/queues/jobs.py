@@ -19,6 +19,10 @@ from typing import Any, Final, NamedTuple
 
 from logd.model.work import Placement
 from logd.queues import steps
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offset_rows import OffsetRows, offset_numbers
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.offsets import OffsetSet
 from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies
 from logd.queues.ended import Ended, Ending
@@ -26,10 +30,6 @@ from logd.queues.flows import Flows
 from logd.queues.forwards import Forwards
 from logd.queues.job_ids import TieredIds
 from logd.queues.minutes import Minutes
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offset_rows import OffsetRows, offset_numbers
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.offsets import OffsetSet
 from logd.queues.pending_dead_letters import PendingDeadLetters
 from logd.queues.revisions import Revision, Revisions
 from logd.queues.schedules import Schedules

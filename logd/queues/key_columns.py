@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from logd.queues.columns import Columns, Piece, framed, packed, packed_rows
+from logd.queues.containers.offsets import OffsetSet
 from logd.queues.key_lines import KeyLines
-from logd.queues.offsets import OffsetSet
 from logd.queues.waiting import Waiting
 
 

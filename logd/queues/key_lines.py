@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from itertools import islice, takewhile
 from typing import Final
 
-from logd.queues.offsets import OffsetSet
-from logd.queues.wide_set import NONE, WideSet
+from logd.queues.containers.offsets import OffsetSet
+from logd.queues.containers.wide_set import NONE, WideSet
 
 _OFFSET_BITS: Final = 48
 #: The line of a key's retries is `2 * key + 1`, and that of its other jobs is `2 * key`.

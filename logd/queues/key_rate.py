@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from logd.model.queue_config import Rate
+from logd.queues.containers.wide_set import NONE, WideSet
 from logd.queues.rate import START_MS
-from logd.queues.wide_set import NONE, WideSet
 
 _HALF: Final = 2**64
 _STAMPS_PER_MS: Final = 2**16

@@ -8,9 +8,9 @@ from operator import itemgetter
 from typing import Final
 
 from logd.model.ids import ID_BYTES
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offset_rows import Column
-from logd.queues.offset_texts import OffsetTexts
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offset_rows import Column
+from logd.queues.containers.offset_texts import OffsetTexts
 
 #: Between a reason and the ids of the queues that have the letter. UTF-8 never has this byte.
 _REACHED: Final = b"\xff"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from logd.queues.offset_rows import offset_numbers
+from logd.queues.containers.offset_rows import offset_numbers
 
 
 class Revision(NamedTuple):

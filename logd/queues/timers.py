@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from logd.queues.offset_map import OffsetMap
-from logd.queues.sorted_pairs import CHUNK_MAX, Pair, SortedPairs
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.sorted_pairs import CHUNK_MAX, Pair, SortedPairs
 
 
 class Timers:

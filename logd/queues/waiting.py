@@ -16,12 +16,12 @@ from itertools import chain, compress, islice, repeat
 from operator import add
 from typing import Final
 
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offset_rows import offset_numbers
+from logd.queues.containers.offsets import OffsetSet
+from logd.queues.containers.sorted_pairs import SortedPairs
 from logd.queues.key_lines import KeyLines, place_of, rank_and_offset
 from logd.queues.key_rate import KeyStarts
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offset_rows import offset_numbers
-from logd.queues.offsets import OffsetSet
-from logd.queues.sorted_pairs import SortedPairs
 
 #: Precedes the rank and offset of every job. Ranks may be negative.
 START: Final = (-(2**63), -1)

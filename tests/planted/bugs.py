@@ -284,7 +284,7 @@ BUGS = (
     ),
     Bug(
         "a-chunk-of-timers-becomes-due-with-its-first-job",
-        "logd/queues/sorted_pairs.py",
+        "logd/queues/containers/sorted_pairs.py",
         "bisect_right(chunk.firsts, first - chunk.first_base)",
         "len(chunk) * (chunk.pair(0)[0] <= first)",
         simulation("queues.run", "0:50"),

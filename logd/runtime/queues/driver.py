@@ -27,12 +27,12 @@ from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
+from logd.queues.containers.wide_set import WideSet
 from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
 from logd.queues.state import State
 from logd.queues.steps import Turn
-from logd.queues.wide_set import WideSet
 from logd.runtime.machines.driver import LeaderContext, Leadership
 from logd.runtime.pacing import Pausing
 from logd.runtime.queues import loading

@@ -13,7 +13,7 @@ from logd.model.machines import InconsistentLogError
 from logd.queues import checkpoint
 from logd.queues.checkpoint import Needed
 from logd.queues.columns import Piece
-from logd.queues.offsets import OffsetSet
+from logd.queues.containers.offsets import OffsetSet
 from logd.queues.queue import Queue
 from logd.queues.state import State
 from logd.queues.steps import ClockMark, Paused, Turn

@@ -20,7 +20,8 @@ from logd_wire.errors import LogdError
 from logd.metadata.records import CONTROLS_VERSION
 from logd.model.node_config import load_node_config
 from logd.model.queue_config import parse_queue_config
-from logd.queues import decisions, jobs, key_search, offsets, wide_set
+from logd.queues import decisions, jobs, key_search
+from logd.queues.containers import offsets, wide_set
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
 from logd.runtime.calendar_clock import CalendarClock

@@ -7,10 +7,10 @@ from itertools import product
 import pytest
 
 from logd.model.queue_config import QueueConfig
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offsets import PAGE, OffsetSet
 from logd.queues.ended import Ended, Ending
 from logd.queues.key_search import KeySearch
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offsets import PAGE, OffsetSet
 from logd.queues.timers import Timers
 from logd.queues.waiting import Waiting
 from logd.testing.rng import SimRng

@@ -12,11 +12,11 @@ from logd.model.queue_config import QueueConfig, Rate
 from logd.model.work import JobRetry, WorkAttach, WorkRequest
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
+from logd.queues.containers.wide_set import CHUNK_MAX, NONE, WideSet
 from logd.queues.key_search import HEADS_MAX, KeySearch
 from logd.queues.queue import Queue
 from logd.queues.rate import START_MS
 from logd.queues.state import State
-from logd.queues.wide_set import CHUNK_MAX, NONE, WideSet
 from logd.testing.rng import SimRng
 from tests.support.samples import in_proof
 from tests.unit.queues.rig import Rig

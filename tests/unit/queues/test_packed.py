@@ -7,10 +7,10 @@ import uuid
 
 import pytest
 
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.offset_texts import OffsetTexts
+from logd.queues.containers.sorted_pairs import BELOW_ALL, SortedPairs
 from logd.queues.job_ids import TieredIds, hash_of
-from logd.queues.offset_map import OffsetMap
-from logd.queues.offset_texts import OffsetTexts
-from logd.queues.sorted_pairs import BELOW_ALL, SortedPairs
 
 START = (BELOW_ALL, 0)
 #: Two ids with one hash.

@@ -12,8 +12,8 @@ import pytest
 from logd.model.queue_config import KEEP_ALL, QueueConfig
 from logd.model.work import JobFailure, JobNote
 from logd.queues import checkpoint, listing, steps
+from logd.queues.containers.offset_rows import RECENT_MAX, OffsetRows
 from logd.queues.footprint import state_bytes
-from logd.queues.offset_rows import RECENT_MAX, OffsetRows
 from logd.queues.queue import BULK_MAX, Queue
 from logd.queues.state import State
 from logd.queues.steps import JobState

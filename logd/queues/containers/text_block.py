@@ -19,7 +19,7 @@ from itertools import accumulate, pairwise
 from struct import Struct
 from typing import Final
 
-from logd.queues.packing import from_bytes, narrowed, to_bytes
+from logd.queues.containers.packing import from_bytes, narrowed, to_bytes
 
 _HEX_DIGITS: Final = b"0123456789abcdef"
 #: The memory of a block's Python objects.

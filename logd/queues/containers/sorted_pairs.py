@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import Final
 
-from logd.queues.packing import from_bytes, handed_over, narrowed, to_bytes
+from logd.queues.containers.packing import from_bytes, handed_over, narrowed, to_bytes
 
 Pair = tuple[int, int]
 

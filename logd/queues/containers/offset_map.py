@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from itertools import compress, takewhile
 from typing import Final
 
-from logd.queues.sorted_pairs import BELOW_ALL, SortedPairs
+from logd.queues.containers.sorted_pairs import BELOW_ALL, SortedPairs
 
 #: Fewer offsets are not worth the test for a run.
 _RUN_MIN: Final = 8

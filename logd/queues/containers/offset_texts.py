@@ -8,8 +8,8 @@ from functools import partial
 from itertools import chain, groupby, islice
 from typing import Any, Final
 
-from logd.queues.packing import handed_over
-from logd.queues.text_block import TextBlock
+from logd.queues.containers.packing import handed_over
+from logd.queues.containers.text_block import TextBlock
 
 #: Part of the on-disk format: a stored block begins with so many bits, for its removed rows.
 BLOCK_MAX: Final = 512

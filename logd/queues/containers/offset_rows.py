@@ -7,8 +7,8 @@ from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final, TypeVar
 
-from logd.queues.offset_map import OffsetMap
-from logd.queues.sorted_pairs import BELOW_ALL, Pair, SortedPairs
+from logd.queues.containers.offset_map import OffsetMap
+from logd.queues.containers.sorted_pairs import BELOW_ALL, Pair, SortedPairs
 
 V = TypeVar("V")
 

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 
 from logd_wire.pure_wide import remove_wide
 
-from logd.queues.packing import from_bytes, handed_over, to_bytes
+from logd.queues.containers.packing import from_bytes, handed_over, to_bytes
 
 _Chunk: TypeAlias = "tuple[array[int], array[int]]"
 
