@@ -6,14 +6,14 @@ import pytest
 from logd_wire import WireRecord, encode_batch
 
 from tests.unit.client.facades import Facades
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.memory_group import MemoryGroup
 
 
 @pytest.fixture
 def logd() -> Facades:
     """The public classes against a cluster of one node, n1:7171, that answers at once."""
-    return Facades(MemoryCluster(latency_ms=0))
+    return Facades(FakeCluster(latency_ms=0))
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from logd_client._io_thread import io_thread
 from logd_client._runtime import Environment
 
 from tests.support.loops import settle
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 
 SERVERS = "n1:7171"
 #: Options of a member.
@@ -52,7 +52,7 @@ class Facades:
     A read does not time out while its answer is under way, so short timeouts hold under load.
     """
 
-    def __init__(self, cluster: MemoryCluster) -> None:
+    def __init__(self, cluster: FakeCluster) -> None:
         environment = Environment(transport=lambda: cluster)
 
         class Producer(logd_client.Producer[Any, Any]):

@@ -19,7 +19,7 @@ from logd_client.values import Record, TopicPartition
 from logd.testing.clock import SimClock
 from logd.testing.loop import VirtualLoop
 from logd.testing.rng import SimRng
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 
 T = TypeVar("T")
 
@@ -41,7 +41,7 @@ def run(main: Callable[[], Coroutine[Any, Any, T]], *, limit_s: float = 600) -> 
 class World:
     """One cluster, and clients of it. Use inside of `run`."""
 
-    cluster: MemoryCluster = field(default_factory=MemoryCluster)
+    cluster: FakeCluster = field(default_factory=FakeCluster)
     seed: int = 0
     servers: tuple[str, ...] = ("n1:7171",)
 

@@ -1,4 +1,4 @@
-"""A coordinator in memory for one group, on a `MemoryCluster`: epochs, sessions, one owner at a
+"""A coordinator in memory for one group, on a `FakeCluster`: epochs, sessions, one owner at a
 time. What each member shall hold is spread evenly, or said by the test (`want`)."""
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from logd_client._transport import methods
 from logd_proto.v1 import group_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotCoordinatorError, error_for
 
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.memory_log import to_proto
 
 Place = tuple[str, int]
@@ -43,7 +43,7 @@ class MemoryMember:
 class MemoryGroup:
     """See the module. Members are `m1`, `m2`, ... in the order in which they first joined."""
 
-    def __init__(self, cluster: MemoryCluster, *, interval_ms: int = 1_000) -> None:
+    def __init__(self, cluster: FakeCluster, *, interval_ms: int = 1_000) -> None:
         self.cluster = cluster
         self.node = 1
         self.leader_epoch = 1

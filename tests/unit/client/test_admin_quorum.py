@@ -21,7 +21,7 @@ from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 
 from tests.unit.client.facades import Facades
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 
 N1 = "n1:7171"
 ID = bytes(range(16))
@@ -95,7 +95,7 @@ CLUSTER = admin_pb2.DescribeClusterResponse(
 
 
 def answering(nodes: int = 1) -> Facades:
-    cluster = MemoryCluster(nodes=nodes, latency_ms=0)
+    cluster = FakeCluster(nodes=nodes, latency_ms=0)
     cluster.canned = {
         methods.DESCRIBE_QUORUM: QUORUM,
         methods.READ_RAFT_LOG: PAGE,

@@ -26,7 +26,7 @@ from logd_wire.errors import ErrorCode
 
 from tests.support.loops import settle
 from tests.unit.client.facades import Facades, comes_true, finish_io, look_up
-from tests.unit.client.memory_cluster import refusals
+from tests.unit.client.fake_cluster import refusals
 
 N1 = "n1:7171"
 TP = TopicPartition("t", 0)

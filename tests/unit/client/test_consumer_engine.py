@@ -20,8 +20,8 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import TP, World, read, run, wait_readable
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_log import MemoryLog
 
 
@@ -29,7 +29,7 @@ def offsets(records: list[Record[bytes, bytes]]) -> list[int]:
     return [record.offset for record in records]
 
 
-def fetch_requests(cluster: MemoryCluster) -> list[log_pb2.FetchRequest]:
+def fetch_requests(cluster: FakeCluster) -> list[log_pb2.FetchRequest]:
     return [
         message
         for method, message in cluster.written
@@ -104,7 +104,7 @@ def test_new_records_are_pushed() -> None:
 
 def test_a_seek_drops_what_was_fetched_and_ignores_what_still_comes() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=20))
+        world = World(FakeCluster(latency_ms=20))
         log_with(world, 1_000)
         engine = world.consumer(reset=Reset.EARLIEST)
         engine.fetcher.assign([TP])
@@ -222,7 +222,7 @@ def test_a_broken_stream_loses_and_repeats_nothing() -> None:
 
 def test_a_moved_leader_is_followed() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         log_with(world, 20)
         engine = world.consumer(reset=Reset.EARLIEST)
         engine.fetcher.assign([TP])

@@ -21,8 +21,8 @@ from logd_wire.errors import (
     error_for,
 )
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import TP, World, read, run, wait_readable
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_log import MemoryLog
 
 
@@ -120,7 +120,7 @@ def lost_range(_: str, __: int, offset: int) -> LogdError | None:
 
 def test_lost_data_stops_the_partition_after_what_is_whole() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=5))
+        world = World(FakeCluster(latency_ms=5))
         log = log_with(world, 20)
         world.cluster.read_error = lost_range
         engine = world.consumer(reset=Reset.EARLIEST)

@@ -19,8 +19,8 @@ from logd_wire.errors import ClosedError, ConfigError, ErrorCode, LogdError, err
 
 from tests.support.loops import until
 from tests.unit.client.facades import DEFAULTS, SERVERS, Facades, comes_true, member
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_group import MemoryGroup
 
 #: Closes a producer and a member after the functions of `atexit` that the client has registered.
@@ -42,10 +42,10 @@ if sys.argv[1] == "atexit":
     atexit.register(close)
 
 from tests.unit.client.facades import DEFAULTS, SERVERS, Facades
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.memory_group import MemoryGroup
 
-logd = Facades(MemoryCluster())
+logd = Facades(FakeCluster())
 (log,), group = logd.cluster.create("t"), MemoryGroup(logd.cluster)
 producer, consumer = logd.Producer(SERVERS, linger_ms=10_000), logd.Consumer("t", **DEFAULTS)
 producer.send_and_wait("t", b"1")
@@ -226,7 +226,7 @@ def test_the_first_read_may_be_ended_while_it_begins(logd: Facades, end: str) ->
     logd.cluster.create("t")
     begun, go_on = threading.Event(), threading.Event()
 
-    def transport() -> MemoryCluster:
+    def transport() -> FakeCluster:
         begun.set()
         assert go_on.wait(10)
         return logd.cluster

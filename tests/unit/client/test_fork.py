@@ -14,7 +14,7 @@ import pytest
 from logd_client import _io_thread
 
 from tests.unit.client.facades import Facades
-from tests.unit.client.memory_cluster import MemoryCluster
+from tests.unit.client.fake_cluster import FakeCluster
 
 # Python says that forking with threads is dangerous; what happens then is what is tested here.
 pytestmark = pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")
@@ -44,7 +44,7 @@ def in_child(work: Callable[[], object]) -> tuple[str, str]:
 
 
 def test_a_consumer_used_by_the_parent_refuses_in_the_child_at_once() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     with logd.Producer(N1) as producer:
         producer.send_many("t", [b"0", b"1", b"2", b"3"]).result()
@@ -61,7 +61,7 @@ def test_a_consumer_used_by_the_parent_refuses_in_the_child_at_once() -> None:
 
 
 def test_locks_that_are_held_at_the_fork_do_not_hang_the_child() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     held, forked = threading.Event(), threading.Event()
     with logd.Producer(N1) as producer:
@@ -88,7 +88,7 @@ def test_locks_that_are_held_at_the_fork_do_not_hang_the_child() -> None:
 
 
 def test_a_send_during_the_first_use_of_another_thread_goes_to_the_engine_of_the_child() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     with logd.Producer(N1) as producer:
         producer.partitions_for("t")
@@ -102,7 +102,7 @@ def test_a_send_during_the_first_use_of_another_thread_goes_to_the_engine_of_the
 
 
 def test_the_child_never_finalizes_an_engine_of_the_parent() -> None:
-    with Facades(MemoryCluster()).Admin(N1) as admin:
+    with Facades(FakeCluster()).Admin(N1) as admin:
         engine = weakref.ref(admin._life.use())
 
         def is_kept() -> bool:
@@ -113,7 +113,7 @@ def test_the_child_never_finalizes_an_engine_of_the_parent() -> None:
 
 
 def test_a_closed_client_stays_closed_in_the_child() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     with logd.Producer(N1) as producer:
         producer.send("t", b"0")
@@ -121,7 +121,7 @@ def test_a_closed_client_stays_closed_in_the_child() -> None:
 
 
 def test_whoever_waits_in_the_child_for_what_the_parent_sends_is_told() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     with logd.Producer(N1) as producer:
         answered = producer.send("t", b"0")
@@ -139,7 +139,7 @@ def test_whoever_waits_in_the_child_for_what_the_parent_sends_is_told() -> None:
 
 
 def test_a_client_first_used_in_the_child_works() -> None:
-    logd = Facades(MemoryCluster())
+    logd = Facades(FakeCluster())
     logd.cluster.create("t")
     unused = logd.Producer(N1)
     with logd.Producer(N1) as producer:

@@ -8,15 +8,15 @@ import pytest
 from logd_client.values import Offset
 from logd_wire.errors import ConfigError
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import TP, World, run
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_group import MemoryGroup
 from tests.unit.client.test_many_nodes import send
 
 
 def test_a_group_is_moved_nowhere_where_it_is_not_clear_to_which_place() -> None:
     async def main() -> None:
-        world = World(MemoryCluster())
+        world = World(FakeCluster())
         world.cluster.create("t")
         group = MemoryGroup(world.cluster)
         group.committed["t", 0] = 0

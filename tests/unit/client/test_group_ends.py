@@ -13,8 +13,8 @@ from logd_proto.v1 import group_pb2
 from logd_wire.errors import UnknownTopicError
 
 from tests.unit.client.facades import Facades, comes_true, member
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_group import MemoryGroup
 from tests.unit.client.test_group_engine import (
     append,
@@ -62,7 +62,7 @@ def test_what_is_finished_is_committed_when_other_partitions_are_assigned(
 
 def assigned_world(reset: Reset, *partitions: TopicPartition) -> tuple[World, MemoryGroup, Any]:
     """A consumer with a group reads these by hand; each has ten records."""
-    world = World(MemoryCluster())
+    world = World(FakeCluster())
     for tp in partitions:
         append(world.cluster.create(tp.topic)[0], 10)
     group = MemoryGroup(world.cluster)

@@ -21,8 +21,8 @@ from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceError, error_for
 
 from logd.testing.clock import SimClock
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run, wait_readable
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_group import MemoryGroup
 
 T0 = TopicPartition("t", 0)
@@ -63,7 +63,7 @@ async def until(condition: Callable[[], object], seconds: float = 60) -> None:
 
 
 def member_world(nodes: int = 1, partitions: int = 2, each: int = 10) -> tuple[World, MemoryGroup]:
-    world = World(MemoryCluster(nodes))
+    world = World(FakeCluster(nodes))
     fill(world, partitions, each)
     return world, MemoryGroup(world.cluster)
 

@@ -13,8 +13,8 @@ from logd_client._transport import methods
 from logd_client.values import TopicPartition
 from logd_wire.errors import BootstrapError, ErrorCode, LogdError, NetworkError, NotLeaderError
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import TP, World, read, run
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.memory_group import MemoryGroup
 
 ALL = ("n1:7171", "n2:7171", "n3:7171")
@@ -27,7 +27,7 @@ async def send(engine: ProducerEngine, topic: str, value: bytes, partition: int 
 
 def test_partitions_are_written_and_read_at_their_leaders() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         logs = world.cluster.create("t", partitions=6)
         producer, consumer = world.producer(), world.consumer("t")
         for number in range(6):
@@ -56,7 +56,7 @@ def test_partitions_are_written_and_read_at_their_leaders() -> None:
 @pytest.mark.parametrize("dead", [("n1:7171",), ("n1:7171", "n2:7171"), ("n2:7171", "n3:7171")])
 def test_any_bootstrap_address_may_be_dead(dead: tuple[str, ...]) -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         (log,) = world.cluster.create("t")
         alive = next(node for node, address in world.cluster.nodes.items() if address not in dead)
         world.cluster.move_leader("t", 0, alive)
@@ -72,7 +72,7 @@ def test_any_bootstrap_address_may_be_dead(dead: tuple[str, ...]) -> None:
 
 def test_all_dead_is_said_with_each_address() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         for address in ALL:
             world.cluster.take_down(address, f"{address} is gone")
         engine = world.admin()
@@ -86,7 +86,7 @@ def test_all_dead_is_said_with_each_address() -> None:
 
 def test_nodes_learned_from_one_address_take_its_place_and_those_that_died_come_back() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         (log,) = world.cluster.create("t")
         engine = world.producer()
         await send(engine, "t", b"0")
@@ -103,7 +103,7 @@ def test_nodes_learned_from_one_address_take_its_place_and_those_that_died_come_
 
 def test_a_node_that_answers_nothing_is_passed_over_and_then_asked_last() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         world.cluster.create("t")
         world.cluster.hung.add("n1:7171")
         engine = world.admin()
@@ -121,7 +121,7 @@ def test_a_node_that_answers_nothing_is_passed_over_and_then_asked_last() -> Non
 
 def test_a_node_that_moved_is_found_at_its_new_address() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         (log,) = world.cluster.create("t")
         world.cluster.move_leader("t", 0, 2)
         engine = world.producer()
@@ -140,7 +140,7 @@ def test_a_node_that_moved_is_found_at_its_new_address() -> None:
 
 def test_a_lagging_node_does_not_take_the_leader_back() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         world.cluster.create("t")
         world.cluster.freeze(1)
         world.cluster.move_leader("t", 0, 2)
@@ -161,7 +161,7 @@ def test_a_lagging_node_does_not_take_the_leader_back() -> None:
 
 def test_a_client_that_stands_at_a_lagging_node_learns_from_the_others() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         (log,) = world.cluster.create("t")
         engine = world.producer()
         await send(engine, "t", b"0")
@@ -179,7 +179,7 @@ def test_a_client_that_stands_at_a_lagging_node_learns_from_the_others() -> None
 
 def test_a_lagging_node_does_not_bring_an_earlier_topic_back() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2), servers=ALL[:2])
+        world = World(FakeCluster(nodes=2), servers=ALL[:2])
         world.cluster.create("t", partitions=2)
         world.cluster.move_leader("t", 0, 2)
         world.cluster.freeze(1)
@@ -199,7 +199,7 @@ def test_a_lagging_node_does_not_bring_an_earlier_topic_back() -> None:
 
 def test_a_topic_that_a_lagging_node_does_not_know_yet_is_asked_of_the_controller() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         world.cluster.controller = 3
         world.cluster.freeze(1)
         (log,) = world.cluster.create("fresh")
@@ -217,7 +217,7 @@ def test_a_topic_that_a_lagging_node_does_not_know_yet_is_asked_of_the_controlle
 
 def test_a_fenced_leader_is_waited_for() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         (log,) = world.cluster.create("t")
         producer, consumer = world.producer(), world.consumer("t")
         consumer.fetcher.assign([TopicPartition("t", 0)])
@@ -243,7 +243,7 @@ def test_a_fenced_leader_is_waited_for() -> None:
 
 def test_a_node_that_has_left_is_believed_no_more() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         (log,) = world.cluster.create("t")
         producer, consumer = world.producer(), world.consumer("t")
         consumer.fetcher.assign([TopicPartition("t", 0)])
@@ -268,7 +268,7 @@ def test_a_node_that_has_left_is_believed_no_more() -> None:
 
 def test_a_hint_to_the_controller_is_followed_at_once() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         world.cluster.not_controller["n1:7171"] = (3, 7, "n3:7171")
         admin = world.admin()
         begin = world.clock.monotonic_ms()
@@ -298,7 +298,7 @@ def test_a_hint_to_the_controller_is_followed_at_once() -> None:
 
 def test_nodes_that_name_each_other_are_not_asked_without_end() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2), servers=ALL[:2])
+        world = World(FakeCluster(nodes=2), servers=ALL[:2])
         world.cluster.not_controller["n1:7171"] = (2, 5, "n2:7171")
         world.cluster.not_controller["n2:7171"] = (1, 5, "n1:7171")
         admin = world.admin()
@@ -320,7 +320,7 @@ def test_nodes_that_name_each_other_are_not_asked_without_end() -> None:
 
 def test_a_producer_id_comes_from_whoever_reaches_the_controller() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         world.cluster.create("t")
         world.cluster.not_controller["n1:7171"] = (-1, -1, "")
         world.cluster.not_controller["n2:7171"] = (-1, -1, "")
@@ -333,7 +333,7 @@ def test_a_producer_id_comes_from_whoever_reaches_the_controller() -> None:
 
 def test_a_change_is_not_sent_to_a_node_that_died_unnoticed() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2), servers=ALL[:2])
+        world = World(FakeCluster(nodes=2), servers=ALL[:2])
         world.cluster.create("a")
         world.cluster.create("b")
         admin = world.admin()
@@ -348,7 +348,7 @@ def test_a_change_is_not_sent_to_a_node_that_died_unnoticed() -> None:
 
 def test_another_cluster_at_one_address_does_not_end_the_search() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2), servers=ALL[:2])
+        world = World(FakeCluster(nodes=2), servers=ALL[:2])
         world.cluster.create("t")
         admin = world.admin()
         await admin.cluster.refresh(["t"])
@@ -369,7 +369,7 @@ def test_another_cluster_at_one_address_does_not_end_the_search() -> None:
 
 def test_a_topic_is_described_with_the_offsets_of_all_its_leaders() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         world.cluster.create("t", partitions=3)
         producer, admin = world.producer(), world.admin()
         for number in range(3):
@@ -388,7 +388,7 @@ def test_a_topic_is_described_with_the_offsets_of_all_its_leaders() -> None:
 
 def test_records_are_removed_at_the_leaders() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         logs = world.cluster.create("t", partitions=3)
         producer, admin = world.producer(), world.admin()
         for number in range(3):
@@ -407,7 +407,7 @@ def test_records_are_removed_at_the_leaders() -> None:
 
 def test_records_that_come_while_a_leader_is_away_are_not_removed_up_to_the_end() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         (log,) = world.cluster.create("t")
         producer, admin = world.producer(), world.admin()
         await send(producer, "t", b"x", 0)
@@ -433,7 +433,7 @@ def test_records_that_come_while_a_leader_is_away_are_not_removed_up_to_the_end(
 
 def test_a_group_is_moved_also_when_a_leader_has_moved_since() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         world.cluster.create("t")
         group = MemoryGroup(world.cluster)
         producer, admin = world.producer(), world.admin()
@@ -454,7 +454,7 @@ def test_a_leader_that_is_gone_is_asked_after_now_and_then_until_another_one_lea
     partitions, seconds = 100, 2
 
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         logs = world.cluster.create("t", partitions=partitions)
         for number in range(partitions):
             world.cluster.move_leader("t", number, 2)

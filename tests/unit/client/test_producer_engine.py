@@ -15,12 +15,12 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
+from tests.unit.client.fake_cluster import FakeCluster, refusals
 from tests.unit.client.harness import World, run
-from tests.unit.client.memory_cluster import MemoryCluster, refusals
 from tests.unit.client.memory_log import MemoryLog
 
 
-def batches_written(cluster: MemoryCluster) -> list[log_pb2.ProduceBatch]:
+def batches_written(cluster: FakeCluster) -> list[log_pb2.ProduceBatch]:
     return [
         batch
         for method, message in cluster.written
@@ -46,7 +46,7 @@ def test_a_record_is_appended_and_its_offset_told() -> None:
 
 def test_an_idle_partition_sends_at_once_and_a_busy_one_gathers() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=2))
+        world = World(FakeCluster(latency_ms=2))
         world.cluster.create("t")
         engine = world.producer(linger_ms=50)
         first, _ = await engine.send("t", b"0")
@@ -71,7 +71,7 @@ def test_records_that_come_one_by_one_share_batches(waiting, alone_bytes, in_fli
     """However short the linger is, and whoever waits: else each would cost the node a message."""
 
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=10))
+        world = World(FakeCluster(latency_ms=10))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=10_000 if waiting else 0, alone_bytes=alone_bytes)
         first, _ = await engine.send("t", b"")
@@ -95,7 +95,7 @@ def test_records_that_come_one_by_one_share_batches(waiting, alone_bytes, in_fli
 
 def test_a_full_batch_goes_before_its_linger_is_over() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=1))
+        world = World(FakeCluster(latency_ms=1))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=10_000, batch_bytes=1_000)
         for number in range(100):
@@ -112,7 +112,7 @@ def test_a_full_batch_goes_before_its_linger_is_over() -> None:
 
 def test_busy_partitions_do_not_prolong_the_linger_of_a_quiet_one() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=2))
+        world = World(FakeCluster(latency_ms=2))
         world.cluster.create("t", partitions=13)
         engine = world.producer(linger_ms=50, batch_bytes=1_000)
         for now in range(200):
@@ -129,7 +129,7 @@ def test_busy_partitions_do_not_prolong_the_linger_of_a_quiet_one() -> None:
 
 def test_no_more_batches_of_a_partition_are_in_flight_than_a_node_remembers() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=10))
+        world = World(FakeCluster(latency_ms=10))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0, batch_bytes=200)
         seen = 0
@@ -156,7 +156,7 @@ def test_lost_answers_make_no_duplicates_and_keep_order(every: int) -> None:
     """Every n-th answer is lost together with its stream (acceptance S-56)."""
 
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=1))
+        world = World(FakeCluster(latency_ms=1))
         (log,) = world.cluster.create("t")
         seen = 0
 
@@ -180,7 +180,7 @@ def test_lost_answers_make_no_duplicates_and_keep_order(every: int) -> None:
 
 def test_retriable_refusals_keep_order() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=1))
+        world = World(FakeCluster(latency_ms=1))
         (log,) = world.cluster.create("t")
         scripted = [
             ErrorCode.OVERLOADED,
@@ -208,7 +208,7 @@ def test_the_first_batch_of_a_producer_is_acknowledged_before_a_second_is_sent()
     one taken, the first would be out of order for ever."""
 
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=1))
+        world = World(FakeCluster(latency_ms=1))
         (log,) = world.cluster.create("t")
         world.cluster.refuse = refusals(ErrorCode.OVERLOADED)
         engine = world.producer(linger_ms=0, batch_bytes=200)
@@ -346,7 +346,7 @@ def test_topics_are_looked_up_again_in_portions_and_those_that_are_gone_are_not(
 
 def test_flush_and_waiting_end_the_linger() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=50))
+        world = World(FakeCluster(latency_ms=50))
         world.cluster.create("t")
         engine = world.producer(linger_ms=10_000)
         batch, _ = await engine.send("t", b"0")

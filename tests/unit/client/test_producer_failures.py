@@ -19,11 +19,11 @@ from logd_wire.errors import (
     error_for,
 )
 
+from tests.unit.client.fake_cluster import FakeCluster, refusals
 from tests.unit.client.harness import World, run
-from tests.unit.client.memory_cluster import MemoryCluster, refusals
 
 
-def batches_written(cluster: MemoryCluster) -> list[log_pb2.ProduceBatch]:
+def batches_written(cluster: FakeCluster) -> list[log_pb2.ProduceBatch]:
     return [
         batch
         for method, message in cluster.written
@@ -34,7 +34,7 @@ def batches_written(cluster: MemoryCluster) -> list[log_pb2.ProduceBatch]:
 
 def test_a_refused_batch_fails_alone_and_the_next_goes_on() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=1))
+        world = World(FakeCluster(latency_ms=1))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0, batch_bytes=200)
         first, _ = await engine.send("t", b"first")
@@ -76,7 +76,7 @@ def test_a_refusal_without_followers_takes_no_new_producer_id() -> None:
 
 def test_a_moved_leader_is_found_through_the_hint() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         (log,) = world.cluster.create("t")
         engine = world.producer()
         batch, _ = await engine.send("t", b"0")
@@ -97,7 +97,7 @@ def test_a_moved_leader_is_found_through_the_hint() -> None:
 
 def test_a_dead_leader_is_replaced_through_metadata() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         (log,) = world.cluster.create("t")
         engine = world.producer()
         batch, _ = await engine.send("t", b"0")
@@ -364,7 +364,7 @@ def test_a_lost_answer_is_an_unknown_outcome_when_the_node_stays_away() -> None:
 
 def test_acks_0_a_write_that_breaks_is_told_and_not_repeated() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(latency_ms=5))
+        world = World(FakeCluster(latency_ms=5))
         (log,) = world.cluster.create("t")
         engine = world.producer(acks=0)
         first, _ = await engine.send("t", b"first")

@@ -7,8 +7,8 @@ from logd_client._core.producer.accumulator import TOPICS_KEPT
 from logd_wire.errors import ErrorCode, LogdError, error_for
 
 from tests.unit.client.facades import SERVERS, Facades
+from tests.unit.client.fake_cluster import refusals
 from tests.unit.client.harness import World, run
-from tests.unit.client.memory_cluster import refusals
 
 
 def test_idle_topics_are_forgotten_and_take_records_again() -> None:

@@ -12,8 +12,8 @@ from logd_client._engine.consumer.status import status_of
 from logd_client.values import TopicPartition
 from logd_wire.errors import ErrorCode, NotLeaderError, RebalanceError, error_for
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run, wait_readable
-from tests.unit.client.memory_cluster import MemoryCluster
 from tests.unit.client.test_group_engine import engine_of, fill, join, member_world
 
 T0, T1 = TopicPartition("t", 0), TopicPartition("t", 1)
@@ -43,7 +43,7 @@ def test_a_partition_whose_node_is_gone_is_named_with_the_cause(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     async def main() -> None:
-        world = World(MemoryCluster(2))
+        world = World(FakeCluster(2))
         fill(world, 2, 1)
         world.cluster.move_leader("t", 1, 2)
         engine = consumer(world)
@@ -93,7 +93,7 @@ def test_a_partition_is_served_from_the_first_answer_on() -> None:
 )
 def test_the_cause_is_said(trouble: str, cause: str, caplog: pytest.LogCaptureFixture) -> None:
     async def main() -> None:
-        world = World(MemoryCluster(2))
+        world = World(FakeCluster(2))
         fill(world, 1, 1)
         world.cluster.move_leader("t", 0, 2)
         engine = consumer(world, T0)
@@ -153,7 +153,7 @@ def test_partitions_without_records_paused_ones_and_those_read_are_not_named(
 
 def test_many_partitions_are_one_line(caplog: pytest.LogCaptureFixture) -> None:
     async def main() -> None:
-        world = World(MemoryCluster(2))
+        world = World(FakeCluster(2))
         fill(world, 12, 1)
         for log in world.cluster.topics["t"]:
             log.leader = 2

@@ -7,8 +7,8 @@ from logd_client._engine.cluster import METADATA_TIMEOUT_MS
 from logd_client._engine.producer.produce_link import SILENCE_AGAIN_MS, SILENCE_MS
 from logd_client._transport import methods
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, run
-from tests.unit.client.memory_cluster import MemoryCluster
 
 ALL = ("n1:7171", "n2:7171", "n3:7171")
 #: Calls, backoff and a new stream.
@@ -20,7 +20,7 @@ def test_what_a_frozen_leader_owes_goes_to_the_next_one(appended: bool) -> None:
     """Whether it got into the log before or not: once, and in order."""
 
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3))
+        world = World(FakeCluster(nodes=3))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0)
         first, _ = await engine.send("t", b"0")
@@ -50,7 +50,7 @@ def test_what_a_frozen_leader_owes_goes_to_the_next_one(appended: bool) -> None:
 
 def test_an_answer_that_comes_after_all_changes_nothing() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0)
         batch, _ = await engine.send("t", b"0")
@@ -80,7 +80,7 @@ def test_an_answer_that_comes_after_all_changes_nothing() -> None:
 
 def test_a_silent_node_is_asked_about_until_somebody_else_leads() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0)
         batch, _ = await engine.send("t", b"0")
@@ -108,7 +108,7 @@ def test_a_silent_node_is_asked_about_until_somebody_else_leads() -> None:
 
 def test_partitions_of_other_nodes_do_not_wait_for_a_frozen_one() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         world.cluster.create("t", partitions=3)
         engine = world.producer(linger_ms=0)
         for number in range(3):
@@ -134,7 +134,7 @@ def test_a_long_silence_is_asked_about_rarely() -> None:
     """Such as that of a leader with too few replicas in sync."""
 
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2))
+        world = World(FakeCluster(nodes=2))
         (log,) = world.cluster.create("t")
         engine = world.producer(linger_ms=0)
         batch, _ = await engine.send("t", b"0")
@@ -155,7 +155,7 @@ def test_a_long_silence_is_asked_about_rarely() -> None:
 
 def test_the_first_address_may_be_frozen() -> None:
     async def main() -> None:
-        world = World(MemoryCluster(nodes=3), servers=ALL)
+        world = World(FakeCluster(nodes=3), servers=ALL)
         world.cluster.create("t", partitions=3)
         world.cluster.hung.add("n1:7171")
         engine = world.producer(linger_ms=0)
@@ -172,7 +172,7 @@ def test_what_waits_knows_why() -> None:
     """No producer id, no leader, no answer: what `last_error` says, and the error in the end."""
 
     async def main() -> None:
-        world = World(MemoryCluster(nodes=2), servers=ALL[:2])
+        world = World(FakeCluster(nodes=2), servers=ALL[:2])
         world.cluster.create("t")
         for address in ALL[:2]:
             world.cluster.not_controller[address] = (-1, -1, "")

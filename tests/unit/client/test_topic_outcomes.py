@@ -26,8 +26,8 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 
+from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, run
-from tests.unit.client.memory_cluster import MemoryCluster
 
 ALL = ("n1:7171", "n2:7171", "n3:7171")
 
@@ -133,7 +133,7 @@ async def create(admin: AdminEngine, name: str = "t", *, exist_ok: bool = False)
 
 
 def world_with(topics: Topics) -> World:
-    cluster = MemoryCluster(nodes=3)
+    cluster = FakeCluster(nodes=3)
     cluster.services[methods.CREATE_TOPIC] = topics.create
     cluster.services[methods.DELETE_TOPIC] = topics.delete
     cluster.services |= dict.fromkeys(CHANGES, topics.change)

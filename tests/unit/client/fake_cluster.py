@@ -47,7 +47,7 @@ _ANYWHERE = frozenset(
 class MemoryStream:
     """The client's end of one stream; `serve` is called with each message as it arrives."""
 
-    def __init__(self, cluster: MemoryCluster, address: str, method: str) -> None:
+    def __init__(self, cluster: FakeCluster, address: str, method: str) -> None:
         self.cluster = cluster
         self.address = address
         self.method = method
@@ -97,7 +97,7 @@ class MemoryStream:
 
 
 class MemoryChannel:
-    def __init__(self, cluster: MemoryCluster, address: str) -> None:
+    def __init__(self, cluster: FakeCluster, address: str) -> None:
         self.address = address
         self._cluster = cluster
 
@@ -130,7 +130,7 @@ async def never(timeout_ms: float, address: str) -> None:
         raise TimeoutError("no answer in time", broker=address) from None
 
 
-class MemoryCluster:
+class FakeCluster:
     """All nodes; node n listens at `n<n>:7171`.
 
     `index` grows with every change of the metadata. A node answers with what it has followed: all
