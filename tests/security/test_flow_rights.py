@@ -8,10 +8,10 @@ import pytest
 from logd.model.amqp_properties import encode_properties, handling_of
 from logd.model.messages import Message
 from logd.testing import run
-from tests.integration.node.test_messages import Client
 from tests.security.test_every_call_needs_its_right import codes_in, kafka
 from tests.support.flows import Queues, batch_of, flow, node, open_flow, record
 from tests.support.kafka import producing
+from tests.support.message_client import Client
 from tests.support.parcels import send_record
 from tests.support.rights import ANN, errors_in, rpc, secure, services_of
 

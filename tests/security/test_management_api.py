@@ -6,9 +6,9 @@ from logd.metadata.access import DefineUser
 from logd.model.access import Mode
 from logd.model.topology import Binding
 from logd.testing import run
-from tests.integration.node.test_messages import Client
 from tests.support.logins import basic, denials, set_user
 from tests.support.management import Api
+from tests.support.message_client import Client
 from tests.support.rights import ROOT, secure, services_of
 
 TARGETS = [path.format(vhost="%2F", name="mine") for path in (*ROUTES, *CHECKS, "users")]

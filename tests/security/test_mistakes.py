@@ -13,8 +13,8 @@ from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.node.audit import ROUTINE_LINES
 from logd.testing import run, serve
-from tests.integration.node.test_queue_service import ME, Raw
-from tests.integration.runtime.test_replication import others
+from tests.support.raw_queue import ME, Raw
+from tests.support.replicated_topic import others
 
 PROTECTED = {"deletion.protection": "true"}
 ANN = "User:ann"

@@ -10,8 +10,8 @@ from logd_client import ConfigError, Fail, OffsetOutOfRangeError, UnknownTopicEr
 
 from logd.runtime.queues import event_scan
 from tests.integration.jobs.scenes import in_memory, leader_of, now, results
-from tests.integration.node.test_queue_service import Raw
 from tests.integration.node.test_queue_storage import BRIEF, OFTEN, churn
+from tests.support.raw_queue import Raw
 
 
 async def read(queue, since="start", timeout=0):

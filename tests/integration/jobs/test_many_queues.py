@@ -7,8 +7,8 @@ import pytest
 from logd.runtime.queues.turns import HELD_MS_MAX
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.node.test_queue_load import drivers_of
-from tests.integration.node.test_queue_service import ME, Raw
 from tests.integration.runtime.test_idle_queues import calls_in, with_tasks
+from tests.support.raw_queue import ME, Raw
 
 
 async def send_in_rotation(tasks, laps):

@@ -10,7 +10,7 @@ from logd.metadata import TransferLeader
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import ME
-from tests.integration.runtime.test_clusters import broker, formed
+from tests.support.cluster_metadata import broker, formed
 from tests.support.kafka import call_in, fetching
 from tests.support.loops import until
 

@@ -9,8 +9,8 @@ from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.kafka.errors import Code
 from logd.testing import run
-from tests.integration.runtime.test_clusters import broker, formed, same_image
 from tests.security.test_every_call_needs_its_right import kafka
+from tests.support.cluster_metadata import broker, formed, same_image
 from tests.support.loops import until
 from tests.support.rights import ANN, ROOT, rpc, secure
 

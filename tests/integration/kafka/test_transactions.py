@@ -13,7 +13,7 @@ from logd.kafka.transactions.producer import OFFSETS_SILENCE_MS
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import MODERN, column
-from tests.integration.runtime.test_clusters import formed
+from tests.support.cluster_metadata import formed
 from tests.support.kafka import batch, call_in, producing
 from tests.support.rights import services_of
 

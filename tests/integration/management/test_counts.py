@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from logd.testing import run
-from tests.integration.node.test_messages import Client
 from tests.integration.node.test_messages_faults import at_follower
 from tests.support.management import Api, counts
+from tests.support.message_client import Client
 
 BY_NAME = "queues/%2F/q"
 BY_PATTERN = "queues/%2F?page=1&use_regex=true&pagination=false&name=%5Eq&page_size=100"

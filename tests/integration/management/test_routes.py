@@ -20,9 +20,9 @@ from logd.model.policies import checked_policy
 from logd.model.topology import Binding, Exchange
 from logd.testing import run
 from tests.architecture.test_reference import commands
-from tests.integration.node.test_messages import Client
 from tests.support.logins import node_at
 from tests.support.management import Api, over_http
+from tests.support.message_client import Client
 from tests.support.rights import ROOT, services_of
 
 

@@ -8,8 +8,8 @@ from logd.metadata.commands import AlterTopic, RaiseLevel
 from logd.model.queue_config import CONSUMER_TIMEOUT
 from logd.testing import run
 from tests.integration.node.test_message_options import Publisher
-from tests.integration.node.test_messages import Client, values
 from tests.integration.node.test_messages_faults import at_follower, fail_over
+from tests.support.message_client import Client, values
 
 SINGLE = {"single_active_consumer": "true"}
 

@@ -10,7 +10,7 @@ from logd.metadata.topology import ChangeBinding, DeleteQueue
 from logd.model.topology import Binding
 from logd.runtime.messages.dead_letter_lines import DeadLetterLines
 from logd.testing import run
-from tests.integration.node.test_messages import TO_DEAD, Client, values
+from tests.support.message_client import TO_DEAD, Client, values
 
 REFUSES = {"overflow": "reject-publish"}
 AT_ONCE = {"ttl.ms": 0}

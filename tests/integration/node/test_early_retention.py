@@ -6,8 +6,8 @@ import pytest
 from logd_wire.limits import KIB, MIB
 
 from logd.testing import run
-from tests.integration.node.test_messages import Client, values
-from tests.integration.runtime.test_replication import copy_on
+from tests.support.message_client import Client, values
+from tests.support.replicated_topic import copy_on
 
 CONFIG = {"disk.free_bytes_min": "4MiB", "disk.journal_bytes": "4MiB"}
 BODY = bytes(128 * KIB)

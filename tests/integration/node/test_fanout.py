@@ -13,7 +13,7 @@ from logd.runtime.messages import shared_batches
 from logd.runtime.messages.subscription import RECEIVED_MAX
 from logd.testing import run
 from tests.integration.node.test_message_options import Publisher
-from tests.integration.node.test_messages import values
+from tests.support.message_client import values
 
 
 async def bound(client, name, keys, settings=(), *, in_memory=True):

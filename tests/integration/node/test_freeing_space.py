@@ -7,8 +7,8 @@ import pytest
 from logd_wire.limits import MIB
 
 from logd.testing import run
-from tests.integration.node.test_queue_service import ME, Raw
-from tests.integration.runtime.test_replication import all_in_sync, copy_on, others, until
+from tests.support.raw_queue import ME, Raw
+from tests.support.replicated_topic import all_in_sync, copy_on, others, until
 
 FLOOR = 8 * MIB
 CONFIG = {"disk.free_bytes_min": str(FLOOR)}

@@ -7,7 +7,7 @@ from logd_client import Offset, TopicPartition
 
 from logd.runtime.groups import losses
 from logd.testing import run
-from tests.integration.node.test_queue_service import Raw
+from tests.support.raw_queue import Raw
 
 T0 = TopicPartition("t", 0)
 

@@ -7,10 +7,10 @@ from logd_wire.errors import LogdError
 
 from logd.model.work import JobFailure, JobProgress, JobRetry
 from logd.testing import run
-from tests.integration.node.test_messages import Client
-from tests.integration.node.test_queue_service import ME, Raw, values
 from tests.support.flows import Queues, flow, node
 from tests.support.loops import until
+from tests.support.message_client import Client
+from tests.support.raw_queue import ME, Raw, values
 
 
 async def change(raw, action, *offsets, **terms):

@@ -10,7 +10,7 @@ from logd.model.work import LEASES_MAX
 from logd.queues.queue import Queue
 from logd.runtime.queues.delivery import JobReader
 from logd.testing import run
-from tests.integration.node.test_messages import Client
+from tests.support.message_client import Client
 
 
 @pytest.mark.parametrize(("settings", "reports"), [({}, 0), ({"rate": "100/1s"}, 1)])

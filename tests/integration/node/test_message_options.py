@@ -11,8 +11,8 @@ from logd.model.messages import Message
 from logd.model.topology import DELAYED, Binding
 from logd.node.caller import Caller
 from logd.testing import run
-from tests.integration.node.test_messages import TO_DEAD, Client, values
 from tests.support.loops import until
+from tests.support.message_client import TO_DEAD, Client, values
 
 DAY_S = 86_400
 

@@ -10,7 +10,7 @@ from logd_wire.limits import MIB
 from logd.metadata.topology import ChangeBinding
 from logd.model.topology import Binding
 from logd.testing import run
-from tests.integration.node.test_messages import TO_DEAD, Client, values
+from tests.support.message_client import TO_DEAD, Client, values
 
 
 async def at_follower(cluster, settings=()):

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from logd.testing import run
-from tests.integration.node.test_messages import Client
+from tests.support.message_client import Client
 
 DECLARED = {"keep_failed": 0}
 

@@ -9,7 +9,7 @@ from logd.metadata.records import METADATA_VERSION
 from logd.runtime.queues import driver, loading
 from logd.testing import run
 from tests.integration.node.test_queue_load import drivers_of, leader_process
-from tests.integration.node.test_queue_service import Raw
+from tests.support.raw_queue import Raw
 
 
 @pytest.mark.parametrize("is_compact", [True, False])

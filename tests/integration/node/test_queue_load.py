@@ -9,10 +9,10 @@ from logd.model.work import JobRetry
 from logd.runtime.queues import driver
 from logd.testing import run
 from tests.integration.jobs.scenes import leader_of
-from tests.integration.node.test_messages import Client
-from tests.integration.node.test_queue_service import ME, Raw
 from tests.support.loops import until
+from tests.support.message_client import Client
 from tests.support.queue_metrics import queue_samples
+from tests.support.raw_queue import ME, Raw
 
 
 def test_a_burst_waits_for_a_limited_worker_and_holds_up_no_sender():

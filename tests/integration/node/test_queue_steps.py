@@ -17,9 +17,9 @@ from logd.runtime.queues.link import PART_WEIGHT
 from logd.runtime.queues.roles import MOVED_AT_ONCE, SCHEDULES_AT_ONCE
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.node.test_queue_load import drivers_of
-from tests.integration.node.test_queue_service import ME, Raw
 from tests.integration.runtime.test_idle_queues import calls_in
 from tests.support.flows import Queues, batch_of, flow, node, schedule
+from tests.support.raw_queue import ME, Raw
 
 
 def dispatcher_of(cluster):

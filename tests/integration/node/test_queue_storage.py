@@ -12,8 +12,8 @@ from logd.model.work import JobFailure
 from logd.queues.steps import Turn
 from logd.runtime.queues.codec import encode_turn
 from logd.testing import run
-from tests.integration.node.test_queue_service import ME, Raw, values
-from tests.integration.runtime.test_replication import NODES, all_in_sync, copy_on, others, until
+from tests.support.raw_queue import ME, Raw, values
+from tests.support.replicated_topic import NODES, all_in_sync, copy_on, others, until
 from tests.unit.storage.kit import read_from
 
 OFTEN = {"log.cleaner.backoff.ms": "1s", "retention.check.interval.ms": "1s"}

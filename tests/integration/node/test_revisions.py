@@ -10,8 +10,8 @@ from logd.model.work import JobNote, JobProgress, JobRetry
 from logd.queues.history import EVENTS_MAX
 from logd.testing import run
 from tests.integration.node.test_job_control import change, job, make_older
-from tests.integration.node.test_queue_service import ME, Raw, values
 from tests.support.flows import Queues, record
+from tests.support.raw_queue import ME, Raw, values
 
 
 def amend(raw, offset, value):

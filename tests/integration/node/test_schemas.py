@@ -12,7 +12,7 @@ from logd.metadata.schema_records import SubjectConfigured
 from logd.model.access import Permission
 from logd.model.schemas import LATEST, Compatibility, Reference, RegistryMode, SchemaError
 from logd.testing import run
-from tests.integration.runtime.test_clusters import formed
+from tests.support.cluster_metadata import formed
 from tests.support.rights import ANN, BOB, NOBODY, ROOT, rule, secure, services_of
 from tests.support.schema_values import avro
 

@@ -11,7 +11,7 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, OverloadedError
 from logd_wire.limits import MIB
 
 from logd.testing import run
-from tests.integration.runtime.test_clusters import broker
+from tests.support.cluster_metadata import broker
 from tests.support.loops import until
 
 SETTINGS = {"topic_defaults.max.message.bytes": "10MiB", "limits.produce_bytes": "16MiB"}

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 
 from tests.integration.backup.rig import partition_of
-from tests.integration.runtime.test_replication import (
+from tests.sim.rot import WITHOUT_JOURNAL
+from tests.support.flips import flip, intact_batches, unobserved
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     created,
@@ -13,8 +15,6 @@ from tests.integration.runtime.test_replication import (
     send,
     until,
 )
-from tests.sim.rot import WITHOUT_JOURNAL
-from tests.support.flips import flip, intact_batches, unobserved
 
 SCRUBBED = {**WITHOUT_JOURNAL, "scrub.interval_ms": "2s"}
 UNSCRUBBED = {**WITHOUT_JOURNAL, "scrub.bytes_per_second": "0"}

@@ -9,7 +9,7 @@ from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_assignment
 from logd.node.topics import TopicService
 from logd.testing import run
-from tests.integration.runtime.test_replication import NODES, until
+from tests.support.replicated_topic import NODES, until
 
 
 def placed(info):

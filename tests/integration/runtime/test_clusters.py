@@ -8,7 +8,6 @@ from collections.abc import Callable
 from functools import partial
 
 import pytest
-from logd_client.values import TopicInfo
 from logd_wire.errors import InvalidRequestError, LogdError, NotLeaderError
 
 from logd.consensus.log_types import Role
@@ -21,50 +20,21 @@ from logd.metadata import (
     ReplaceNode,
 )
 from logd.model.ids import NodeId
-from logd.node.broker import Broker
 from logd.testing import MemoryCluster, run
 from logd.testing.clients import MemoryConsumer
 from logd.testing.cluster import peers_of
 from logd.testing.process import ProcessDiedError
+from tests.support.cluster_metadata import broker, create, formed, same_image, voters
 from tests.support.loops import until
-
-
-def broker(cluster: MemoryCluster, node: int) -> Broker:
-    return cluster.processes[node].node.broker
-
-
-def voters(cluster: MemoryCluster, node: int) -> list[int]:
-    return [voter.node_id for voter in broker(cluster, node).quorum.voters]
 
 
 def led_by_another(cluster: MemoryCluster, old: int) -> Callable[[], bool]:
     return lambda: cluster.leader() not in (None, old)
 
 
-async def formed(cluster: MemoryCluster, *nodes: int) -> int:
-    """Wait until all of `nodes` vote; returns the leader."""
-    await until(lambda: all(voters(cluster, node) == list(nodes) for node in nodes))
-    await until(lambda: cluster.leader() is not None)
-    leader = cluster.leader()
-    assert leader is not None
-    return leader
-
-
-async def create(cluster: MemoryCluster, name: str, node: int, partitions: int = 1) -> TopicInfo:
-    return await cluster.create_topic(name, node=node, partitions=partitions, replication_factor=1)
-
-
 async def values(consumer: MemoryConsumer, count: int) -> list[bytes]:
     records = [await consumer.getone() for _ in range(count)]
     return sorted(record.value or b"" for record in records if record is not None)
-
-
-def same_image(cluster: MemoryCluster, *nodes: int) -> Callable[[], bool]:
-    def check() -> bool:
-        first, *others = (broker(cluster, node).image for node in nodes)
-        return all(other == first for other in others)
-
-    return check
 
 
 def test_three_nodes_form_one_cluster() -> None:

@@ -9,7 +9,9 @@ from logd_wire import decode_batch, iter_headers
 from logd.model.ids import NO_NODE
 from logd.runtime.records.partition import Partition
 from logd.testing import MemoryCluster, run
-from tests.integration.runtime.test_replication import (
+from tests.sim.older_disk import roll_back
+from tests.sim.watch import read_segments
+from tests.support.replicated_topic import (
     all_in_sync,
     copy_on,
     created,
@@ -17,8 +19,6 @@ from tests.integration.runtime.test_replication import (
     others,
     until,
 )
-from tests.sim.older_disk import roll_back
-from tests.sim.watch import read_segments
 
 SETTINGS = {"log.cleaner.backoff.ms": "1s", "retention.check.interval.ms": "1m"}
 NODES = (1, 2, 3)

@@ -12,7 +12,7 @@ from logd.model.ids import NO_NODE, TopicId, TopicPartitionId
 from logd.runtime.records.partition import Partition
 from logd.testing import MemoryCluster, run
 from tests.integration.runtime.test_reassignment import topic_bytes
-from tests.integration.runtime.test_replication import NODES, send, until
+from tests.support.replicated_topic import NODES, send, until
 
 
 class Watched:

@@ -10,8 +10,8 @@ import pytest
 from logd.runtime.machines.drivers import TICK_MS
 from logd.runtime.queues.driver import CHECKPOINT_MS_MAX
 from logd.testing import run
-from tests.integration.node.test_messages import Client
 from tests.integration.node.test_queue_load import drivers_of
+from tests.support.message_client import Client
 from tests.support.queue_metrics import queue_samples
 
 NODE = ("/logd/queues/", "/runtime/queues/", "/runtime/machines/", "/runtime/messages/")

@@ -15,7 +15,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 from logd.metadata import METADATA_VERSION
 from logd.model.work import SessionOptions
 from logd.testing import run
-from tests.integration.runtime.test_clusters import broker, formed
+from tests.support.cluster_metadata import broker, formed
 from tests.support.loops import until
 from tests.support.parcels import send_record
 

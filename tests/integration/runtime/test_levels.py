@@ -13,7 +13,7 @@ from logd.metadata import METADATA_VERSION, AlterTopic, RaiseLevel
 from logd.metadata.records import TopicConfigured
 from logd.metadata.replay import _Draft
 from logd.testing import MemoryCluster, run
-from tests.integration.runtime.test_clusters import broker, formed, same_image
+from tests.support.cluster_metadata import broker, formed, same_image
 from tests.support.loops import until
 
 

@@ -15,10 +15,10 @@ from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
 from logd.runtime.replicas.replica_server import NEWS_DELAY_MS
 from logd.runtime.signal import Wake
 from logd.testing import run
-from tests.integration.node.test_messages import TO_DEAD, Client, values
 from tests.integration.runtime.test_idle_queues import calls_in
 from tests.support.driver_bench import Bench, Target
 from tests.support.loops import settle
+from tests.support.message_client import TO_DEAD, Client, values
 
 COUNT = 20
 

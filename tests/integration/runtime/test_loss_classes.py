@@ -30,7 +30,7 @@ from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.integration.runtime.test_damage import own_end, partition_when, write
 from tests.integration.runtime.test_reassignment import topic_bytes
-from tests.integration.runtime.test_replication import (
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     copy_on,

@@ -20,8 +20,11 @@ from logd.storage.memory_files import MemoryFiles
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from logd.testing.process import ProcessDiedError
-from tests.integration.runtime.test_clusters import broker, create, formed, same_image
-from tests.integration.runtime.test_replication import (
+from tests.integration.runtime.test_retention import CHECKS, hours, produce, segments, start_offset
+from tests.sim.rot import WITHOUT_JOURNAL, corrupt
+from tests.support.cluster_metadata import broker, create, formed, same_image
+from tests.support.partitions import batch_of
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     copy_on,
@@ -34,9 +37,6 @@ from tests.integration.runtime.test_replication import (
     until,
     up,
 )
-from tests.integration.runtime.test_retention import CHECKS, hours, produce, segments, start_offset
-from tests.sim.rot import WITHOUT_JOURNAL, corrupt
-from tests.support.partitions import batch_of
 
 HOUR_MS = 3_600_000
 

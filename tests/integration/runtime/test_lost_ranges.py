@@ -26,7 +26,7 @@ from tests.integration.runtime.damaging import (
     scrubbed,
     segment_paths,
 )
-from tests.integration.runtime.test_replication import (
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     all_in_sync,

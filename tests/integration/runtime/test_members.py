@@ -16,7 +16,7 @@ from logd.storage import MemoryFiles
 from logd.testing import MemoryCluster, run
 from logd.testing.cluster import peers_of
 from logd.testing.process import ProcessDiedError
-from tests.integration.runtime.test_clusters import broker, create, formed, voters
+from tests.support.cluster_metadata import broker, create, formed, voters
 from tests.support.loops import until
 
 

@@ -25,7 +25,7 @@ from tests.integration.runtime.test_recovery import (
     recover,
     write,
 )
-from tests.integration.runtime.test_replication import NODES, until
+from tests.support.replicated_topic import NODES, until
 
 KINDS = ("log", "snapshot", "hard-state")
 

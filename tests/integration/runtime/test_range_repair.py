@@ -29,7 +29,8 @@ from tests.integration.runtime.damaging import (
     scrubbed,
     segment_paths,
 )
-from tests.integration.runtime.test_replication import (
+from tests.support.flips import flip, intact_batches
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     all_in_sync,
@@ -42,7 +43,6 @@ from tests.integration.runtime.test_replication import (
     until,
     values,
 )
-from tests.support.flips import flip, intact_batches
 
 
 @pytest.mark.parametrize(("seed", "count"), [(0, 60), (1, 60), (2, 300)])

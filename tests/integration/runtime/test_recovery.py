@@ -16,7 +16,7 @@ from logd.testing import run
 from logd.testing.disk import CrashError
 from logd.testing.process import ProcessDiedError
 from tests.integration.runtime.test_loss_classes_on_disk import Untouched
-from tests.integration.runtime.test_replication import NODES, until
+from tests.support.replicated_topic import NODES, until
 
 
 def image(cluster, node=1):

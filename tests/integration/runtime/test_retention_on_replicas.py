@@ -17,7 +17,7 @@ from tests.integration.runtime.test_compacted_replicas import (
     numbered,
     put,
 )
-from tests.integration.runtime.test_replication import (
+from tests.support.replicated_topic import (
     NODES,
     all_in_sync,
     copy_on,

@@ -8,7 +8,7 @@ import pytest
 
 from logd.testing import run
 from tests.integration.runtime.test_recovery import crash, filled, image, is_durable, read, write
-from tests.integration.runtime.test_replication import NODES, until
+from tests.support.replicated_topic import NODES, until
 
 
 @pytest.mark.parametrize("taken", ["stopped", "running"])

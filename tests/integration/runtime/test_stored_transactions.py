@@ -15,7 +15,7 @@ from tests.integration.runtime.test_compacted_replicas import (
     NODES,
     SETTINGS,
 )
-from tests.integration.runtime.test_replication import created
+from tests.support.replicated_topic import created
 from tests.unit.storage.compaction_kit import rows
 from tests.unit.storage.transaction_kit import committed
 

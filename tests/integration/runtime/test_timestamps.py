@@ -11,7 +11,7 @@ from logd_wire.errors import InvalidRecordError
 
 from logd.model.ids import NO_NODE
 from logd.testing import run
-from tests.integration.runtime.test_replication import (
+from tests.support.replicated_topic import (
     NODES,
     all_alike,
     copy_on,

@@ -16,7 +16,7 @@ from logd.model.topology import Binding
 from logd.model.work import SessionOptions
 from logd.node.topology import QueueLockedError
 from logd.testing import run
-from tests.integration.runtime.test_clusters import broker, formed
+from tests.support.cluster_metadata import broker, formed
 from tests.support.rights import ANN, services_of
 
 

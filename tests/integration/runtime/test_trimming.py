@@ -9,7 +9,7 @@ from logd_wire.errors import NotLeaderError, OutcomeUnknownError
 
 from logd.model.ids import NO_NODE
 from logd.testing import MemoryCluster, run
-from tests.integration.runtime.test_replication import (
+from tests.support.replicated_topic import (
     NODES,
     all_in_sync,
     copy_on,

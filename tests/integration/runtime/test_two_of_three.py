@@ -14,7 +14,7 @@ from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing import run
 from tests.integration.node.test_schemas import ROOT, avro
 from tests.integration.runtime import test_recovery as recovery
-from tests.integration.runtime.test_clusters import broker, formed
+from tests.support.cluster_metadata import broker, formed
 from tests.support.loops import until
 from tests.support.rights import services_of
 

@@ -22,7 +22,7 @@ from tests.integration.runtime.damaging import (
     remove,
     segment_paths,
 )
-from tests.integration.runtime.test_replication import copy_on, created, until, values
+from tests.support.replicated_topic import copy_on, created, until, values
 
 UNCLEANED = {**UNSCRUBBED, "log.cleaner.enable": "false"}
 

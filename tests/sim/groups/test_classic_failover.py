@@ -16,7 +16,7 @@ from logd.kafka.framing import decode_request
 from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.integration.kafka.test_groups import JOIN, ME, MODERN, column, committing
-from tests.integration.runtime.test_clusters import broker, formed
+from tests.support.cluster_metadata import broker, formed
 from tests.support.kafka import frame
 from tests.support.loops import until
 from tests.support.samples import sampled
