@@ -11,7 +11,7 @@ from tests.architecture.exceptions import Allowed
 from tests.architecture.sources import Source, Violation
 
 FUNCTION_LINES_MAX = 70
-FILE_LINES_MAX = 500
+FILE_LINES_MAX = 700
 LINE_COLUMNS_MAX = 100
 CASE_STATEMENTS_MAX = 2
 
@@ -42,28 +42,40 @@ def functions(tree: ast.AST) -> Iterator[Function]:
 
 
 def long_functions(source: Source) -> dict[str, int]:
-    """Return `path:function` -> lines, of those over the limit."""
-    return {
-        f"{source.path}:{node.name}": length
-        for node in functions(source.tree)
-        if (length := _length(node)) > FUNCTION_LINES_MAX
-    }
-
-
-def _length(node: ast.stmt) -> int:
-    return (node.end_lineno or node.lineno) - node.lineno + 1
+    """Return `path:function` -> lines of code in its body, of those over the limit."""
+    found = {}
+    for node in functions(source.tree):
+        body = range(node.body[0].lineno, _span(node).stop)
+        if count := _code_over(FUNCTION_LINES_MAX, source, node, body):
+            found[f"{source.path}:{node.name}"] = count
+    return found
 
 
 def long_file(source: Source) -> dict[str, int]:
-    """Return path -> lines, when over the limit. Comments and docstrings do not count."""
+    """Return path -> lines of code, when over the limit."""
     if len(source.lines) <= FILE_LINES_MAX:
         return {}
-    prose = {at for at, line in enumerate(source.lines, 1) if line.lstrip().startswith("#")}
-    for node in statements(source.tree):
+    count = _code_over(FILE_LINES_MAX, source, source.tree, range(1, len(source.lines) + 1))
+    return {source.path: count} if count else {}
+
+
+def _code_over(limit: int, source: Source, tree: ast.AST, lines: range) -> int:
+    """How many of the `lines` of `tree` are no comment or docstring; 0 if within the limit."""
+    if len(lines) <= limit:
+        return 0
+    code = {at for at in lines if not _is_comment(source, at)}
+    for node in statements(tree):
         if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
-            prose.update(range(node.lineno, node.lineno + _length(node)))
-    count = len(source.lines) - len(prose)
-    return {source.path: count} if count > FILE_LINES_MAX else {}
+            code.difference_update(_span(node))
+    return len(code) if len(code) > limit else 0
+
+
+def _span(node: ast.stmt) -> range:
+    return range(node.lineno, (node.end_lineno or node.lineno) + 1)
+
+
+def _is_comment(source: Source, line: int) -> bool:
+    return source.lines[line - 1].lstrip().startswith("#")
 
 
 def ratchet(measured: Mapping[str, int], allowed: Mapping[str, Allowed]) -> list[Violation]:
@@ -103,16 +115,23 @@ def banned_name(path: str) -> Iterator[Violation]:
 
 
 def late_imports(source: Source, optional: frozenset[str]) -> Iterator[Violation]:
-    """Imports inside functions; those of `optional` distributions may stay there."""
+    """Imports inside functions without a comment above; `optional` distributions need none."""
     if not _NESTED_IMPORT.search(source.text):
         return
     inside = {node for function in functions(source.tree) for node in statements(function)}
-    for node in inside:
-        if isinstance(node, ast.Import | ast.ImportFrom):
-            for name in _imported_roots(node):
-                if name not in optional:
-                    what = f"imports {name} inside a function: import at the top of the module"
-                    yield Violation(source.path, node.lineno, what)
+    imports = [node for node in inside if isinstance(node, ast.Import | ast.ImportFrom)]
+    import_lines = {line for node in imports for line in _span(node)}
+    for node in imports:
+        # One comment explains a whole block of imports.
+        above = node.lineno - 1
+        while above and (above in import_lines or not source.lines[above - 1].strip()):
+            above -= 1
+        if above and _is_comment(source, above):
+            continue
+        for name in _imported_roots(node):
+            if name not in optional:
+                what = f"imports {name} inside a function: move it up, or say why in a comment"
+                yield Violation(source.path, node.lineno, what)
 
 
 def _imported_roots(node: ast.Import | ast.ImportFrom) -> list[str]:

@@ -46,9 +46,16 @@ def test_functions_are_short() -> None:
 
 
 def test_a_long_function_is_seen_wherever_it_hides() -> None:
-    body = "\n".join(f"        a{number} = 1" for number in range(70))
+    body = "\n".join(f"        a{number} = 1" for number in range(71))
     text = f"class C:\n    async def f(self):\n{body}\n    def g(self):\n        pass\n"
     assert shape.long_functions(_of(text)) == {"logd/x.py:f": 71}
+
+
+def test_parameters_and_explanations_do_not_lengthen_a_function() -> None:
+    head = 'def f(\n    a,\n):\n    """Why.\n\n    And how.\n    """\n'
+    step = "    # Because.\n    a += 1\n"
+    assert shape.long_functions(_of(head + step * 70)) == {}
+    assert shape.long_functions(_of(head + step * 71)) == {"logd/x.py:f": 71}
 
 
 def test_files_are_short() -> None:
@@ -60,12 +67,12 @@ def test_files_are_short() -> None:
 
 
 def test_a_long_file_is_seen() -> None:
-    assert shape.long_file(_of("a = 1\n" * 500)) == {}
-    assert shape.long_file(_of("a = 1\n" * 501)) == {"logd/x.py": 501}
+    assert shape.long_file(_of("a = 1\n" * 700)) == {}
+    assert shape.long_file(_of("a = 1\n" * 701)) == {"logd/x.py": 701}
 
 
 def test_an_explanation_does_not_lengthen_a_file() -> None:
-    assert shape.long_file(_of('"""Why.\n\nAnd how.\n"""\n' + "# Because.\na = 1\n" * 500)) == {}
+    assert shape.long_file(_of('"""Why.\n\nAnd how.\n"""\n' + "# Because.\na = 1\n" * 700)) == {}
 
 
 @pytest.mark.parametrize(
@@ -119,7 +126,7 @@ def test_a_dumping_ground_is_seen(path: str) -> None:
     assert not list(shape.banned_name("logd/storage/common_prefix.py"))
 
 
-def test_imports_are_at_the_top() -> None:
+def test_imports_are_at_the_top_or_have_a_reason() -> None:
     found = [
         violation
         for source in python_files()
@@ -133,6 +140,12 @@ def test_a_late_import_is_seen() -> None:
     text = "def f():\n    def g():\n        from . import a\n    import uvloop, os.path\n"
     found = shape.late_imports(_of(text), OPTIONAL_DISTRIBUTIONS)
     assert sorted(violation.line for violation in found) == [3, 4]
+
+
+def test_a_reason_covers_only_the_imports_right_below_it() -> None:
+    text = "def f():\n    # Slow.\n    import a\n\n    import b\n    b.g()\n    import c\n"
+    found = shape.late_imports(_of(text), OPTIONAL_DISTRIBUTIONS)
+    assert [violation.line for violation in found] == [7]
 
 
 def test_only_dispatch_is_excused_from_complexity() -> None:

@@ -19,7 +19,7 @@ def _from_proc(pid: int) -> int:
 def _from_psutil(pid: int) -> int:
     # Besides its own errors, psutil may be missing, or fail at its import on an unusual system.
     with contextlib.suppress(Exception):
-        import psutil  # noqa: PLC0415 - Linux does without it
+        import psutil  # Linux does without it.
 
         return int(psutil.Process(pid).memory_info().rss)
     return 0
