@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from logd_client import Producer
 
-from logd.cli.backups.folder import Folder
+from logd.backups.folder import Folder
 from tests.support.nodes import environment
 from tests.support.quorum import LONG_SESSIONS, LOOPBACK, RealCluster
 from tests.support.s3 import Server, minio, variables

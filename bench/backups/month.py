@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from logd.cli.backups.folder import manifest_key
-from logd.cli.backups.thinning import DAYS
+from logd.backups.folder import manifest_key
+from logd.backups.thinning import DAYS
 from tests.support.simulated_backups import SimulatedBackups
 
 MINUTES_A_DAY = 1_440

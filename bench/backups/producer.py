@@ -15,7 +15,7 @@ from pathlib import Path
 
 from logd_client import Producer
 
-from logd.cli.backups.folder import Folder
+from logd.backups.folder import Folder
 from tests.support.continuous_backup import BackupProcess
 from tests.support.nodes import environment
 from tests.support.quorum import RealCluster, wait_for

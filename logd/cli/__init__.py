@@ -6,7 +6,7 @@ same reason, no `__init__` here holds code.
 
 commands                    options and help of each command
 actions                     work that takes more than a call or two of the client
-backups, benchmark, local   the work of `logd backup`, `logd bench` and `logd dev`
+benchmark, local            the work of `logd bench` and `logd dev`
 top                         the sampling and the loops of `logd top`
 views                       what commands print
 terminal                    output formats, status lines and completion

@@ -20,6 +20,9 @@ from logd_wire.errors import (
 )
 from logd_wire.words import printable
 
+from logd.reports.errors import NotFound as NotFound  # noqa: PLC0414 - for the commands
+from logd.reports.errors import UsageProblem as UsageProblem  # noqa: PLC0414 - the same
+
 
 class ExitCode(IntEnum):
     """What scripts may rely on."""
@@ -74,16 +77,8 @@ class TimeLimitPassed(BaseException):
     """--timeout passed. Not an Exception: nothing on the way out may take it for its own."""
 
 
-class NotFound(Exception):
-    """What was asked for is not there; exit code 4."""
-
-
 class ExistsAlready(Exception):
     """What would be made is there; exit code 4."""
-
-
-class UsageProblem(Exception):
-    """Something about the arguments that only shows after they were parsed; exit code 2."""
 
 
 def exit_code_for(error: BaseException) -> ExitCode:

@@ -15,6 +15,7 @@ places       the notation of places in a log
 trim         the offsets before which a trim removes records
 spellings    the ways in which stored bytes are written for people
 search       the search for a text under all those spellings
+errors       the mistakes in what a user has asked for
 the others   the documents of what they are named after
 
 This module imports nothing, so that a short command loads only what it uses.

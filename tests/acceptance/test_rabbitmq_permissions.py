@@ -3,7 +3,7 @@
 import pytest
 from logd_client import Admin
 
-from logd.cli.definitions import access
+from logd.definitions import access
 from logd.testing import serve
 from tests.support.limited_users import DEFINITIONS, imported, wrong_answers
 from tests.support.rabbitmq import rabbitmq

@@ -17,6 +17,8 @@ from tests.architecture.sources import ROOT
 
 PACKAGES = [
     "logd/cli",
+    "logd/backups",
+    "logd/definitions",
     "logd/console",
     "logd/testing",
     "logd/reports",
@@ -141,6 +143,9 @@ def test_a_tree_without_imports_keeps_every_contract(tmp_path: Path, lint) -> No
         ("reports", "logd/reports/x.py", "import logd.node"),
         ("console", "logd/console/x.py", "import logd.node"),
         ("console", "logd/console/x.py", "import logd_client._engine"),
+        ("engines", "logd/backups/x.py", "import logd.cli"),
+        ("engines", "logd/backups/x.py", "import rich"),
+        ("engines", "logd/definitions/x.py", "import typer"),
         ("node-layers", "logd/node/broker.py", "import logd.node.access"),
         ("node", "logd/node/x.py", "import logd_proto.v1"),
         ("edges", "logd/rpc/x.py", "import logd.node.broker"),

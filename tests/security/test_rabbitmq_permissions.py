@@ -11,8 +11,8 @@ import pytest
 from logd_client import Acl, Admin, AuthError, VhostPermission, VirtualHost
 from pika.exceptions import ChannelClosedByBroker
 
-from logd.cli.definitions import access
-from logd.cli.definitions.document import BadDefinitions
+from logd.definitions import access
+from logd.definitions.document import BadDefinitions
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.limited_users import (

@@ -13,9 +13,9 @@ from urllib.parse import quote
 import pika
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 
-from logd.cli.definitions import access
-from logd.cli.definitions.document import Document
-from logd.cli.definitions.plan import Plan
+from logd.definitions import access
+from logd.definitions.document import Document
+from logd.definitions.plan import Plan
 
 PASSWORD = "pässword"
 REPLY_TO = "amq.rabbitmq.reply-to"

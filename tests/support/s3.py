@@ -19,7 +19,7 @@ from unittest import mock
 import pytest
 from logd_client._io_thread import io_thread
 
-from logd.cli.backups.bucket import BucketStore
+from logd.backups.bucket import BucketStore
 from tests.support.needs import need, need_linux, need_program
 from tests.support.quorum import wait_for
 

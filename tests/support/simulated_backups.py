@@ -8,11 +8,11 @@ from collections import defaultdict
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire import iter_headers, stamp
 
-from logd.cli.backups import creating, pruning
-from logd.cli.backups.calls import Progress
-from logd.cli.backups.folder import Chunk, Folder, chunk_key
-from logd.cli.backups.store import Entry
-from logd.cli.backups.thinning import MINUTE_MS, Keep
+from logd.backups import creating, pruning
+from logd.backups.calls import Progress
+from logd.backups.folder import Chunk, Folder, chunk_key
+from logd.backups.store import Entry
+from logd.backups.thinning import MINUTE_MS, Keep
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of, write
 

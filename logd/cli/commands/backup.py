@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from logd_client import Admin
     from logd_client.sql import Database
 
-    from logd.cli.backups.calls import Calls, Progress
-    from logd.cli.backups.choosing import Choice
-    from logd.cli.backups.folder import Backup, Folder
-    from logd.cli.backups.topic_restoring import TopicRequest
+    from logd.backups.calls import Calls, Progress
+    from logd.backups.choosing import Choice
+    from logd.backups.folder import Backup, Folder
+    from logd.backups.topic_restoring import TopicRequest
 
 T = TypeVar("T")
 
@@ -107,7 +107,7 @@ def create(
     ] = "",
     machine_role: MachineRole = False,
 ) -> None:
-    from logd.cli.backups import creating, pruning, thinning
+    from logd.backups import creating, pruning, thinning
     from logd.cli.connection.connect import open_admin
     from logd.reports.times import format_bytes
 
@@ -131,7 +131,7 @@ def create(
         return creating.Created(backup, copied)
 
     if every is not None:
-        from logd.cli.backups.service import serve
+        from logd.cli.actions.backup_service import serve
 
         serve(invocation, folder, back_up, every, address.strip())
         return
@@ -193,8 +193,8 @@ def restore(
     new_name: _As = None,
     config: _Config = None,
 ) -> None:
-    from logd.cli.backups.restoring import restore_cluster
-    from logd.cli.backups.topic_restoring import TopicRequest
+    from logd.backups.restoring import restore_cluster
+    from logd.backups.topic_restoring import TopicRequest
     from logd.cli.input.arguments import parse_topic_settings
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
@@ -224,7 +224,7 @@ def restore(
 
 
 def _restore_topic(invocation: Invocation, folder: Folder, request: TopicRequest) -> None:
-    from logd.cli.backups.topic_restoring import restore_topic
+    from logd.backups.topic_restoring import restore_topic
     from logd.cli.terminal.output import emit
     from logd.reports.times import format_bytes
 
@@ -256,7 +256,7 @@ def _rewind(invocation: Invocation, backup: Backup, db: Database) -> int:
     from logd_client._sql.modes import finish
     from logd_client._sql.positions import rewind
 
-    from logd.cli.backups.folder import log_name
+    from logd.backups.folder import log_name
 
     image = _run(invocation, lambda calls: calls.connect())
     ends = {
@@ -290,7 +290,7 @@ def verify(
     machine_role: MachineRole = False,
     at: At = None,
 ) -> None:
-    from logd.cli.backups import restoring
+    from logd.backups import restoring
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     with folder.locked(), _progress(invocation) as progress:
@@ -344,7 +344,7 @@ def show(
     machine_role: MachineRole = False,
     at: At = None,
 ) -> None:
-    from logd.cli.backups.folder import log_name
+    from logd.backups.folder import log_name
     from logd.cli.terminal.output import emit
     from logd.reports.times import format_bytes
 
@@ -369,8 +369,8 @@ def show(
 
 
 def open_folder(target: str, machine_role: bool) -> Folder:
-    from logd.cli.backups.folder import Folder
-    from logd.cli.backups.targets import open_store
+    from logd.backups.folder import Folder
+    from logd.backups.targets import open_store
     from logd.platform.heap import map_large_buffers
 
     map_large_buffers()
@@ -378,7 +378,7 @@ def open_folder(target: str, machine_role: bool) -> Folder:
 
 
 def _choice(number: int | None, at: str | None) -> Choice:
-    from logd.cli.backups.choosing import Choice
+    from logd.backups.choosing import Choice
     from logd.reports.times import parse_time_ms
 
     if at is None:
@@ -393,7 +393,7 @@ def _choice(number: int | None, at: str | None) -> Choice:
 
 @contextmanager
 def _progress(invocation: Invocation) -> Iterator[Progress]:
-    from logd.cli.backups.calls import Progress
+    from logd.backups.calls import Progress
     from logd.cli.terminal.status_line import StatusLine
 
     line = StatusLine(invocation, tells=True)
@@ -416,7 +416,7 @@ def _run(invocation: Invocation, work: Callable[[Calls], Coroutine[Any, Any, T]]
 
 
 def _run_with(admin: Admin, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
-    from logd.cli.backups.calls import Calls
+    from logd.backups.calls import Calls
 
     life = admin._life
     return life.run(work(Calls(life.use())), "backup")

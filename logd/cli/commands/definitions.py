@@ -39,7 +39,7 @@ def import_definitions(
         bool, typer.Option("--strict", help="Fail unless everything can be carried over.")
     ] = False,
 ) -> None:
-    from logd.cli.definitions.importing import import_file
+    from logd.cli.actions.definitions_import import import_file
 
     if code := import_file(invocation_of(ctx), file, vhost, dry_run=dry_run, strict=strict):
         raise typer.Exit(code)
@@ -65,7 +65,7 @@ def export_definitions(
 ) -> None:
     import sys
 
-    from logd.cli.definitions.exporting import export_file
+    from logd.cli.actions.definitions_export import export_file
 
     if not file and sys.stdout.isatty():
         raise UsageProblem(

@@ -9,7 +9,7 @@ from logd_client import _fork
 from logd_client._transport.sockets import Duplicate, Socket
 from logd_wire.errors import ConfigError
 
-from logd.cli.backups.folder import Folder
+from logd.backups.folder import Folder
 from logd.cli.exits import UsageProblem
 from logd.cli.local import console_socket
 from logd.cli.local.cluster import _can_be_bound

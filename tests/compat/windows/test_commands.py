@@ -164,8 +164,8 @@ def test_a_backup_is_made_and_verified_and_has_one_writer(windows, node, topic):
     assert not (windows.folder / "säfe/logd.lock").exists()
     program = """
 from pathlib import Path
-from logd.cli.backups import restoring
-from logd.cli.backups.folder import Folder
+from logd.backups import restoring
+from logd.backups.folder import Folder
 with Folder(Path("säfe")).locked(writes=True):
     for command in ("verify", "create"):
         child = start("backup", command, "säfe", stdout=PIPE, stderr=PIPE)

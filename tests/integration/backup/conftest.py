@@ -1,6 +1,6 @@
 import pytest
 
-from logd.cli.backups import creating, log_filling
+from logd.backups import creating, log_filling
 from tests.integration.backup.rig import Backups
 
 

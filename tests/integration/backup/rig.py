@@ -7,11 +7,11 @@ import contextlib
 
 from logd_wire import decode_batch, iter_headers
 
-from logd.cli.backups import creating, pruning, restoring
-from logd.cli.backups.calls import Calls, Progress
-from logd.cli.backups.folder import Folder
-from logd.cli.backups.thinning import Keep
-from logd.cli.backups.topic_restoring import TopicRequest, restore_topic
+from logd.backups import creating, pruning, restoring
+from logd.backups.calls import Calls, Progress
+from logd.backups.folder import Folder
+from logd.backups.thinning import Keep
+from logd.backups.topic_restoring import TopicRequest, restore_topic
 from logd.model.ids import TopicPartitionId
 from logd.testing import MemoryCluster
 

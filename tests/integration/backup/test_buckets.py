@@ -13,8 +13,8 @@ from struct import pack
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.cli.backups.lease import Lease, LeaseLostError
-from logd.cli.backups.store import DirectoryStore
+from logd.backups.lease import Lease, LeaseLostError
+from logd.backups.store import DirectoryStore
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support import s3
 from tests.support.nodes import RealNode

@@ -12,7 +12,7 @@ from contextlib import suppress
 import pytest
 from logd_client import Admin, Producer, TopicPartition, UnknownTopicError
 
-from logd.cli.backups.folder import Folder
+from logd.backups.folder import Folder
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.quorum import wait_for

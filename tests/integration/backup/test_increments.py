@@ -7,11 +7,11 @@ import contextlib
 import pytest
 from logd_wire.errors import DataLossError
 
-from logd.cli.backups import earlier, restoring
-from logd.cli.backups.calls import Progress
-from logd.cli.backups.folder import Folder, chunk_key, manifest_key
-from logd.cli.backups.sweeping import SWEEP_MS
-from logd.cli.backups.thinning import DAY_MS, HOUR_MS
+from logd.backups import earlier, restoring
+from logd.backups.calls import Progress
+from logd.backups.folder import Folder, chunk_key, manifest_key
+from logd.backups.sweeping import SWEEP_MS
+from logd.backups.thinning import DAY_MS, HOUR_MS
 from logd.testing import run
 from tests.integration.backup.rig import Interrupted, numbered, stored, write
 from tests.support.simulated_backups import SimulatedBackups

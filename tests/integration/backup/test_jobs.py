@@ -97,7 +97,7 @@ def test_a_queue_that_is_cleaned_during_a_backup_or_between_two(backups, during)
 
 @pytest.mark.parametrize("call", range(1, 5))
 def test_a_job_is_not_saved_as_done_without_the_job_that_it_added(backups, call, monkeypatch):
-    monkeypatch.setattr("logd.cli.backups.creating._ENDS_AT_ONCE", 1)
+    monkeypatch.setattr("logd.backups.creating._ENDS_AT_ONCE", 1)
 
     async def scenario(old):
         app = old.app()

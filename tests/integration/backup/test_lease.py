@@ -3,8 +3,8 @@
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.cli.backups.lease import Lease, LeaseLostError, Version
-from logd.cli.backups.store import BusyError
+from logd.backups.lease import Lease, LeaseLostError, Version
+from logd.backups.store import BusyError
 from tests.support.quorum import wait_for
 
 WRITER = "lease/writer.json"

@@ -8,7 +8,7 @@ import pytest
 from logd_wire import empty_batch
 from logd_wire.errors import DataLossError
 
-from logd.cli.backups import creating, log_filling
+from logd.backups import creating, log_filling
 from logd.testing import run
 from tests.integration.backup.rig import (
     Interrupted,

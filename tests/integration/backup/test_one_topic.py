@@ -10,9 +10,9 @@ from logd_client import TopicPartition
 from logd_wire import empty_batch
 from logd_wire.errors import DataLossError, InvalidConfigError, LogdError, TopicExistsError
 
-from logd.cli.backups.calls import Progress
-from logd.cli.backups.choosing import Choice
-from logd.cli.backups.restoring import restore_cluster
+from logd.backups.calls import Progress
+from logd.backups.choosing import Choice
+from logd.backups.restoring import restore_cluster
 from logd.cli.exits import NotFound, UsageProblem
 from logd.testing import run
 from tests.integration.backup import rig

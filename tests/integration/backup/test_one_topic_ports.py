@@ -8,7 +8,7 @@ import pika
 import pytest
 from confluent_kafka import KafkaError
 
-from logd.cli.backups.log_filling import LogFiller
+from logd.backups.log_filling import LogFiller
 from logd.testing import serve
 from tests.integration.backup.rig import Interrupted
 from tests.integration.backup.test_ports import channel_of, member_of, producer_of

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from logd_client import Admin
 
-from logd.cli.backups.restoring import Restoration
+from logd.backups.restoring import Restoration
 from logd.testing import serve
 from tests.integration.backup.rig import Interrupted
 from tests.integration.cli.conftest import Shell, clean_environ

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from logd.cli.backups.store import DirectoryStore
+from logd.backups.store import DirectoryStore
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.nodes import RealNode, installed_environment
 from tests.support.releases import RELEASES, install_release

@@ -9,7 +9,7 @@ from logd_client import LogdError, TopicPartition
 from logd_wire.control import encode_marker
 from logd_wire.errors import InvalidRecordError
 
-from logd.cli.backups import creating
+from logd.backups import creating
 from logd.model.names import TRANSACTION_TOPIC
 from logd.testing import run
 from tests.integration.backup.rig import (

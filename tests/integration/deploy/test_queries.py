@@ -8,9 +8,9 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from logd.cli.backups.folder import Folder
-from logd.cli.backups.port import BackupEndpoints
-from logd.cli.backups.repeating import ContinuousBackup
+from logd.backups.folder import Folder
+from logd.backups.repeating import ContinuousBackup
+from logd.cli.actions.backup_port import BackupEndpoints
 from logd.http.exposition import process_metrics, render
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch

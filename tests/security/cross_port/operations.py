@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd.cli.definitions.cluster import declare
+from logd.definitions.cluster import declare
 
 
 def _grpc(method, *arguments, **named):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from logd.cli.backups.targets import check_variables, parse_target
+from logd.backups.targets import check_variables, parse_target
 from logd.cli.exits import UsageProblem
 
 KEYS = {"AWS_ACCESS_KEY_ID": "hush-id", "AWS_SECRET_ACCESS_KEY": "hush"}

@@ -15,11 +15,11 @@ from logd_wire.errors import LogdError
 from obstore.exceptions import AlreadyExistsError, BaseError, PreconditionError
 from obstore.store import S3Store
 
-from logd.cli.backups.bucket_errors import error_code, explain, summary
-from logd.cli.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
-from logd.cli.backups.store import Entry
-from logd.cli.backups.threads import on_thread
-from logd.cli.exits import UsageProblem
+from logd.backups.bucket_errors import error_code, explain, summary
+from logd.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
+from logd.backups.store import Entry
+from logd.backups.threads import on_thread
+from logd.reports.errors import UsageProblem
 from logd.storage.system_files import is_system_file
 
 if TYPE_CHECKING:

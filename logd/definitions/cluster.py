@@ -10,7 +10,7 @@ from logd_client._transport import methods
 from logd_proto.v1.admin_pb2 import DeclareRequest
 from logd_wire.errors import AuthError
 
-from logd.cli.backups.calls import Calls
+from logd.backups.calls import Calls
 from logd.metadata import ClusterImage
 from logd.model.amqp_values import encode_table
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from logd_wire.errors import DataLossError
 
-from logd.cli.backups.folder import DAMAGED, Chunk, Folder, SavedLog, chunk_key, report_key
-from logd.cli.backups.sweeping import is_due
+from logd.backups.folder import DAMAGED, Chunk, Folder, SavedLog, chunk_key, report_key
+from logd.backups.sweeping import is_due
 
 #: Every run lists the chunks while that takes one request, and after that only now and then.
 LISTED_MAX: Final = 1_000

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError
 
-from logd.cli.exits import UsageProblem
 from logd.model.amqp_values import DEPTH_MAX
 from logd.model.vhosts import check_vhost
+from logd.reports.errors import UsageProblem
 
 #: The lists whose entries belong to a virtual host.
 IN_VHOST: Final = (

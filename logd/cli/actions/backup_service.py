@@ -12,14 +12,14 @@ from typing import Final
 
 from logd_client import Admin
 
+from logd.backups.calls import Progress
+from logd.backups.creating import Created
+from logd.backups.folder import Folder
+from logd.backups.repeating import ContinuousBackup, logger
 from logd.cli.actions.admin_port import serving
-from logd.cli.backups.calls import Progress
-from logd.cli.backups.creating import Created
-from logd.cli.backups.folder import Folder
-from logd.cli.backups.port import BackupEndpoints
-from logd.cli.backups.repeating import ContinuousBackup, logger
+from logd.cli.actions.backup_port import BackupEndpoints
 from logd.cli.connection.connect import open_admin
-from logd.cli.exits import UsageProblem
+from logd.cli.exits import UsageProblem, one_line
 from logd.cli.options import Invocation
 from logd.cli.process.signals import stop_requests
 from logd.platform.heap import release_free_memory, use_one_heap
@@ -58,7 +58,7 @@ def serve(
             finally:
                 release_free_memory()
 
-        backups = ContinuousBackup(folder, run_once, every_seconds)
+        backups = ContinuousBackup(folder, run_once, every_seconds, one_line)
         if address:
             bound = stack.enter_context(serving(BackupEndpoints(backups), address))
             logger.info("health and metrics at http://%s", bound)

@@ -9,10 +9,10 @@ from typing import Final
 
 from logd_wire.errors import DataLossError
 
-from logd.cli.backups import sweeping
-from logd.cli.backups.folder import READING, Backup, Folder, chunk_key, manifest_key
-from logd.cli.backups.sweeping import GRACE_MS, Unused
-from logd.cli.backups.thinning import Keep, kept
+from logd.backups import sweeping
+from logd.backups.folder import READING, Backup, Folder, chunk_key, manifest_key
+from logd.backups.sweeping import GRACE_MS, Unused
+from logd.backups.thinning import Keep, kept
 
 _STATE: Final = "pruning.json"
 _UNUSED: Final = "unused.json"

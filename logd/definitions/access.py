@@ -11,8 +11,8 @@ from typing import Any, Final
 from logd_client import Admin, UserInfo, VhostPermission, VirtualHost
 from logd_wire.errors import InvalidRequestError
 
-from logd.cli.definitions.document import Document, Entry
-from logd.cli.definitions.plan import Plan
+from logd.definitions.document import Document, Entry
+from logd.definitions.plan import Plan
 from logd.model import vhost_access as model
 from logd.model.access import ANY_USER, USER_PREFIX, USERS_MAX, check_user_name
 from logd.model.name_patterns import compile_name_pattern, is_well_formed

@@ -14,7 +14,7 @@ from logd_proto.v1 import group_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
-from logd.cli.backups.threads import on_thread
+from logd.backups.threads import on_thread
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId
 from logd.reports.times import format_bytes

@@ -11,10 +11,9 @@ from typing import Final
 
 from logd_wire.errors import BootstrapError, DataLossError, LogdError
 
-from logd.cli.backups.calls import may_pass
-from logd.cli.backups.creating import Created
-from logd.cli.backups.folder import Backup, Folder
-from logd.cli.exits import one_line
+from logd.backups.calls import may_pass
+from logd.backups.creating import Created
+from logd.backups.folder import Backup, Folder
 
 logger = logging.getLogger("logd.backup")
 
@@ -30,10 +29,16 @@ class ContinuousBackup:
     """The loop of `logd backup create --every`. Other threads may read its attributes."""
 
     def __init__(
-        self, folder: Folder, back_up: Callable[[], Created], every_seconds: float
+        self,
+        folder: Folder,
+        back_up: Callable[[], Created],
+        every_seconds: float,
+        describe: Callable[[Exception], str] = str,
     ) -> None:
+        """`describe` words the error of a failed run for the log."""
         self.folder = folder
         self._back_up = back_up
+        self._describe = describe
         self.every_seconds = every_seconds
         #: The target's newest complete backup, which an earlier process may have made.
         self.newest: Backup | None = None
@@ -61,7 +66,8 @@ class ContinuousBackup:
                     self.failed += 1
                     self.is_failing = True
                     pause = retry = min(2 * retry, _RETRY_SECONDS_MAX, self.every_seconds)
-                    logger.warning("the run failed; next try in %g s: %s", pause, one_line(error))
+                    reason = self._describe(error)
+                    logger.warning("the run failed; next try in %g s: %s", pause, reason)
                 else:
                     self.run_seconds = now_seconds() - began
                     pause, retry = max(self.every_seconds - self.run_seconds, 0), 0.5

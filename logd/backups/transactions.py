@@ -19,7 +19,7 @@ from logd_wire import BatchHeader, empty_batch
 from logd_wire.control import is_marker, read_marker, without_transaction
 from logd_wire.errors import LogdError
 
-from logd.cli.backups.calls import Calls
+from logd.backups.calls import Calls
 from logd.model.names import TRANSACTION_TOPIC_ID
 
 _PAUSE_MS_MAX: Final = 1_000

@@ -16,12 +16,11 @@ from logd_wire.errors import DataLossError, TopicExistsError
 from logd_wire.limits import KIB
 from logd_wire.words import counted
 
-from logd.cli.backups.calls import Calls, Progress, in_parallel
-from logd.cli.backups.choosing import Choice, newest_first
-from logd.cli.backups.folder import Backup, Folder, chunk_key, log_name
-from logd.cli.backups.log_filling import LogFiller, packed
-from logd.cli.backups.store import DirectoryStore
-from logd.cli.exits import UsageProblem
+from logd.backups.calls import Calls, Progress, in_parallel
+from logd.backups.choosing import Choice, newest_first
+from logd.backups.folder import Backup, Folder, chunk_key, log_name
+from logd.backups.log_filling import LogFiller, packed
+from logd.backups.store import DirectoryStore
 from logd.metadata import ClusterImage, TopicImage, image_records, replay
 from logd.metadata.levels import can_reach
 from logd.metadata.records import (
@@ -37,6 +36,7 @@ from logd.model.access import Secret
 from logd.model.ids import TopicId
 from logd.model.names import RESTORE_TOPIC
 from logd.model.topic_config import MIN_ISR
+from logd.reports.errors import UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
 
 _PAGE_BYTES: Final = 128 * KIB

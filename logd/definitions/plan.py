@@ -10,7 +10,7 @@ from typing import Final, Literal, NamedTuple
 
 from logd_wire.errors import LogdError
 
-from logd.cli.definitions.document import Entry
+from logd.definitions.document import Entry
 
 Action = Literal["create", "update"]
 

@@ -17,12 +17,12 @@ from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
-from logd.cli.backups.calls import Calls, Progress, TopicGoneError, in_parallel
-from logd.cli.backups.earlier import Earlier
-from logd.cli.backups.folder import Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
-from logd.cli.backups.merging import next_merge
-from logd.cli.backups.pruning import note_unused_chunks
-from logd.cli.backups.transactions import CopiedMarkers, wait_for_commits
+from logd.backups.calls import Calls, Progress, TopicGoneError, in_parallel
+from logd.backups.earlier import Earlier
+from logd.backups.folder import Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
+from logd.backups.merging import next_merge
+from logd.backups.pruning import note_unused_chunks
+from logd.backups.transactions import CopiedMarkers, wait_for_commits
 from logd.metadata import TopicImage, replay
 from logd.metadata.records import TopicDeleted
 from logd.metadata.restore import is_restoring

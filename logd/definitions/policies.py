@@ -8,8 +8,8 @@ from typing import Any, Final
 from logd_client import Admin
 from logd_wire.errors import InvalidRequestError
 
-from logd.cli.definitions.document import Document, Entry
-from logd.cli.definitions.plan import Plan, check_room
+from logd.definitions.document import Document, Entry
+from logd.definitions.plan import Plan, check_room
 from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.policies import (
     ALTERNATE,

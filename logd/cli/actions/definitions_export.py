@@ -10,11 +10,11 @@ from pathlib import Path
 from logd_wire.words import printable
 
 from logd.cli.connection.connect import open_admin
-from logd.cli.definitions import access
-from logd.cli.definitions.cluster import read_image
-from logd.cli.definitions.document import SECTIONS, Document
 from logd.cli.exits import NotFound, complain
 from logd.cli.options import Invocation
+from logd.definitions import access
+from logd.definitions.cluster import read_image
+from logd.definitions.document import SECTIONS, Document
 from logd.model import declarations
 from logd.model.queue_config import field_of
 from logd.model.rabbitmq_json import (

@@ -16,13 +16,12 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import TopicExistsError
 from logd_wire.words import counted
 
-from logd.cli.backups import choosing
-from logd.cli.backups.calls import Calls, Progress, in_parallel
-from logd.cli.backups.choosing import Choice, described, find_topic
-from logd.cli.backups.folder import Backup, Folder, log_name
-from logd.cli.backups.log_filling import LogFiller
-from logd.cli.backups.restoring import check_factor, check_sizes, fitted_config, fitted_factor
-from logd.cli.exits import NotFound, UsageProblem
+from logd.backups import choosing
+from logd.backups.calls import Calls, Progress, in_parallel
+from logd.backups.choosing import Choice, described, find_topic
+from logd.backups.folder import Backup, Folder, log_name
+from logd.backups.log_filling import LogFiller
+from logd.backups.restoring import check_factor, check_sizes, fitted_config, fitted_factor
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
@@ -34,6 +33,7 @@ from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topic_config import canonical_topic_config
+from logd.reports.errors import NotFound, UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
 
 _OFFSETS_AT_ONCE: Final = 100

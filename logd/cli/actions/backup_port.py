@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from logd.backups.repeating import ContinuousBackup
 from logd.cli.actions.admin_port import CommandEndpoints
-from logd.cli.backups.repeating import ContinuousBackup
 from logd.http.exposition import process_metrics
 
 

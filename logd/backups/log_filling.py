@@ -15,9 +15,9 @@ from logd_wire.batch import as_control
 from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
-from logd.cli.backups.calls import Calls, Progress
-from logd.cli.backups.folder import Backup, Folder
-from logd.cli.backups.transactions import Outcomes
+from logd.backups.calls import Calls, Progress
+from logd.backups.folder import Backup, Folder
+from logd.backups.transactions import Outcomes
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
 from logd.runtime.groups.driver import GROUP_RECORDS
 from logd.runtime.machines.log import encode_decision

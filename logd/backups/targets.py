@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from logd_wire.installing import install_command
 
-from logd.cli.backups.store import DirectoryStore, Store
-from logd.cli.exits import UsageProblem
+from logd.backups.store import DirectoryStore, Store
+from logd.reports.errors import UsageProblem
 
 _KEYS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 _ENDPOINTS: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
@@ -42,7 +42,8 @@ def open_store(target: str, *, machine_role: bool = False) -> Store:
     check_variables(os.environ, machine_role=machine_role)
     if importlib.util.find_spec("obstore") is None:
         raise UsageProblem(f"a bucket needs logd's extra `s3`: run `{install_command('obstore')}`")
-    from logd.cli.backups.bucket import BucketStore
+    # Only a bucket needs the extra.
+    from logd.backups.bucket import BucketStore
 
     return BucketStore(*location, allow_http=_allows_http(os.environ))
 

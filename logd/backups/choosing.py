@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from logd_wire.errors import DataLossError, UnknownTopicError
 
-from logd.cli.backups.folder import Backup, Folder
-from logd.cli.exits import NotFound
+from logd.backups.folder import Backup, Folder
 from logd.metadata import ClusterImage, TopicImage
+from logd.reports.errors import NotFound
 from logd.reports.times import format_time
 
 

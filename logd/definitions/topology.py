@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any, Final
 
-from logd.cli.definitions.document import Document, Entry
-from logd.cli.definitions.plan import Plan, check_room
+from logd.definitions.document import Document, Entry
+from logd.definitions.plan import Plan, check_room
 from logd.metadata import ClusterImage
 from logd.metadata.queue_topics import check_no_other_topic
 from logd.model import declarations

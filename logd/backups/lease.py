@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, Protocol
 
 from logd_wire.errors import LogdError
 
-from logd.cli.backups.store import BusyError
+from logd.backups.store import BusyError
 
 LEASE_FOLDER: Final = "lease"
 LEASE_S: Final = 10.0

@@ -9,17 +9,17 @@ from logd_client import Admin
 from logd_wire.words import counted
 
 from logd.cli.connection.connect import open_admin
-from logd.cli.definitions import access
-from logd.cli.definitions.cluster import declare, read_image
-from logd.cli.definitions.document import SECTIONS, BadDefinitions, Document
-from logd.cli.definitions.plan import Plan
-from logd.cli.definitions.policies import omit_parameters, plan_policies
-from logd.cli.definitions.topology import TopologyPlanner
 from logd.cli.exits import ExitCode, UsageProblem, complain
 from logd.cli.input.text_files import NotText, read_text
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import TitledTable, emit
 from logd.cli.terminal.status_line import StatusLine
+from logd.definitions import access
+from logd.definitions.cluster import declare, read_image
+from logd.definitions.document import SECTIONS, BadDefinitions, Document
+from logd.definitions.plan import Plan
+from logd.definitions.policies import omit_parameters, plan_policies
+from logd.definitions.topology import TopologyPlanner
 from logd.metadata import ClusterImage
 from logd.metadata.records import POLICY_VERSION
 

@@ -15,10 +15,10 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 
-from logd.cli.backups.store import DirectoryStore, Entry, Store
-from logd.cli.backups.sweeping import GRACE_MS
-from logd.cli.exits import NotFound, UsageProblem
+from logd.backups.store import DirectoryStore, Entry, Store
+from logd.backups.sweeping import GRACE_MS
 from logd.metadata import ClusterImage
+from logd.reports.errors import NotFound, UsageProblem
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 
 FORMAT: Final = 1
