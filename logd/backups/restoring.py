@@ -30,10 +30,11 @@ from logd.metadata.records import (
     TopicCreated,
     UserSet,
 )
-from logd.metadata.restore import RESTORE_LEVEL, RestoreStep, is_portable
+from logd.metadata.restore import RestoreStep, is_portable
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.access import Secret
 from logd.model.ids import TopicId
+from logd.model.levels import RESTORE_LEVEL
 from logd.model.names import RESTORE_TOPIC
 from logd.model.topic_config import MIN_ISR
 from logd.reports.errors import UsageProblem

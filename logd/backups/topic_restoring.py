@@ -26,9 +26,9 @@ from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
 from logd.metadata.restore import RestoreStep
-from logd.metadata.topic_levels import TOPIC_RESTORE_VERSION
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.ids import TopicId
+from logd.model.levels import TOPIC_RESTORE_LEVEL
 from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
@@ -165,7 +165,7 @@ class _TopicRestoration:
         check_topic_name(stored_name)
         if stored_name != name:
             config[QUEUE_NAME] = name
-        if target.level < (level := max(self._backup.image.level, TOPIC_RESTORE_VERSION)):
+        if target.level < (level := max(self._backup.image.level, TOPIC_RESTORE_LEVEL)):
             await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
             self._progress.say(f"the cluster's level is raised to {level}")
         creation = pb.RestoreTopicRequest(

@@ -54,8 +54,6 @@ from logd.metadata.image import AccessImage, ClusterImage, NodeImage, TopicImage
 from logd.metadata.machine import AnyCommand, MetadataMachine
 from logd.metadata.producer_ids import ProducerIdPool
 from logd.metadata.records import (
-    KAFKA_ADDRESS_VERSION,
-    METADATA_VERSION,
     LevelRaised,
     LogEnd,
     MetadataRecord,
@@ -70,8 +68,6 @@ from logd.metadata.snapshot import image_records
 from logd.metadata.topology import DeleteQueue
 
 __all__ = [
-    "KAFKA_ADDRESS_VERSION",
-    "METADATA_VERSION",
     "AccessChanges",
     "AccessImage",
     "AddVoter",

@@ -15,7 +15,6 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.metadata.permissions import Permissions
 from logd.metadata.records import (
-    BASE_VERSION,
     GroupConfigured,
     NodeRegistered,
     NodeRemoved,
@@ -36,6 +35,7 @@ from logd.model.ids import (
     TopicPartitionId,
     format_id,
 )
+from logd.model.levels import BASE_LEVEL
 from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topology import Topology
@@ -182,7 +182,7 @@ class ClusterImage:
     #: The last requests that changed something, by id, oldest first: `REQUESTS_KEPT` at most.
     requests: Mapping[bytes, RequestDone] = field(default_factory=lambda: MappingProxyType({}))
     #: The highest version that records may have; every node has to read it.
-    level: int = BASE_VERSION
+    level: int = BASE_LEVEL
     access: AccessImage = field(default_factory=AccessImage)
     topology: Topology = field(default_factory=Topology)
     #: Of the groups that have settings, by group id.

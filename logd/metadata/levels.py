@@ -12,8 +12,9 @@ from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.commands import ClusterLevel, Outcome, RaiseLevel
 from logd.metadata.image import ClusterImage, NodeImage
-from logd.metadata.records import METADATA_VERSION, LevelRaised, VotersChanged
+from logd.metadata.records import LevelRaised, VotersChanged
 from logd.model.ids import NodeId
+from logd.model.levels import METADATA_VERSION
 
 R = TypeVar("R")
 

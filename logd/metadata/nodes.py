@@ -31,7 +31,6 @@ from logd.metadata.elections import is_last, settled, some_changes, without
 from logd.metadata.image import ClusterImage, NodeImage
 from logd.metadata.levels import check_reads_level
 from logd.metadata.records import (
-    VACANCY_VERSION,
     MetadataRecord,
     NodeEvicted,
     NodeFenced,
@@ -44,6 +43,7 @@ from logd.metadata.replay import replay
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.voters import without_voter
 from logd.model.ids import NODE_ID_MAX, DirectoryId, NodeId, format_id
+from logd.model.levels import VACANCY_LEVEL
 
 _ADDRESS_CHARACTERS_MAX: Final = 300
 #: So many partitions are named in a refusal; of the others the number is given.
@@ -233,7 +233,7 @@ def replace_node(
         # The registration must not end before every partition knows that this copy is gone.
         return Outcome(struck, NodeRemoval(node.node_id, done=False))
     # A replacement must not raise the level.
-    removed = replace(_removed(node), replaced=image.level >= VACANCY_VERSION)
+    removed = replace(_removed(node), replaced=image.level >= VACANCY_LEVEL)
     return Outcome((*struck, removed), NodeRemoval(node.node_id, done=True))
 
 

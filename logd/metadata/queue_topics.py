@@ -15,8 +15,9 @@ from logd_wire.errors import (
 
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import can_reach
-from logd.metadata.records import POLICY_VERSION, DeclarationKept
+from logd.metadata.records import DeclarationKept
 from logd.model.declarations import DECLARED, implied_declaration
+from logd.model.levels import POLICY_LEVEL
 from logd.model.names import INTERNAL_PREFIX, check_topic_name, collision_key
 from logd.model.queue_config import QUEUE_NAME, is_queue, parse_queue_config
 from logd.model.vhosts import STORED_PREFIX, STORED_VHOST_PREFIX, VHOST_PREFIX
@@ -107,7 +108,7 @@ def kept_declaration(image: ClusterImage, altered: TopicImage) -> tuple[Declarat
         return ()
     before, after = map(implied_declaration, (queue.overrides, altered.overrides))
     locks_out = before.by_amqp and before != after._replace(by_amqp=True)
-    may_store = can_reach(image, POLICY_VERSION) if locks_out else image.level >= POLICY_VERSION
+    may_store = can_reach(image, POLICY_LEVEL) if locks_out else image.level >= POLICY_LEVEL
     return (DeclarationKept(queue.queue_id, before),) if may_store and before != after else ()
 
 

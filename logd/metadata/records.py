@@ -13,58 +13,42 @@ type declares the next version, which becomes `METADATA_VERSION`. A type that ga
 from __future__ import annotations
 
 from dataclasses import field
-from typing import ClassVar, Final
+from typing import ClassVar
 
 from logd_wire.deferred import dataclass
 
 from logd.metadata.schema_records import SchemaRecord
 from logd.model.access import Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
+from logd.model.levels import (
+    ACCESS_LEVEL,
+    BASE_LEVEL,
+    DELAY_LEVEL,
+    EVICTION_LEVEL,
+    GROUP_CONFIG_LEVEL,
+    PERMISSIONS_LEVEL,
+    POLICY_LEVEL,
+    QUEUE_LEVEL,
+    VACANCY_LEVEL,
+    VHOST_LEVEL,
+)
 from logd.model.policies import Policy
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
 from logd.model.topology import Binding, Declaration, Exchange
 from logd.model.vhost_access import VirtualHost
-from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX
-
-#: Every release reads this version. It is the lowest that is written.
-BASE_VERSION: Final = 6
-#: The highest version that this release reads; `record.proto` lists what each one adds.
-METADATA_VERSION: Final = 18
-#: Adds the password hashes, tags and permissions of users, and definitions of virtual hosts.
-PERMISSIONS_VERSION: Final = 18
-#: Adds policies, and the declared arguments of queues and exchanges.
-POLICY_VERSION: Final = 18
-#: Adds `NodeRemoved.replaced`.
-VACANCY_VERSION: Final = 17
-#: Adds the eviction of sick nodes.
-EVICTION_VERSION: Final = 17
-#: Adds deduplication, changes to stored jobs, children at run time and more options of schedules to
-#: the logs of queues.
-CONTROLS_VERSION: Final = 15
-#: Adds the settings of consumer groups.
-GROUP_CONFIG_VERSION: Final = 14
-#: Adds schedules, flows, and the changes cancel, reschedule and throttle to the logs of queues.
-FLOWS_VERSION: Final = 12
-#: Adds delayed exchanges and the type of a queue.
-DELAY_VERSION: Final = 11
-#: Adds topics that are queues, exchanges, bindings and queues in memory.
-QUEUE_VERSION: Final = 10
-#: Adds users, rules and the mode.
-ACCESS_VERSION: Final = 9
-#: A process that reads this version keeps `kafka_address`; an older one ignores it.
-KAFKA_ADDRESS_VERSION: Final = 8
+from logd.model.vhosts import VHOST_PREFIX
 
 
 def _version_of(full_name: str) -> int:
     """An older release would show a name of another virtual host to the clients of `/`."""
-    return VHOST_LEVEL if full_name.startswith(VHOST_PREFIX) else QUEUE_VERSION
+    return VHOST_LEVEL if full_name.startswith(VHOST_PREFIX) else QUEUE_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterFormed:
     """The first record of every metadata log."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     cluster_id: ClusterId
 
@@ -116,19 +100,19 @@ class NodeRegistered:
 
     @property
     def version(self) -> int:
-        return EVICTION_VERSION if self.evicted_for else BASE_VERSION
+        return EVICTION_LEVEL if self.evicted_for else BASE_LEVEL
 
     @property
     def reads(self) -> int:
         """The highest version that this process is known to read."""
-        return max(self.metadata_version, BASE_VERSION)
+        return max(self.metadata_version, BASE_LEVEL)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeFenced:
     """The node is not counted on any more; the incarnation is that of its registration."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     node_id: NodeId
     incarnation_id: bytes
@@ -138,7 +122,7 @@ class NodeFenced:
 class NodeUnfenced:
     """The node has caught up and answers: it may lead and be in sync."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     node_id: NodeId
     incarnation_id: bytes
@@ -152,7 +136,7 @@ class NodeUnfenced:
 class NodeEvicted:
     """The node is sick: it leads and is in sync only where a partition cannot do without it."""
 
-    version: ClassVar[int] = EVICTION_VERSION
+    version: ClassVar[int] = EVICTION_LEVEL
 
     node_id: NodeId
     incarnation_id: bytes
@@ -176,7 +160,7 @@ class NodeRemoved:
 
     @property
     def version(self) -> int:
-        return VACANCY_VERSION if self.replaced else BASE_VERSION
+        return VACANCY_LEVEL if self.replaced else BASE_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,7 +177,7 @@ class VoterImage:
 class VotersChanged:
     """The voter set is this one, sorted by node id. Always alone in its entry."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     voters: tuple[VoterImage, ...]
 
@@ -276,7 +260,7 @@ Overrides = tuple[tuple[str, str], ...]
 
 def _version_of_settings(overrides: Overrides) -> int:
     """An older release would refuse or ignore a setting that it does not know."""
-    return DELAY_VERSION if QUEUE_TYPE in dict(overrides) else BASE_VERSION
+    return DELAY_LEVEL if QUEUE_TYPE in dict(overrides) else BASE_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
@@ -292,7 +276,7 @@ class TopicCreated:
     def version(self) -> int:
         """An older release would neither serve a queue nor keep its live jobs."""
         config = dict(self.overrides)
-        of_kind = _version_of(config.get(QUEUE_NAME, "")) if is_queue(config) else BASE_VERSION
+        of_kind = _version_of(config.get(QUEUE_NAME, "")) if is_queue(config) else BASE_LEVEL
         return max(of_kind, _version_of_settings(self.overrides))
 
 
@@ -312,7 +296,7 @@ class TopicConfigured:
 class PartitionsAdded:
     """Partitions were added; `partitions` are the new ones, numbered on from the last."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     topic_id: TopicId
     partitions: tuple[PartitionImage, ...]
@@ -322,7 +306,7 @@ class PartitionsAdded:
 class TopicDeleted:
     """A topic ended. With a request id the deletion is remembered; a snapshot lists those."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     topic_id: TopicId
     #: Of the request that ended it, 16 bytes; empty: it had none.
@@ -334,7 +318,7 @@ class RequestDone:
     """A request was carried out, by the records before it in its entry. A snapshot lists those that
     are remembered."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     #: Drawn by the client, 16 bytes.
     request_id: bytes
@@ -346,7 +330,7 @@ class RequestDone:
 class ProducerIdsAllocated:
     """The ids [first_id, first_id + count) were handed to a node, for ever."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     node_id: NodeId
     first_id: int
@@ -357,7 +341,7 @@ class ProducerIdsAllocated:
 class PartitionChanged:
     """Leadership, in-sync set or replicas of a partition changed; `state` is the new one."""
 
-    version: ClassVar[int] = BASE_VERSION
+    version: ClassVar[int] = BASE_LEVEL
 
     topic_id: TopicId
     state: PartitionImage
@@ -372,14 +356,14 @@ class UserSet:
     @property
     def version(self) -> int:
         is_extended = self.user.password_hash or self.user.tags or self.user.permissions
-        return PERMISSIONS_VERSION if is_extended else ACCESS_VERSION
+        return PERMISSIONS_LEVEL if is_extended else ACCESS_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
 class VhostSet:
     """The definition of a virtual host was added, replaced or removed."""
 
-    version: ClassVar[int] = PERMISSIONS_VERSION
+    version: ClassVar[int] = PERMISSIONS_LEVEL
 
     vhost: VirtualHost
     removed: bool = False
@@ -389,7 +373,7 @@ class VhostSet:
 class UserRemoved:
     """A user ended, and with it the rules that allow it anything."""
 
-    version: ClassVar[int] = ACCESS_VERSION
+    version: ClassVar[int] = ACCESS_LEVEL
 
     name: str
 
@@ -398,7 +382,7 @@ class UserRemoved:
 class AclsChanged:
     """Access rules were added and removed."""
 
-    version: ClassVar[int] = ACCESS_VERSION
+    version: ClassVar[int] = ACCESS_LEVEL
 
     added: tuple[Rule, ...]
     removed: tuple[Rule, ...] = ()
@@ -408,7 +392,7 @@ class AclsChanged:
 class AccessModeSet:
     """The security mode was set. The salts of unknown users are derived from `secret`."""
 
-    version: ClassVar[int] = ACCESS_VERSION
+    version: ClassVar[int] = ACCESS_LEVEL
 
     mode: Mode
     secret: Secret = field(repr=False)
@@ -423,15 +407,15 @@ class ExchangeDeclared:
     @property
     def version(self) -> int:
         if self.exchange.other_arguments:
-            return POLICY_VERSION
-        return DELAY_VERSION if self.exchange.is_delayed else _version_of(self.exchange.name)
+            return POLICY_LEVEL
+        return DELAY_LEVEL if self.exchange.is_delayed else _version_of(self.exchange.name)
 
 
 @dataclass(frozen=True, slots=True)
 class ExchangeDeleted:
     """An exchange was deleted, with the bindings from and to it."""
 
-    version: ClassVar[int] = QUEUE_VERSION
+    version: ClassVar[int] = QUEUE_LEVEL
 
     name: str
 
@@ -456,7 +440,7 @@ class MemoryQueueDeclared:
 class MemoryQueueDeleted:
     """A queue in memory was deleted, with its bindings."""
 
-    version: ClassVar[int] = QUEUE_VERSION
+    version: ClassVar[int] = QUEUE_LEVEL
 
     queue_id: bytes
 
@@ -465,7 +449,7 @@ class MemoryQueueDeleted:
 class DeclarationKept:
     """What a queue was declared with, where its settings do not imply it."""
 
-    version: ClassVar[int] = POLICY_VERSION
+    version: ClassVar[int] = POLICY_LEVEL
 
     queue_id: bytes
     declaration: Declaration
@@ -475,7 +459,7 @@ class DeclarationKept:
 class PolicySet:
     """A policy was added or replaced."""
 
-    version: ClassVar[int] = POLICY_VERSION
+    version: ClassVar[int] = POLICY_LEVEL
 
     policy: Policy
 
@@ -484,7 +468,7 @@ class PolicySet:
 class PolicyDeleted:
     """A policy was deleted."""
 
-    version: ClassVar[int] = POLICY_VERSION
+    version: ClassVar[int] = POLICY_LEVEL
 
     vhost: str
     name: str
@@ -505,7 +489,7 @@ class BindingAdded:
 class BindingRemoved:
     """A binding was removed. An auto-delete exchange goes with its last one."""
 
-    version: ClassVar[int] = QUEUE_VERSION
+    version: ClassVar[int] = QUEUE_LEVEL
 
     binding: Binding
 
@@ -514,7 +498,7 @@ class BindingRemoved:
 class GroupConfigured:
     """The settings of a consumer group were replaced."""
 
-    version: ClassVar[int] = GROUP_CONFIG_VERSION
+    version: ClassVar[int] = GROUP_CONFIG_LEVEL
 
     group_id: str
     overrides: Overrides

@@ -31,13 +31,12 @@ from logd.metadata.topics import create_topic
 from logd.metadata.topology import ChangeBinding, change_binding
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
+from logd.model.levels import RESTORE_LEVEL
 from logd.model.names import RESTORE_TOPIC
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.schemas import NUMBER_MAX
 from logd.model.topology import BUILT_IN
 
-#: An older node would serve what is half restored.
-RESTORE_LEVEL: Final = 11
 #: Producer ids that the old cluster may have handed out after the backup.
 PRODUCER_IDS_SKIPPED: Final = 2**32
 #: Schema ids that the old cluster may have given out after the backup.

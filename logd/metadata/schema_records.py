@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-from typing import ClassVar, Final
+from typing import ClassVar
 
 from logd_wire.deferred import dataclass
 
+from logd.model.levels import NORMALIZE_LEVEL, SCHEMA_LEVEL
 from logd.model.schemas import Schema
-
-#: Adds `SubjectConfigured.normalize`.
-NORMALIZE_VERSION: Final = 17
-#: Adds the schema registry.
-SCHEMA_VERSION: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaAdded:
     """A schema got an id."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
+    version: ClassVar[int] = SCHEMA_LEVEL
 
     schema_id: int
     schema: Schema
@@ -28,7 +24,7 @@ class SchemaAdded:
 class SchemaVersionAdded:
     """A subject got a version. Only a snapshot or a restore adds one that is soft-deleted."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
+    version: ClassVar[int] = SCHEMA_LEVEL
 
     subject: str
     number: int
@@ -40,7 +36,7 @@ class SchemaVersionAdded:
 class SchemaVersionsDeleted:
     """Versions of a subject were deleted. An id is retired with the last version that holds it."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
+    version: ClassVar[int] = SCHEMA_LEVEL
 
     subject: str
     numbers: tuple[int, ...]
@@ -60,14 +56,14 @@ class SubjectConfigured:
 
     @property
     def version(self) -> int:
-        return NORMALIZE_VERSION if self.normalize else SCHEMA_VERSION
+        return NORMALIZE_LEVEL if self.normalize else SCHEMA_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaIdRetired:
     """An id belonged to a schema that is gone. Snapshots and restores have this record."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
+    version: ClassVar[int] = SCHEMA_LEVEL
 
     schema_id: int
     fingerprint: bytes
@@ -77,7 +73,7 @@ class SchemaIdRetired:
 class SchemaIdsReserved:
     """New schemas get ids above `last_id`."""
 
-    version: ClassVar[int] = SCHEMA_VERSION
+    version: ClassVar[int] = SCHEMA_LEVEL
 
     last_id: int
 

@@ -11,7 +11,6 @@ from typing import Final
 
 from logd.metadata.image import AccessImage, ClusterImage, TopicImage
 from logd.metadata.records import (
-    BASE_VERSION,
     AccessModeSet,
     AclsChanged,
     BindingAdded,
@@ -32,6 +31,7 @@ from logd.metadata.records import (
 from logd.metadata.schema_replay import schema_records
 from logd.model.access import RULES_PER_CHANGE_MAX, Mode
 from logd.model.ids import NO_NODE
+from logd.model.levels import BASE_LEVEL
 from logd.model.topology import BUILT_IN, Topology
 
 #: A partition takes about 40 bytes and, at worst, 10 for each replica: 1 MiB is far away.
@@ -47,7 +47,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     if image.cluster_id is None:
         return
     yield ClusterFormed(image.cluster_id)
-    if image.level > BASE_VERSION:
+    if image.level > BASE_LEVEL:
         yield LevelRaised(image.level)
     # Before the nodes: the id of a removed node may be in use again.
     yield from image.removed.values()

@@ -12,22 +12,18 @@ from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.records import LevelRaised
 from logd.metadata.settings import MetadataSettings
 from logd.model.ignored_settings import IGNORED_SETTINGS
+from logd.model.levels import (
+    CONSUMER_TIMEOUT_LEVEL,
+    FAIRNESS_LEVEL,
+    KAFKA_TOPICS_LEVEL,
+    PROTECTION_LEVEL,
+    TOPIC_RESTORE_LEVEL,
+)
 from logd.model.names import INTERNAL_PREFIX
 from logd.model.protection import PROTECTION
 from logd.model.queue_config import CONSUMER_TIMEOUT, FAIR, RATE_PER_KEY
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.topic_config import BEFORE_MAX_MS, MIN_ISR, lags_contradict
-
-#: Adds every topic setting and value of Kafka 4, and users' topics that begin with `__`.
-KAFKA_TOPICS_VERSION: Final = 11
-#: Adds the setting `deletion.protection`.
-PROTECTION_VERSION: Final = 17
-#: Adds the settings `queue.fair` and `queue.rate_per_key`.
-FAIRNESS_VERSION: Final = 18
-#: Adds the setting `queue.consumer_timeout.ms`.
-CONSUMER_TIMEOUT_VERSION: Final = 18
-#: Adds the setting `restore.source`, and queues that are frozen after a restore.
-TOPIC_RESTORE_VERSION: Final = 18
 
 _YEAR_MS: Final = 365 * 86_400_000
 #: Whether older releases read a value, which is in plain form.
@@ -46,15 +42,15 @@ def level_for(
     image: ClusterImage, settings: MetadataSettings, topic: TopicImage
 ) -> tuple[LevelRaised, ...]:
     """Return the record that has to precede those of a new or altered topic, if there is one."""
-    if image.level < FAIRNESS_VERSION and (FAIR in topic.config or RATE_PER_KEY in topic.config):
-        return (LevelRaised(FAIRNESS_VERSION),)
-    if image.level < CONSUMER_TIMEOUT_VERSION and CONSUMER_TIMEOUT in topic.config:
-        return (LevelRaised(CONSUMER_TIMEOUT_VERSION),)
-    if image.level < TOPIC_RESTORE_VERSION and RESTORE_SOURCE.name in topic.config:
-        return (LevelRaised(TOPIC_RESTORE_VERSION),)
-    if image.level < PROTECTION_VERSION and PROTECTION.name in topic.config:
-        return (LevelRaised(PROTECTION_VERSION),)
-    if image.level >= KAFKA_TOPICS_VERSION:
+    if image.level < FAIRNESS_LEVEL and (FAIR in topic.config or RATE_PER_KEY in topic.config):
+        return (LevelRaised(FAIRNESS_LEVEL),)
+    if image.level < CONSUMER_TIMEOUT_LEVEL and CONSUMER_TIMEOUT in topic.config:
+        return (LevelRaised(CONSUMER_TIMEOUT_LEVEL),)
+    if image.level < TOPIC_RESTORE_LEVEL and RESTORE_SOURCE.name in topic.config:
+        return (LevelRaised(TOPIC_RESTORE_LEVEL),)
+    if image.level < PROTECTION_LEVEL and PROTECTION.name in topic.config:
+        return (LevelRaised(PROTECTION_LEVEL),)
+    if image.level >= KAFKA_TOPICS_LEVEL:
         return ()
     config = topic.config
     is_new = (
@@ -63,4 +59,4 @@ def level_for(
         or int(config.get(MIN_ISR, 1)) > topic.replication_factor
         or lags_contradict(config, settings.topic_defaults)
     )
-    return (LevelRaised(KAFKA_TOPICS_VERSION),) if is_new else ()
+    return (LevelRaised(KAFKA_TOPICS_LEVEL),) if is_new else ()

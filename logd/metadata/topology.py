@@ -15,7 +15,6 @@ from logd.metadata.commands import Command, CreateTopic, Outcome, TopologyChange
 from logd.metadata.image import ClusterImage
 from logd.metadata.queue_topics import check_no_other_topic, topic_name_for
 from logd.metadata.records import (
-    POLICY_VERSION,
     BindingAdded,
     BindingRemoved,
     DeclarationKept,
@@ -36,6 +35,7 @@ from logd.metadata.topics import create_topic
 from logd.model.amqp_values import check_table
 from logd.model.declarations import check_binding, check_exchange, implied_declaration
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
+from logd.model.levels import POLICY_LEVEL
 from logd.model.policies import POLICIES_MAX, Policy, checked_policy
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, QUEUE_NAME
@@ -94,7 +94,7 @@ class DeclareQueue(Command[TopologyChange]):
     node_id: NodeId = NO_NODE
     node_epoch: int = 0
     owner: bytes = b""
-    #: As the client gave them. They are kept from `POLICY_VERSION` on.
+    #: As the client gave them. They are kept from `POLICY_LEVEL` on.
     arguments: Arguments = NO_ARGUMENTS
 
     repeatable = True
@@ -208,7 +208,7 @@ def _set_policy(topology: Topology, asked: Policy) -> _Records:
 
 def _keep_arguments(image: ClusterImage, command: DeclareQueue) -> _Records:
     """A client's declaration never raises the level for this."""
-    if image.level < POLICY_VERSION or not command.arguments:
+    if image.level < POLICY_LEVEL or not command.arguments:
         return ()
     check_table(command.arguments)
     implied = implied_declaration(canonical_topic_config(command.config))
@@ -218,7 +218,7 @@ def _keep_arguments(image: ClusterImage, command: DeclareQueue) -> _Records:
 
 def _declare_exchange(image: ClusterImage, exchange: Exchange) -> _Records:
     topology = image.topology
-    if image.level < POLICY_VERSION:
+    if image.level < POLICY_LEVEL:
         exchange = exchange._replace(other_arguments=NO_ARGUMENTS)
     check_exchange(exchange)
     if topology.exchange_named(exchange.name):

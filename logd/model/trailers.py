@@ -18,8 +18,6 @@ PROPERTIES: Final = "amqp-properties"
 #: A dead letter is routed by its BCC keys too, which no consumer sees.
 BCC: Final = "amqp-bcc"
 TRAILER: Final = "amqp-trailer"
-#: An older node would deliver a trailer as a part of the body.
-TRAILER_LEVEL: Final = 18
 #: Less always fits the headers. Most records therefore need no search for a trailer.
 TRAILER_BYTES_MIN: Final = HEADER_BYTES_MAX - KIB
 #: A frame of properties, and half as much for the history of deaths.

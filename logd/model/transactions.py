@@ -8,8 +8,6 @@ from typing import Final, NamedTuple
 
 from logd.model.ids import TopicPartitionId
 
-#: The cluster level at which every node reads markers and pending offsets.
-TRANSACTIONS_LEVEL: Final = 13
 #: Of `__transaction_state`; part of the on-disk format.
 COORDINATOR_PARTITIONS: Final = 16
 #: A batch's header has 16 bits for it.

@@ -19,8 +19,6 @@ VHOST_PREFIX: Final = "amq.vhost/"
 #: The topics of queues that are stored under another name begin so: in `/`, and in other hosts.
 STORED_PREFIX: Final = "amq.q."
 STORED_VHOST_PREFIX: Final = "amq.v."
-#: The cluster level of a name in another host than `/`.
-VHOST_LEVEL: Final = 11
 #: Of the escaped name. A rule has room for the host's prefix and the start of a name.
 _VHOST_CHARACTERS_MAX: Final = 200
 _ESCAPES: Final = str.maketrans({"%": "%25", "/": "%2F", "*": "%2A"})

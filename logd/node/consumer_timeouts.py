@@ -9,9 +9,9 @@ from typing import Any, Final
 from logd_wire.errors import LogdError
 
 from logd.metadata.commands import AlterTopic
-from logd.metadata.topic_levels import CONSUMER_TIMEOUT_VERSION
 from logd.model.amqp_values import plain
 from logd.model.ids import TopicId
+from logd.model.levels import CONSUMER_TIMEOUT_LEVEL
 from logd.model.queue_config import CONSUMER_TIMEOUT
 from logd.model.topology import QueueRef
 from logd.model.units import INT64_MAX
@@ -30,7 +30,7 @@ def timeout_ms_of(arguments: Mapping[str, Any]) -> int | None:
 
 def timeout_setting(arguments: Mapping[str, Any], level: int) -> dict[str, str]:
     """What the arguments add to the settings of a queue, in a cluster of this level."""
-    timeout_ms = timeout_ms_of(arguments) if level >= CONSUMER_TIMEOUT_VERSION else None
+    timeout_ms = timeout_ms_of(arguments) if level >= CONSUMER_TIMEOUT_LEVEL else None
     return {CONSUMER_TIMEOUT: str(timeout_ms)} if timeout_ms else {}
 
 
@@ -63,7 +63,7 @@ class ConsumerTimeouts:
             for gone in self._unstored.keys() - image.topology.queues_by_id.keys():
                 del self._unstored[gone]
         self._unstored.setdefault(queue.queue_id, timeout_ms)
-        if queue.durable and image.level >= CONSUMER_TIMEOUT_VERSION:
+        if queue.durable and image.level >= CONSUMER_TIMEOUT_LEVEL:
             topic = image.topic(TopicId(queue.queue_id))
             try:
                 await self._broker.submit(

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from logd_wire.errors import InvalidRecordError, RecordTooLargeError
 
 from logd.metadata import RaiseLevel
-from logd.metadata.records import FLOWS_VERSION
 from logd.model.access import Operation, Resource
+from logd.model.levels import FLOWS_LEVEL
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -19,7 +19,7 @@ class MetadataLacksError(InvalidRecordError):
     """A refusal for what this node's metadata lacks. It is final only after `reach_level`."""
 
     #: The cluster level that the batch needs.
-    level = FLOWS_VERSION
+    level = FLOWS_LEVEL
 
 
 async def reach_level(broker: Broker, level: int) -> None:
@@ -53,7 +53,7 @@ def admit_roles(
             check_may_remove(access, caller, name)
     image = broker.image
     if image.level < level:
-        what = "schedules and flows" if level == FLOWS_VERSION else "the options of these jobs"
+        what = "schedules and flows" if level == FLOWS_LEVEL else "the options of these jobs"
         error = MetadataLacksError(f"{what} need cluster level {level}")
         error.level = level
         raise error

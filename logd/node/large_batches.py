@@ -11,11 +11,12 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BASE_RECORD_BYTES_MAX, KIB
 
 from logd.metadata import ClusterImage, TopicImage
 from logd.model.ids import TopicId
+from logd.model.levels import LARGE_LEVEL
 from logd.model.topic_config import TopicConfig
 from logd.model.topology import QueueRef
 from logd.node.broker import Broker
 from logd.runtime.records.batch_checks import check_size
-from logd.runtime.records.large_level import LARGE_LEVEL, admit_jobs, reach_level, size_of
+from logd.runtime.records.large_level import admit_jobs, reach_level, size_of
 
 #: The default of `max.message.bytes`: a record of 1 MiB with room for its framing.
 _USUAL_BATCH_BYTES: Final = BASE_RECORD_BYTES_MAX + 16 * KIB

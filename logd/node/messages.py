@@ -19,10 +19,11 @@ from logd_wire.limits import MIB
 from logd.metadata import ClusterImage
 from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
+from logd.model.levels import LARGE_LEVEL, TRAILER_LEVEL
 from logd.model.messages import Message, delayed, to_record
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, not_found
-from logd.model.trailers import TRAILER_BYTES_MIN, TRAILER_LEVEL, trailer_sizes
+from logd.model.trailers import TRAILER_BYTES_MIN, trailer_sizes
 from logd.model.vhost_access import IMPERSONATOR
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
@@ -36,7 +37,7 @@ from logd.node.quorum_queues import QuorumQueues
 from logd.node.topology import TopologyService
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.ports import Clock
-from logd.runtime.records.large_level import LARGE_LEVEL, admit_messages
+from logd.runtime.records.large_level import admit_messages
 from logd.runtime.signal import Signal
 
 #: What the objects of a message take beside its bytes.

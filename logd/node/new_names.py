@@ -10,9 +10,10 @@ from logd_wire.names import check_topic_name, shown
 from logd.metadata.commands import RaiseLevel
 from logd.metadata.queue_topics import topic_name_for
 from logd.model.access import Operation
+from logd.model.levels import VHOST_LEVEL
 from logd.model.queue_config import QUEUE_NAME
 from logd.model.topology import RESERVED_PREFIX
-from logd.model.vhosts import VHOST_LEVEL, VHOST_PREFIX, is_full_name, plain_name
+from logd.model.vhosts import VHOST_PREFIX, is_full_name, plain_name
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller

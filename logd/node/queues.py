@@ -9,10 +9,10 @@ from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import LISTED_KEYS_MAX
 from logd_wire.words import counted
 
-from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
 from logd.model import work
 from logd.model.access import Operation
 from logd.model.ids import TopicPartitionId
+from logd.model.levels import CONTROLS_LEVEL, FLOWS_LEVEL
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
 from logd.node.audit import Audit, listed
@@ -64,15 +64,15 @@ _RIGHTS_AT_LEVEL: Final = {
     "throttle": Operation.READ,
     "unschedule": Operation.WRITE,
 }
-#: The same, for the level `CONTROLS_VERSION`.
+#: The same, for the level `CONTROLS_LEVEL`.
 _RIGHTS_OF_CONTROLS: Final = {
     "prepare_controls": Operation.WRITE,
     "prepare_work": Operation.READ,
     "detach": Operation.READ,
     "release": Operation.WRITE,
 }
-_LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_VERSION) | dict.fromkeys(
-    _RIGHTS_OF_CONTROLS, CONTROLS_VERSION
+_LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_LEVEL) | dict.fromkeys(
+    _RIGHTS_OF_CONTROLS, CONTROLS_LEVEL
 )
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
@@ -322,7 +322,7 @@ class QueueService:
         check_range("offset", report.offset, 0, INT64_MAX)
         least = 0 if report.is_log else 1
         check_range("the size of a progress", len(report.value), least, work.PROGRESS_BYTES_MAX)
-        dispatcher = await self._writable(led, FLOWS_VERSION)
+        dispatcher = await self._writable(led, FLOWS_LEVEL)
         count = dispatcher.queue.report(report, dispatcher.clock.wall_ms())
         await dispatcher.commit()
         return count
@@ -330,14 +330,14 @@ class QueueService:
     async def announce(self, caller: Caller, name: str, partition: int, event: bytes) -> None:
         led = self._partition(caller, Operation.WRITE, name, partition)
         check_range("the size of an event", len(event), 0, work.RESULT_BYTES_MAX)
-        dispatcher = await self._writable(led, CONTROLS_VERSION)
+        dispatcher = await self._writable(led, CONTROLS_LEVEL)
         dispatcher.queue.announce(event, dispatcher.clock.wall_ms())
         await dispatcher.commit()
 
     async def measure(self, caller: Caller, name: str, partition: int, minutes: int) -> None:
         led = self._partition(caller, Operation.READ, name, partition)
         check_range("minutes", minutes, 0, MINUTES_MAX)
-        dispatcher = await self._writable(led, CONTROLS_VERSION)
+        dispatcher = await self._writable(led, CONTROLS_LEVEL)
         dispatcher.queue.measure(minutes)
         await dispatcher.commit()
 
@@ -353,8 +353,8 @@ class QueueService:
         """Raise unless the caller's rules of removal would be followed."""
         led = self._partition(caller, Operation.DESCRIBE, name, partition)
         check_may_remove(self._access, caller, led.topic)
-        if self._broker.image.level < CONTROLS_VERSION:
-            await reach_level(self._broker, CONTROLS_VERSION)
+        if self._broker.image.level < CONTROLS_LEVEL:
+            await reach_level(self._broker, CONTROLS_LEVEL)
 
     async def purge_key(
         self,

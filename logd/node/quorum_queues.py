@@ -9,8 +9,8 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd.metadata.commands import AlterTopic
-from logd.metadata.records import DELAY_VERSION
 from logd.model.ids import TopicId
+from logd.model.levels import DELAY_LEVEL
 from logd.model.queue_config import QUEUE_TYPE, QUORUM
 from logd.model.topology import QueueRef
 from logd.model.vhosts import split_name
@@ -51,7 +51,7 @@ class QuorumQueues:
             for gone in self._unstored.keys() - image.topology.queues_by_id.keys():
                 del self._unstored[gone]
         self._unstored.setdefault(queue.queue_id, 0)
-        if is_new or image.level >= DELAY_VERSION:
+        if is_new or image.level >= DELAY_LEVEL:
             await self._store(queue)
 
     def lack_type(self, queues: Iterable[QueueRef]) -> bool:

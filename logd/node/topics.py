@@ -33,7 +33,6 @@ from logd.metadata.commands import (
     PartitionReplicas,
 )
 from logd.metadata.levels import can_reach
-from logd.metadata.topic_levels import KAFKA_TOPICS_VERSION
 from logd.model.access import Operation, Resource
 from logd.model.ids import (
     ID_BYTES,
@@ -42,6 +41,7 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.ignored_settings import unmet_settings
+from logd.model.levels import KAFKA_TOPICS_LEVEL
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
 from logd.model.setting_origins import restored_settings, with_origins
@@ -152,7 +152,7 @@ class TopicService:
     @property
     def stores_ignored_settings(self) -> bool:
         """False while nodes that may be too old to read them hold the cluster's level down."""
-        return can_reach(self._broker.image, KAFKA_TOPICS_VERSION)
+        return can_reach(self._broker.image, KAFKA_TOPICS_LEVEL)
 
     # --- changing ----------------------------------------------------------------------------
 

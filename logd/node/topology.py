@@ -44,11 +44,11 @@ from logd.model import declarations, routing
 from logd.model.access import Operation, Resource
 from logd.model.amqp_properties import handling_of
 from logd.model.ids import ID_BYTES
+from logd.model.levels import VHOST_LEVEL
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, being_restored
 from logd.model.topology import RESERVED_PREFIX, Binding, Exchange, QueueRef, Topology, not_found
 from logd.model.vhosts import (
-    VHOST_LEVEL,
     VHOST_PREFIX,
     beside,
     check_full_name,

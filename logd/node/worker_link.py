@@ -7,9 +7,9 @@ from typing import Final
 
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd.metadata.records import CONTROLS_VERSION
 from logd.model import work
 from logd.model.access import Operation, Resource
+from logd.model.levels import CONTROLS_LEVEL
 from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, WorkRequest
 from logd.node.access import Access
@@ -72,7 +72,7 @@ def within_rights(frame: WorkRequest, access: Access, caller: Caller, name: str)
 
 def within_level(frame: WorkRequest, broker: Broker) -> WorkRequest:
     """Drop notes and removals while a node could not replay them, as an older node would."""
-    is_early = (frame.notes or frame.removals) and broker.image.level < CONTROLS_VERSION
+    is_early = (frame.notes or frame.removals) and broker.image.level < CONTROLS_LEVEL
     return frame._replace(notes=(), removals=()) if is_early else frame
 
 

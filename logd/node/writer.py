@@ -23,9 +23,9 @@ from logd_wire.limits import (
 )
 from logd_wire.records import Buffer
 
-from logd.metadata import METADATA_VERSION
 from logd.model.access import Operation
 from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.levels import METADATA_VERSION
 from logd.model.queue_config import is_queue
 from logd.model.transactions import Transactional
 from logd.node.access import Access

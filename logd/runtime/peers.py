@@ -14,10 +14,11 @@ from logd_wire.errors import LogdError, NetworkError
 
 from logd.consensus.log_types import LOG_START, LogPoint, SnapshotMeta
 from logd.consensus.messages import Message
-from logd.metadata import METADATA_VERSION, ClusterImage, Command, Reply
+from logd.metadata import ClusterImage, Command, Reply
 from logd.model.access import Denial
 from logd.model.clocks import ClockReading
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
+from logd.model.levels import METADATA_VERSION
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.queue_stats import QueueStats
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict

@@ -8,8 +8,8 @@ import pytest
 from logd_client import LogdError, Producer
 from logd_wire.errors import ErrorCode
 
+from logd.model.levels import TRANSACTIONS_LEVEL
 from logd.model.names import TRANSACTION_TOPIC
-from logd.model.transactions import TRANSACTIONS_LEVEL
 from tests.acceptance.test_upgrade import NEW, last_words, old_cli, restart, versions
 from tests.acceptance.upgrade_load import KeyedLoad
 from tests.support.load import read_all

@@ -18,7 +18,7 @@ import pytest
 from logd_client import Admin, App, LogdError, Producer, ProducerRecord
 from logd_wire import job_headers
 
-from logd.metadata import METADATA_VERSION
+from logd.model.levels import METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
 from tests.support.kafka import RawClient
 from tests.support.load import Load, find_losses, read_all

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import count
 
-from logd.metadata import METADATA_VERSION, AddVoter
+from logd.metadata import AddVoter
 from logd.metadata.topology import ChangeBinding, DeclareExchange, DeclareQueue
 from logd.model.amqp_properties import encode_properties
 from logd.model.declarations import binding_arguments, kept_arguments, queue_settings
+from logd.model.levels import METADATA_VERSION
 from logd.model.routing import route
 from logd.model.topology import Binding, Exchange
 from tests.unit.metadata.samples import machine_with_nodes, registration, run, unfence

@@ -21,7 +21,7 @@ from logd.definitions.plan import Plan
 from logd.definitions.policies import omit_parameters, plan_policies
 from logd.definitions.topology import TopologyPlanner
 from logd.metadata import ClusterImage
-from logd.metadata.records import POLICY_VERSION
+from logd.model.levels import POLICY_LEVEL
 
 
 def import_file(
@@ -36,10 +36,10 @@ def import_file(
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
         is_refused = strict and bool(plan.omitted)
         is_applied = not (dry_run or is_refused)
-        if plan.changes and image.level < POLICY_VERSION:
-            invocation.say(f"the import raises the cluster's level to {POLICY_VERSION}")
+        if plan.changes and image.level < POLICY_LEVEL:
+            invocation.say(f"the import raises the cluster's level to {POLICY_LEVEL}")
             if is_applied:
-                admin.raise_level(POLICY_VERSION)
+                admin.raise_level(POLICY_LEVEL)
         if is_applied:
             _apply(invocation, plan)
     _report(invocation, plan, is_applied=is_applied)

@@ -24,9 +24,9 @@ from typing import Final
 
 from logd_wire.errors import ConfigError, ErrorCode, LogdError
 
-from logd.metadata import METADATA_VERSION
 from logd.model.addresses import PeerAddress, PeerAddresses
 from logd.model.ids import ClusterId, NodeId, format_id
+from logd.model.levels import METADATA_VERSION
 from logd.runtime.peers import Identified, Identify, PeerTransport
 from logd.runtime.ports import Clock
 from logd.runtime.waiting import Waiting

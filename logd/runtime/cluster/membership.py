@@ -19,7 +19,6 @@ from logd_wire.errors import ConfigError, LogdError, NotLeaderError, StorageFail
 from logd.consensus.log_types import Entry, Identity, Role, Voters
 from logd.consensus.timing import RaftTiming
 from logd.metadata import (
-    METADATA_VERSION,
     ClusterImage,
     FenceNode,
     FormCluster,
@@ -29,6 +28,7 @@ from logd.metadata import (
 )
 from logd.model.addresses import PeerAddress
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, TopicPartitionId
+from logd.model.levels import METADATA_VERSION
 from logd.model.node_config import NodeConfig
 from logd.model.vitals import WITNESSES
 from logd.observe.meters import RepairMeters

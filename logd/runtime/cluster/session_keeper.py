@@ -13,8 +13,9 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
-from logd.metadata import METADATA_VERSION, ClusterImage, NodeSession, SessionTiming
+from logd.metadata import ClusterImage, NodeSession, SessionTiming
 from logd.model.ids import NodeId
+from logd.model.levels import METADATA_VERSION
 from logd.model.vitals import Vitals
 from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport

@@ -86,10 +86,6 @@ _VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
 _MIXED_VERSION: Final = 4
 #: The highest version that this release reads.
 GROUP_VERSION: Final = max(*_VERSIONS.values(), _MIXED_VERSION)
-#: The cluster level at which every node understands classic groups and negative offsets.
-CLASSIC_LEVEL: Final = 8
-#: The same for mixed groups.
-MIXED_LEVEL: Final = 14
 
 
 class EncodedRecord(NamedTuple):

@@ -41,10 +41,10 @@ from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
 from logd.metadata.restore import is_restoring
 from logd.model.access import Mode
 from logd.model.ids import TopicPartitionId
+from logd.model.levels import CLASSIC_LEVEL, MIXED_LEVEL
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Transactional
-from logd.runtime.groups.codec import CLASSIC_LEVEL, MIXED_LEVEL
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.losses import Losses

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from logd_wire import WireRecord, job_headers
 from logd_wire.errors import ErrorCode, LogdError
 
+from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter, dead_letter_targets
 from logd.model.room import Room
 from logd.model.topology import QueueRef
@@ -35,8 +36,6 @@ _logger = logging.getLogger("logd.jobs")
 #: By offset; None for a record that is unreadable.
 Records = Mapping[int, WireRecord | None]
 
-#: Nodes that know this level answer `AskRoom`. A letter needs it to reach its targets one by one.
-LINES_LEVEL: Final = 18
 #: A target gets one frame of records. With a history of deaths added to each, it fits a batch.
 MOVE_JOBS_MAX: Final = 256
 #: Routing pauses after the letter that makes so many copies.

@@ -21,10 +21,11 @@ from logd_wire import WireRecord, decode_batch, encode_batch
 from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedError, StorageFullError
 
 from logd.metadata.commands import RaiseLevel
+from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
 from logd.queues.steps import Moved, MoveTarget, Moving
-from logd.runtime.messages.dead_letter_lines import LINES_LEVEL, DeadLetterLines, Records
+from logd.runtime.messages.dead_letter_lines import DeadLetterLines, Records
 from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
 from logd.runtime.messages.relay import Relay, backoff_ms
 from logd.runtime.pacing import Pacer

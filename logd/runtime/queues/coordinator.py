@@ -14,8 +14,8 @@ from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdEr
 from logd_wire.produced import produced_header
 
 from logd.metadata import ClusterImage
-from logd.metadata.records import CONTROLS_VERSION
 from logd.metadata.restore import is_restoring
+from logd.model.levels import CONTROLS_LEVEL
 from logd.model.node_config import MetricsSection
 from logd.queues.arrivals import Options
 from logd.queues.lengths import check_room, refuses
@@ -215,7 +215,7 @@ class QueueCoordinator:
         options.is_repeated = is_repeated
         if options.with_terms:
             admit_terms(options, partition.topic, admit)
-        if options.placements and self._image().level < CONTROLS_VERSION:
+        if options.placements and self._image().level < CONTROLS_LEVEL:
             options.placements = None
         check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
         ahead = self._incoming(partition) if is_paced(options) else ()
@@ -294,7 +294,7 @@ class QueueCoordinator:
             check_claims(driver.machine.queue.state.deduplication, options)
         state = driver.machine.queue.state if driver and driver.machine else None
         self.budget.check(partition, state, options)
-        if options.sent_by and self._image().level >= CONTROLS_VERSION:
+        if options.sent_by and self._image().level >= CONTROLS_LEVEL:
             self.budget.place_follow_ups(options)
             if options.placements and driver and driver.machine:
                 driver.machine.queue.suspend_prefetch()

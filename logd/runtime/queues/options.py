@@ -30,7 +30,7 @@ from logd.runtime.queues.job_terms import TERM_HEADERS
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
 _TIME_MS_MAX: Final = 2**62
-#: A node before the level `CONTROLS_VERSION` ignores these headers, so a batch with one needs it.
+#: A node before the level `CONTROLS_LEVEL` ignores these headers, so a batch with one needs it.
 _CONTROLS: Final = (
     "open",
     "adopter",

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from logd_wire import Buffer, iter_records, job_headers
 from logd_wire.errors import InvalidRecordError
 
-from logd.metadata.records import CONTROLS_VERSION, FLOWS_VERSION
+from logd.model.levels import CONTROLS_LEVEL, FLOWS_LEVEL
 from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.pacing import Pausing, unpaced
@@ -56,7 +56,7 @@ def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[in
     records = _fields(batch)
     roles = unpaced(_produced_roles(records, context))
     demands = _demands(records[at] for at, role in roles.items() if isinstance(role, Outbound))
-    if (level := level_of(batch)) > FLOWS_VERSION or roles:
+    if (level := level_of(batch)) > FLOWS_LEVEL or roles:
         admit(demands, level)
     return roles
 
@@ -74,7 +74,7 @@ def check_produced(
         options.roles = produced_roles(batch, context, admit)
         return ()
     is_plain = all(CONTROL_HEADERS.isdisjoint(each.values) for each in records)
-    admit(demands, FLOWS_VERSION if is_plain else CONTROLS_VERSION)
+    admit(demands, FLOWS_LEVEL if is_plain else CONTROLS_LEVEL)
 
     def steps() -> Iterator[None]:
         options.roles = yield from _produced_roles(records, context)
@@ -109,7 +109,7 @@ def admit_terms(options: Options, queue: str, admit: Admit | None) -> None:
     """Read and check a batch's deduplications and removals. Raises LogdError."""
     trimmed = read_terms(options, queue)
     if admit is not None:
-        admit(dict.fromkeys(trimmed, Demand(removes=True)), CONTROLS_VERSION)
+        admit(dict.fromkeys(trimmed, Demand(removes=True)), CONTROLS_LEVEL)
     elif not options.is_forwarded:
         raise InvalidRecordError("only producers may set the headers of deduplication and removal")
 
@@ -129,7 +129,7 @@ def senders_of(batch: Buffer) -> frozenset[bytes]:
 def level_of(batch: Buffer) -> int:
     """The cluster level that a batch with roles or control headers needs."""
     names = (name for record in iter_records(batch) for name, _ in record.headers)
-    return FLOWS_VERSION if CONTROL_HEADERS.isdisjoint(names) else CONTROLS_VERSION
+    return FLOWS_LEVEL if CONTROL_HEADERS.isdisjoint(names) else CONTROLS_LEVEL
 
 
 def _check_produced(fields: Fields) -> None:
@@ -185,12 +185,12 @@ def forwarded_roles(batch: Buffer, context: FlowContext) -> dict[int, Role]:
 def stored_options(batch: Buffer, config: QueueConfig, context: FlowContext) -> Options:
     """For a batch in the log. An older node has stored any headers, as those of plain jobs."""
     options = options_of(batch, config)
-    if options.with_terms and context.image.level >= CONTROLS_VERSION:
+    if options.with_terms and context.image.level >= CONTROLS_LEVEL:
         with contextlib.suppress(InvalidRecordError):
             read_terms(options, context.topic)
-    if context.image.level < CONTROLS_VERSION:
+    if context.image.level < CONTROLS_LEVEL:
         options.placements = None
-    if options.is_marked and context.image.level >= FLOWS_VERSION:
+    if options.is_marked and context.image.level >= FLOWS_LEVEL:
         with contextlib.suppress(InvalidRecordError):
             options.roles = forwarded_roles(batch, context)
     return options

@@ -14,8 +14,6 @@ from typing import Final, TypeVar
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import (
-    KAFKA_ADDRESS_VERSION,
-    METADATA_VERSION,
     AddVoter,
     BalanceLeaders,
     ClusterImage,
@@ -33,6 +31,7 @@ from logd.metadata import (
 from logd.metadata.access_changes import AccessChanges
 from logd.metadata.voters import stale_voters
 from logd.model.ids import LogIndex, NodeId, Term
+from logd.model.levels import KAFKA_ADDRESS_LEVEL, METADATA_VERSION
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -179,7 +178,7 @@ class Controller:
         """Repeat a Kafka address that the caller lacks although it has followed the whole log."""
         if (
             call.node_id == self._node_id
-            or call.metadata_version < KAFKA_ADDRESS_VERSION
+            or call.metadata_version < KAFKA_ADDRESS_LEVEL
             or call.applied_index < self._consensus.applied_index
         ):
             return None

@@ -16,7 +16,6 @@ from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
 from logd.metadata.records import (
-    METADATA_VERSION,
     GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
@@ -30,6 +29,7 @@ from logd.metadata.schema_records import SchemaIdRetired
 from logd.model import schemas
 from logd.model.access import Secret
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId
+from logd.model.levels import METADATA_VERSION
 from logd.model.topology import Arguments
 from logd.runtime.by_type import Converter, OneOf, Schema, scalar, snake_case_names, unchecked
 

@@ -6,7 +6,7 @@ An older node takes a batch above 8 MiB for damage, and fails a job above 1 MiB 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Collection, Iterable
-from typing import Final, Protocol
+from typing import Protocol
 
 from logd_wire import RecordView
 from logd_wire.errors import ErrorCode, LogdError, RecordTooLargeError
@@ -14,9 +14,8 @@ from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
 from logd.metadata import ClusterImage
 from logd.metadata.commands import ClusterLevel, RaiseLevel
-from logd.model.trailers import TRAILER_LEVEL, trailer_sizes
-
-LARGE_LEVEL: Final = 11
+from logd.model.levels import LARGE_LEVEL, TRAILER_LEVEL
+from logd.model.trailers import trailer_sizes
 
 
 class Metadata(Protocol):

@@ -17,11 +17,11 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 from logd.metadata import AllocateProducerIds, PartitionImage, ProducerIdPool, RaiseLevel
 from logd.metadata.restore import is_restoring
 from logd.model.ids import NodeId, TopicPartitionId
+from logd.model.levels import TRANSACTIONS_LEVEL
 from logd.model.names import TRANSACTION_TOPIC, TRANSACTION_TOPIC_ID
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import (
     COORDINATOR_PARTITIONS,
-    TRANSACTIONS_LEVEL,
     Leftover,
     Marker,
     ProducerEpoch,

@@ -17,8 +17,9 @@ from logd_wire.errors import InvalidRecordError, InvalidRequestError, LogdError,
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId, TopicPartitionId
+from logd.model.levels import TRANSACTIONS_LEVEL
 from logd.model.node_config import NodeConfig
-from logd.model.transactions import TRANSACTIONS_LEVEL, Marker, Serial, Transactional
+from logd.model.transactions import Marker, Serial, Transactional
 from logd.runtime.peers import (
     AddressedMarker,
     AddToTransaction,

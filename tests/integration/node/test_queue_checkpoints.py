@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from logd.metadata.records import METADATA_VERSION
+from logd.model.levels import METADATA_VERSION
 from logd.runtime.queues import driver, loading
 from logd.testing import run
 from tests.integration.node.test_queue_load import drivers_of, leader_process

@@ -12,7 +12,7 @@ from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire import WireRecord
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 
-from logd.metadata import METADATA_VERSION
+from logd.model.levels import METADATA_VERSION
 from logd.model.work import SessionOptions
 from logd.testing import run
 from tests.support.cluster_metadata import broker, formed

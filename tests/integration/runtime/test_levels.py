@@ -9,9 +9,10 @@ import pytest
 from logd_proto.v1 import peer_pb2, record_pb2
 from logd_wire.errors import LogdError
 
-from logd.metadata import METADATA_VERSION, AlterTopic, RaiseLevel
+from logd.metadata import AlterTopic, RaiseLevel
 from logd.metadata.records import TopicConfigured
 from logd.metadata.replay import _Draft
+from logd.model.levels import METADATA_VERSION
 from logd.testing import MemoryCluster, run
 from tests.support.cluster_metadata import broker, formed, same_image
 from tests.support.loops import until

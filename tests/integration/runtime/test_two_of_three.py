@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from logd.metadata import METADATA_VERSION
+from logd.model.levels import METADATA_VERSION
 from logd.reports.health import cluster_health, health_document
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.quorum.controller import Controller

@@ -10,7 +10,6 @@ from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError, StaleEpochError
 
 from logd.metadata import (
-    METADATA_VERSION,
     ClusterLevel,
     InconsistentLogError,
     LevelRaised,
@@ -21,6 +20,7 @@ from logd.metadata import (
     image_records,
 )
 from logd.model.ids import NodeId
+from logd.model.levels import METADATA_VERSION
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.runtime.quorum.record_codec import encode_metadata_record
 from tests.unit.metadata.samples import (

@@ -6,11 +6,11 @@ import pytest
 from logd_wire.errors import InvalidRequestError, LogdError
 
 from logd.metadata import AlterTopic, ClusterImage, CreateTopic, RaiseLevel
-from logd.metadata.records import POLICY_VERSION
 from logd.metadata.replay import replay
 from logd.metadata.snapshot import image_records
 from logd.metadata.topology import DeletePolicy, SetPolicy
 from logd.model import declarations
+from logd.model.levels import POLICY_LEVEL
 from logd.model.policies import Policy, checked_policy
 from logd.rpc.peers.commands import decode_command, encode_command
 from tests.support.topologies import Declarer
@@ -35,7 +35,7 @@ class Operator(Declarer):
 @pytest.fixture
 def cluster():
     cluster = Operator()
-    cluster.run(RaiseLevel(POLICY_VERSION))
+    cluster.run(RaiseLevel(POLICY_LEVEL))
     yield cluster
     image = cluster.machine.image
     assert replay(ClusterImage(), image_records(image)) == image
@@ -122,7 +122,7 @@ def test_a_queue_from_before_level_18_keeps_its_declaration_when_it_is_altered()
     cluster = Operator()
     cluster.queue("q", declared := {"x-message-ttl": 9, "team": "a"}, node=None)
     cluster.exchange("e", other_arguments=declarations.kept_arguments({"team": "a"}))
-    assert cluster.machine.image.level < POLICY_VERSION
+    assert cluster.machine.image.level < POLICY_LEVEL
     for ttl in "12":
         cluster.run(AlterTopic("q", {"queue.ttl.ms": ttl, "queue.auto_delete": "true"}))
     cluster.redeclare("q", declared)

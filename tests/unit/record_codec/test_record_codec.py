@@ -6,8 +6,9 @@ from hypothesis import strategies as st
 from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError
 
-from logd.metadata import METADATA_VERSION, InconsistentLogError, MetadataRecord
+from logd.metadata import InconsistentLogError, MetadataRecord
 from logd.metadata.records import TopicConfigured, TopicCreated
+from logd.model.levels import METADATA_VERSION
 from logd.runtime.quorum.record_codec import (
     decode_metadata_record,
     encode_metadata_record,
