@@ -5,7 +5,6 @@ such as `Leased` or `Settled`. The steps that are decided together form a turn, 
 the same log as the jobs. The state is the sum of all steps, so any replica can rebuild it and lead.
 
 queue       decides: arrivals, frames and time in, turns and replies out. Start here
-changes     its part that callers use: retry, cancel, pause and so on
 decisions   its base: the open turn and the replies
 state       what the log says; only steps change it
 jobs        its base: the data, and the moves between its containers
