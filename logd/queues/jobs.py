@@ -17,12 +17,15 @@ from itertools import compress
 from operator import sub
 from typing import Any, Final, NamedTuple
 
+from logd_wire import pure_wide
+
 from logd.model.work import Placement
 from logd.queues import steps
 from logd.queues.containers.offset_map import OffsetMap
 from logd.queues.containers.offset_rows import OffsetRows, offset_numbers
 from logd.queues.containers.offset_texts import OffsetTexts
 from logd.queues.containers.offsets import OffsetSet
+from logd.queues.containers.wide_set import RemoveWide
 from logd.queues.deduplication import Deduplication
 from logd.queues.dependencies import Dependencies
 from logd.queues.ended import Ended, Ending
@@ -68,7 +71,7 @@ class Charge(NamedTuple):
 class Jobs:
     """The jobs of one partition, as the steps so far have left them. `State` applies the steps."""
 
-    def __init__(self) -> None:
+    def __init__(self, remove_wide: RemoveWide = pure_wide.remove_wide) -> None:
         #: The numbers of the latest complete turn and the latest lease.
         self.turn = self.lease = 0
         self.seen_end = 0
@@ -79,7 +82,7 @@ class Jobs:
         self.throttled_until_ms = 0
         #: The jobs that are not gone.
         self.alive = OffsetSet()
-        self.waiting = Waiting()
+        self.waiting = Waiting(remove_wide)
         self.timers = Timers()
         self.holders: dict[int, Holder] = {}
         self.leased = 0

@@ -17,7 +17,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from logd.queues.containers.offsets import OffsetSet
-from logd.queues.containers.wide_set import NONE, WideSet
+from logd.queues.containers.wide_set import NONE, RemoveWide, WideSet
 
 _OFFSET_BITS: Final = 48
 #: The line of a key's retries is `2 * key + 1`, and that of its other jobs is `2 * key`.
@@ -131,11 +131,13 @@ class KeyLines:
         rounds = self.rounds_of(rank)
         (rounds.current if is_current else rounds.next).add(offset)
 
-    def serve(self, rank: int, offsets: Sequence[int], lines: Sequence[int]) -> None:
+    def serve(
+        self, rank: int, offsets: Sequence[int], lines: Sequence[int], remove_wide: RemoveWide
+    ) -> None:
         """Remove jobs that are leased in this order. Each uses up the turn of its line."""
         base, jobs = place_of(rank, 0), zip(offsets, lines, strict=True)
         entries = [line << _LINE_SHIFT | base | offset for offset, line in jobs if line]
-        gaps = self.entries.remove_all(entries, _LINE_SHIFT)
+        gaps = self.entries.remove_all(entries, _LINE_SHIFT, remove_wide)
         if list(offsets) == list(islice(self.rounds_of(rank).current, len(offsets))):
             self._serve_heads(rank, offsets, gaps)
         else:

@@ -20,6 +20,7 @@ from logd.queues.containers.offset_map import OffsetMap
 from logd.queues.containers.offset_rows import offset_numbers
 from logd.queues.containers.offsets import OffsetSet
 from logd.queues.containers.sorted_pairs import SortedPairs
+from logd.queues.containers.wide_set import RemoveWide
 from logd.queues.key_lines import KeyLines, place_of, rank_and_offset
 from logd.queues.key_rate import KeyStarts
 
@@ -40,7 +41,8 @@ class Waiting:
     `ranks`, `keys` and `sizes` cover every job that is not gone.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, remove_wide: RemoveWide) -> None:
+        self._remove_wide = remove_wide
         self.ranks, self.keys, self.sizes = OffsetMap(), OffsetMap(), OffsetMap()
         self.size_bytes = 0
         self.by_rank: dict[int, OffsetSet] = {}
@@ -158,7 +160,7 @@ class Waiting:
         self._remove_from_ranks(sorted(offsets) if self.by_key else offsets)
         if self.by_key:
             for rank, some in self._by_rank(offsets):
-                self.by_key.serve(rank, some, self.start(some))
+                self.by_key.serve(rank, some, self.start(some), self._remove_wide)
 
     def _remove_from_ranks(self, offsets: Sequence[int]) -> None:
         if self.positioned:

@@ -7,14 +7,18 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeAlias
-
-from logd_wire.pure_wide import remove_wide
 
 from logd.queues.containers.packing import from_bytes, handed_over, to_bytes
 
 _Chunk: TypeAlias = "tuple[array[int], array[int]]"
+#: `logd_wire.pure_wide.remove_wide` or its compiled twin. The runtime passes it in, because
+#: choosing between them reads the environment.
+RemoveWide: TypeAlias = Callable[
+    [Iterable[int], int, tuple[list[_Chunk], list[int], bytearray], int, Callable[[int], int]],
+    list[int],
+]
 
 CHUNK_MAX: Final = 512
 #: Stands for a number that does not exist.
@@ -26,9 +30,6 @@ _SHRINK_EVERY: Final = 128
 
 class WideSet:
     """A sorted set of numbers from 0 to 2**128 - 1. It must not change while it is iterated."""
-
-    #: The runtime puts the compiled twin here, because choosing it reads the environment.
-    remover = staticmethod(remove_wide)
 
     def __init__(self) -> None:
         #: The high and the low halves of the numbers. No chunk is empty.
@@ -113,7 +114,9 @@ class WideSet:
             del self._chunks[index], lasts[index], self._shared[index]
         return below, self.first_from(number)
 
-    def remove_all(self, numbers: Iterable[int], group_shift: int) -> list[int]:
+    def remove_all(
+        self, numbers: Iterable[int], group_shift: int, remove_wide: RemoveWide
+    ) -> list[int]:
         """Remove numbers in order. Returns the gap from each to the next of its group, or 0.
 
         The group of a number is `number >> group_shift`, with a shift from 64 to 127.
@@ -124,7 +127,7 @@ class WideSet:
             return 0 if (above ^ number) >> group_shift else above - number
 
         size, parts = self._size, (self._chunks, self._lasts, self._shared)
-        gaps = self.remover(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
+        gaps = remove_wide(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
         self._size = size - len(gaps)
         return gaps
 

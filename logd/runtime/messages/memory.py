@@ -10,10 +10,12 @@ from typing import Final, cast
 from logd_wire import decode_batch, verify_produced_batch
 from logd_wire.errors import DataLossError, LogdError, OverloadedError
 from logd_wire.produced import produced_header
+from logd_wire.wide import remove_wide
 
 from logd.model.queue_config import QueueConfig
 from logd.queues.lengths import check_room
 from logd.queues.queue import Queue
+from logd.queues.state import State
 from logd.queues.steps import Turn
 from logd.runtime.messages.shared_batches import Encodable, SharedDecoder, SharedEncoder
 from logd.runtime.queues.dispatcher import Dispatcher
@@ -69,7 +71,8 @@ class MemoryQueue:
         self._encoder = encoder
         self._records: dict[int, SizedRecord] = {}
         self._producers = ProducerState(_PRODUCERS_MAX)
-        self.dispatcher = Dispatcher(Queue(config), self, clock, scheduler=scheduler)
+        queue = Queue(config, State(remove_wide))
+        self.dispatcher = Dispatcher(queue, self, clock, scheduler=scheduler)
         self.dispatcher.queue.state.on_gone = self._forget
 
     def configure(self, config: QueueConfig) -> None:

@@ -21,13 +21,11 @@ from typing import Final
 from logd_wire import Buffer, read_header
 from logd_wire.errors import LogdError, UnknownTopicError
 from logd_wire.limits import MIB
-from logd_wire.wide import remove_wide
 
 from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
-from logd.queues.containers.wide_set import WideSet
 from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
@@ -82,8 +80,6 @@ _WANTED_BYTES_PER_MS: Final = 256
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
 _Written = tuple[Buffer, Appended, Options | None]
-
-WideSet.remover = staticmethod(remove_wide)
 
 
 def _jobs_gone(state: State) -> int:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from logd_wire import BatchHeader, iter_headers
 from logd_wire.errors import DataLossError
 from logd_wire.limits import KIB, MIB
+from logd_wire.wide import remove_wide
 
 from logd.model.machines import InconsistentLogError
 from logd.queues import checkpoint
@@ -85,7 +86,7 @@ def _restore(view: LogView, end_offset: int, last: Turn | None) -> State:
 
     If an operator has given that one up as lost, an earlier one serves, or the start of the log.
     """
-    state = State()
+    state = State(remove_wide)
     state.checkpoint = last.checkpoint if last else 0
     while offset := state.checkpoint:
         try:
@@ -94,7 +95,7 @@ def _restore(view: LogView, end_offset: int, last: Turn | None) -> State:
         except InconsistentLogError:
             if all(header.records_count for *_, header in _batches(view, offset, end_offset)):
                 raise
-        state, earlier = State(), last_checkpoint(view, offset)
+        state, earlier = State(remove_wide), last_checkpoint(view, offset)
         state.checkpoint = earlier if earlier >= view.start_offset else 0
         state.seen_end = view.start_offset
     return state

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import product
 
 import pytest
+from logd_wire.wide import remove_wide
 
 from logd.model.queue_config import QueueConfig
 from logd.queues.containers.offset_map import OffsetMap
@@ -139,7 +140,7 @@ def naive_startable(waiting, keys, started, per_key):
 
 @pytest.mark.parametrize("per_key", [1, 2])
 def test_waiting(rng, per_key):
-    real, waiting, running, started = Waiting(), set(), [], set()
+    real, waiting, running, started = Waiting(remove_wide), set(), [], set()
     ranks, keys = rng.choices((0, 0, 1, 5), k=250), rng.choices((0, 1, 1, 2, 3), k=250)
     real.ranks.extend(range(250), ranks)
     real.keys.extend(range(250), keys)

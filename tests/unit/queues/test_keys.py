@@ -181,17 +181,29 @@ def test_a_wide_set_removes_many_numbers_as_it_removes_each(module):
     # A chunk of a round size is copied anyway, so the last one must have another size.
     numbers = [n * (2**64 // 3 + 99) for n in range(4 * CHUNK_MAX + 7)]
     real, twin, loaded = WideSet(), WideSet(), WideSet()
-    real.remover = module.remove_wide
     for number in numbers:
         real.add(number)
         twin.add(number)
     frames, order = real.dump(), SimRng(1).sample(numbers, len(numbers))
     pairs = [(number, twin.remove(number)[1]) for number in order]
     gaps = [above - number if above >> 66 == number >> 66 else 0 for number, above in pairs]
-    assert real.remove_all(order, 66) == gaps
+    assert real.remove_all(order, 66, module.remove_wide) == gaps
     assert not real
     loaded.load(frames)
     assert list(loaded.starting_at(numbers[5])) == numbers[5:]
+
+
+def test_a_queue_leases_with_the_removal_that_its_state_was_given():
+    deep, removed = Deep(), []
+
+    def remove_wide(numbers, *rest):
+        removed.extend(numbers)
+        return wide.remove_wide(numbers, *rest)
+
+    deep.queue = Queue(QueueConfig(fair=True), State(remove_wide))
+    deep.add([1, 1, 2])
+    assert deep.pull(2) == [0, 2]
+    assert len(removed) == 2
 
 
 def test_a_limit_that_is_never_reached_changes_no_turn():
