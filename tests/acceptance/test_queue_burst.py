@@ -17,7 +17,6 @@ STEPS_PER_SECOND = 10
 
 
 def test_a_burst_waits_for_a_limited_worker_and_holds_up_no_sender(tmp_path, record_figure):
-    """S-02."""
     ran, sends_s, size = [], [], RATE_IN // STEPS_PER_SECOND
     with RealNode(tmp_path / "data") as node, App(node.address) as app:
         queue = app.queue("q", rate=f"{RATE_OUT}/s")

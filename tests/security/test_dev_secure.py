@@ -1,4 +1,4 @@
-"""`logd dev up --secure`, and where a password must never appear (S19)."""
+"""`logd dev up --secure`, and where a password must never appear."""
 
 from __future__ import annotations
 

@@ -115,7 +115,6 @@ def refused(pattern):
     ],
 )
 def test_an_exchange_routes_by_its_kind(ch, kind, expected):
-    """S-12, S-13, S-14."""
     source = exchange(ch, kind)
     queues = {key: bound(ch, source, key) for key in expected}
     for key in ("k1", "k2", "order", "order.created", "order.a.b"):
@@ -124,7 +123,6 @@ def test_an_exchange_routes_by_its_kind(ch, kind, expected):
 
 
 def test_a_headers_exchange_matches_all_or_any(ch):
-    """S-15."""
     source = exchange(ch, "headers")
     queues = [
         bound(ch, source, "", arguments={"x-match": mode, "a": 1, "b": 1})
@@ -136,7 +134,6 @@ def test_a_headers_exchange_matches_all_or_any(ch):
 
 
 def test_a_durable_queue_and_a_requeued_message_survive_a_restart(tmp_path):
-    """S-16, S-22."""
     with serving(tmp_path) as connect, connect() as connection:
         name = queue(ch := connection.channel(), "acked", "requeued")
         ch.basic_ack(ch.basic_get(name)[0].delivery_tag)
@@ -147,7 +144,6 @@ def test_a_durable_queue_and_a_requeued_message_survive_a_restart(tmp_path):
 
 
 def test_exclusive_queues_and_consumers_refuse_others(ch, connect):
-    """S-16."""
     shared = queue(ch)
     with connect() as owner:
         own = owner.channel().queue_declare("", exclusive=True).method.queue
@@ -160,7 +156,6 @@ def test_exclusive_queues_and_consumers_refuse_others(ch, connect):
 
 
 def test_an_auto_delete_queue_goes_with_its_last_consumer(ch):
-    """S-16."""
     name = ch.queue_declare("", auto_delete=True).method.queue
     for tag in [ch.basic_consume(name, print) for _ in range(2)]:
         assert waiting(ch, name) == 0
@@ -170,7 +165,6 @@ def test_an_auto_delete_queue_goes_with_its_last_consumer(ch):
 
 
 def test_a_message_that_matches_two_bindings_arrives_once(ch):
-    """S-17."""
     source = exchange(ch, "topic")
     name = bound(ch, source, "order.created", "order.updated", "*.created")
     for key in ("order.created", "order.updated"):
@@ -179,7 +173,6 @@ def test_a_message_that_matches_two_bindings_arrives_once(ch):
 
 
 def test_properties_stay_and_a_redeclaration_names_its_difference(ch):
-    """S-18."""
     source, body = exchange(ch, "topic", durable=True), bytes(range(256)) * 2_000
     ch.exchange_declare(source, "topic", durable=True)
     name = bound(ch, source, "#")
@@ -203,7 +196,6 @@ def test_properties_stay_and_a_redeclaration_names_its_difference(ch):
     ],
 )
 def test_dead_letters_reach_a_queue_of_the_user_with_their_reason(ch, reason, arguments):
-    """S-21, S-22, S-23."""
     dead = bound(ch, source := exchange(ch, "direct"), "dead")
     name = queue(
         ch, *"ab", dead_letter_exchange=source, dead_letter_routing_key="dead", **arguments
@@ -216,7 +208,6 @@ def test_dead_letters_reach_a_queue_of_the_user_with_their_reason(ch, reason, ar
 
 
 def test_nack_recover_and_close_redeliver_and_an_ack_removes(ch):
-    """S-22."""
     name, other = queue(ch, "a"), ch.connection.channel()
     assert not other.basic_get(name)[0].redelivered
     steps = [

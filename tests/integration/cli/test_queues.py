@@ -65,7 +65,6 @@ def run_to_failure(app, queue, message):
 
 
 def test_dead_letters_are_listed_with_attempts_times_error_and_origin(app, queue, cli):
-    """S-08."""
     cli("add Q charge --id order:1 --key ann")
     run_to_failure(app, queue, "no answer")
     header, row = (line.split("\t") for line in cli("jobs Q --state failed -F wide").splitlines())
@@ -79,7 +78,6 @@ def test_dead_letters_are_listed_with_attempts_times_error_and_origin(app, queue
 
 
 def test_a_dead_letter_has_its_record_byte_for_byte_and_a_bounded_cause(node, app, queue, cli):
-    """S-09."""
     value, headers = b'{ "cents":1.50 }\n', [("trace", b"\xfe"), ("trace", None)]
     with Producer(node.environ["LOGD_BOOTSTRAP"]) as producer:
         producer.send_and_wait(queue.name, value, key=b"\xff", headers=headers, timestamp=1234)
@@ -97,7 +95,6 @@ def test_a_dead_letter_has_its_record_byte_for_byte_and_a_bounded_cause(node, ap
 
 
 def test_a_retry_by_condition_moves_its_jobs_once(queue, cli):
-    """S-10."""
     fail(queue, a="Timeout", b="refused", c="ReadTimeout", d="Timeout")
     retry = "retry Q --where error~Timeout --limit 50 --rate 1000/s -F json"
     assert [cli(retry)["retried"], cli(retry)["retried"]] == [3, 0]

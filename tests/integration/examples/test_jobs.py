@@ -79,7 +79,6 @@ def test_every_example_runs_in_the_order_of_its_page(node, page, queue, tmp_path
 
 
 def test_the_watch_sample_alerts_above_ten_failed_jobs(node):
-    """S-70."""
     names, alerts, naps = {}, [], []
     exec(re.search(r"(?s)import time\n.*?(?=```)", MANUAL)[0], names)
     with App(node.environ["LOGD_BOOTSTRAP"]) as app:

@@ -258,7 +258,7 @@ def test_prometheus_accepts_the_documented_configuration(tmp_path: Path) -> None
 
 
 def test_the_shipped_rules_fire_on_the_failed_jobs_of_a_node(tmp_path: Path) -> None:
-    """S-70. The node is scraped once a minute, with 0, 1, 10, 11 and 0 failed jobs."""
+    """The node is scraped once a minute, with 0, 1, 10, 11 and 0 failed jobs."""
 
     async def scenario(cluster):
         queue, scrapes = cluster.app().queue("emails"), []

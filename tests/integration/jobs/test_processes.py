@@ -92,7 +92,7 @@ def read_until(stream, text):
 
 
 def test_a_signal_lets_the_running_job_finish(python, queue):
-    """S-35: the result reaches another process."""
+    """The result reaches another process."""
     running, _ = queue.add("hold"), queue.add("hold")
     worker = python(*WORKER, "shop:app")
     read_until(worker.stdout, "started")
@@ -116,7 +116,7 @@ def test_a_second_signal_gives_up_a_blocked_thread(python, queue):
 
 
 def test_the_jobs_of_a_killed_worker_reach_another(python, queue):
-    """S-03, S-06: nothing is settled before its handler has returned."""
+    """Nothing is settled before its handler has returned."""
     added = queue.add_many([queue.job("hold")] * 10)
     worker = python(*WORKER, "shop:app", "-c", "10", timeout_ms=2000)
     for _ in added:
@@ -129,7 +129,6 @@ def test_the_jobs_of_a_killed_worker_reach_another(python, queue):
 
 @pytest.mark.proof
 def test_a_blocked_loop_keeps_its_job_and_a_frozen_process_loses_it(python, queue):
-    """S-44."""
     worker = python(*WORKER, "shop:app", "-c", "2", timeout_ms=2000)
     assert queue.add("block", {"seconds": 5}).result(30) == [1, False]
     added = queue.add("hold")
@@ -174,7 +173,6 @@ print(os.wait()[1], shop.hold.options(id="a").send().deduplicated)
 
 
 def test_functions_block_side_by_side_in_as_many_threads_as_the_concurrency(app, queue):
-    """S-36."""
     barrier = threading.Barrier(5, timeout=30)
 
     @queue.task

@@ -29,7 +29,7 @@ from tests.integration.jobs.scenes import counts, in_memory, leader_of, now, res
 
 @in_memory(limit_s=4000)
 async def test_a_synchronous_app_runs_an_hour_of_delay_on_the_virtual_clock(cluster):
-    """S-78, S-35: the decorator, and the result at the sender."""
+    """The decorator, and the result at the sender."""
     app = App("unused.invalid:1")
     emails = app.queue("emails", keep_done=100, keep_failed=500, rate="50/s")
 
@@ -55,7 +55,6 @@ async def test_a_synchronous_app_runs_an_hour_of_delay_on_the_virtual_clock(clus
 
 @in_memory
 async def test_a_handler_sees_name_data_id_and_failures(cluster):
-    """S-25, S-33."""
     app = cluster.app()
     queue = app.queue("q")
 
@@ -72,7 +71,6 @@ async def test_a_handler_sees_name_data_id_and_failures(cluster):
 
 @in_memory(nodes=3)
 async def test_ids_and_delays_hold_across_a_failover(cluster):
-    """S-26, S-30."""
     app = cluster.app()
     queue = app.queue("q", partitions=3)
     task = queue.task(name="t")(lambda n: [n, now()])
@@ -109,14 +107,12 @@ async def waits_of_a_failing_job(cluster, of_task, of_job):
 
 @in_memory
 async def test_three_attempts_wait_two_and_four_seconds(cluster):
-    """S-27."""
     waits = await waits_of_a_failing_job(cluster, {"attempts": 3, "backoff": exponential(2)}, {})
     assert waits == pytest.approx([2, 4], abs=0.05)
 
 
 @in_memory
 async def test_a_jobs_own_fixed_backoff_stays_within_its_jitter(cluster):
-    """S-28."""
     own = {"attempts": 21, "backoff": fixed(2, jitter=0.5)}
     waits = await waits_of_a_failing_job(cluster, {"attempts": 2}, own)
     assert len(waits) == 20
@@ -126,7 +122,6 @@ async def test_a_jobs_own_fixed_backoff_stays_within_its_jitter(cluster):
 
 @in_memory
 async def test_lower_priorities_start_first_and_equal_ones_in_order(cluster):
-    """S-32."""
     app, seen = cluster.app(), []
     task = app.queue("q").task(name="t")(lambda n: seen.append(n))  # noqa: PLW0108
     added = [await task.options(priority=rank).send(n) for n, rank in enumerate([10, 1, 10, 1])]
@@ -137,7 +132,6 @@ async def test_lower_priorities_start_first_and_equal_ones_in_order(cluster):
 
 @in_memory
 async def test_good_jobs_finish_while_a_poison_job_uses_its_attempts(cluster):
-    """S-45."""
     app, seen = cluster.app(), []
 
     @app.queue("q").task(attempts=5, backoff=fixed(2))
@@ -155,7 +149,6 @@ async def test_good_jobs_finish_while_a_poison_job_uses_its_attempts(cluster):
 
 @in_memory
 async def test_data_that_do_not_fit_fail_without_a_retry(cluster):
-    """S-74."""
     app = cluster.app()
     queue = app.queue("q")
 
@@ -226,7 +219,6 @@ async def test_retry_needs_no_attempts_also_behind_a_plain_decorator(cluster):
 
 @in_memory
 async def test_callbacks_get_the_job_and_its_result_or_error(cluster):
-    """S-38."""
     app, seen = cluster.app(), []
     queue = app.queue("q")
     task = queue.task(name="t", attempts=2)(lambda n: 1 / n)
@@ -268,7 +260,6 @@ async def test_an_unknown_task_waits_ten_minutes_for_a_newer_worker(cluster):
 
 @in_memory
 async def test_a_full_buffer_holds_the_sender_until_the_node_is_back(cluster):
-    """S-19."""
     queue = cluster.app(buffer_memory=2**17, max_block_ms=10_000).queue("q")
     hasty = cluster.app(buffer_memory=2**17, max_block_ms=0).queue("other")
     await asyncio.gather(queue.add("t"), hasty.add("t"))

@@ -46,7 +46,6 @@ class Sleepers:
 
 @in_memory
 async def test_queues_and_partitions_share_the_concurrency(cluster):
-    """S-36."""
     it = Sleepers(cluster, ["q", "r"], partitions=2)
     added = [await task.options(key=str(n)).send(1) for task in it.tasks for n in range(20)]
     async with cluster.worker(it.app, 5):
@@ -68,7 +67,6 @@ async def test_a_full_queue_does_not_starve_another(cluster, seconds, count):
 
 @in_memory
 async def test_three_workers_together_keep_the_rate(cluster):
-    """S-37."""
     it = Sleepers(cluster, rate="50/s")
     added = await it.send(*[0.01, 0.2] * 100)
     async with cluster.worker(it.app, 9), cluster.worker(it.app, 3), cluster.worker(it.app, 20):
@@ -79,7 +77,6 @@ async def test_three_workers_together_keep_the_rate(cluster):
 
 @in_memory(limit_s=400)
 async def test_a_job_of_five_minutes_runs_once(cluster):
-    """S-44."""
     it = Sleepers(cluster)
     async with cluster.worker(it.app, 3), cluster.worker(it.app, 3):
         assert await results(await it.send(300)) == [1]
@@ -163,7 +160,6 @@ async def test_an_abort_returns_coroutines_uncounted(cluster, how):
 
 @in_memory
 async def test_take_holds_exactly_its_prefetch(cluster):
-    """S-20."""
     queue = cluster.app().queue("q")
     added = await queue.add_many(queue.job("t", n) for n in range(100))
     async with contextlib.aclosing(queue.take(prefetch=10)) as messages:
@@ -187,7 +183,6 @@ async def test_take_holds_exactly_its_prefetch(cluster):
 @pytest.mark.parametrize("reason", ["attempts", "lost"])
 @in_memory
 async def test_max_deliveries_parks_a_message(cluster, reason):
-    """S-24."""
     queue, seen = cluster.app().queue("q", max_deliveries=5), []
     added = await queue.add("t")
     for _ in range(6):

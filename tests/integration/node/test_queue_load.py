@@ -16,7 +16,7 @@ from tests.support.raw_queue import ME, Raw
 
 
 def test_a_burst_waits_for_a_limited_worker_and_holds_up_no_sender():
-    """S-02 at a tenth of its size: 1 000 jobs a second come for 10 s, and 50 a second go."""
+    """1 000 jobs a second come for 10 s, and 50 a second go."""
 
     async def scenario(cluster):
         app, ran, now = cluster.app(), [], asyncio.get_running_loop().time

@@ -1,4 +1,4 @@
-"""R-04, the last replica standing: whose log is damaged never has others cut off what they have."""
+"""The last replica standing: one with a damaged log never makes the others truncate theirs."""
 
 from __future__ import annotations
 

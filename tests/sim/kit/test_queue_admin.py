@@ -34,7 +34,6 @@ async def numbers(jobs):
 
 
 def test_the_newest_done_and_failed_jobs_are_kept():
-    """S-29."""
 
     async def scenario(cluster):
         queue = cluster.app().queue("q", keep_done=100, keep_failed=500)
@@ -49,7 +48,6 @@ def test_the_newest_done_and_failed_jobs_are_kept():
 
 
 def test_failed_jobs_come_newest_first_across_pages_and_partitions():
-    """S-39."""
 
     async def scenario(cluster):
         queue = cluster.app().queue("q", partitions=2)
@@ -89,7 +87,6 @@ def test_conditions_and_the_order_of_other_states():
 
 
 def test_a_retried_job_runs_again_with_all_its_attempts():
-    """S-40."""
 
     async def scenario(cluster):
         app, runs = cluster.app(), []
@@ -137,7 +134,6 @@ def test_ids_that_are_missing_ambiguous_or_leased():
 
 
 def test_a_thousand_jobs_rerun_once_through_an_interruption_and_a_failover():
-    """S-41."""
 
     async def scenario(cluster):
         app, runs = cluster.app(), []
@@ -213,7 +209,6 @@ def test_a_queue_without_a_leader_is_given_up_in_time():
 
 
 def test_counts_and_metrics_add_up_under_load():
-    """S-69."""
     states = ("waiting", "leased", "delayed", "failed", "done")
 
     async def scenario(cluster):
@@ -246,7 +241,6 @@ def test_counts_and_metrics_add_up_under_load():
 
 
 def test_the_metric_of_dead_letters_follows_the_leader_and_falls_with_a_retry():
-    """S-10."""
 
     async def scenario(cluster):
         queue, admin = cluster.app().queue("q"), cluster.admin()

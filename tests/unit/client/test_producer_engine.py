@@ -153,7 +153,7 @@ def test_no_more_batches_of_a_partition_are_in_flight_than_a_node_remembers() ->
 
 @pytest.mark.parametrize("every", [2, 3])
 def test_lost_answers_make_no_duplicates_and_keep_order(every: int) -> None:
-    """Every n-th answer is lost together with its stream (acceptance S-56)."""
+    """Every n-th answer is lost together with its stream."""
 
     async def main() -> None:
         world = World(FakeCluster(latency_ms=1))
