@@ -1,9 +1,8 @@
-"""A consumer's membership of a group: the heartbeat on the I/O thread, apart from any handler, and
-what follows from its answers.
+"""A consumer's membership of a group. Heartbeats run on the I/O thread, independently of handlers.
 
-Partitions that stay are not touched. One that goes is held at once, handed over when the
-application has come back for more, committed, and only then given up. All that can be seen of it
-by the application happens inside of its reads.
+A rebalance leaves the partitions that stay untouched. A revoked partition stops delivering at once.
+When the application has finished with its records, it is committed, and only then released. The
+application sees these changes only inside its calls that read.
 """
 
 from __future__ import annotations
@@ -102,7 +101,7 @@ class GroupSession:
         self._become_another()
         self._told: frozenset[News] = frozenset()
         self._ids: dict[TopicPartition, bytes] = {}
-        #: Of these the application does not know that it has them, or not any more.
+        #: Partitions whose assignment was never announced, or whose revocation already is.
         self._silent: set[TopicPartition] = set()
         self._memberships = 0
         #: Topic -> its id, and how many partitions it had, when it was subscribed to.
@@ -120,7 +119,7 @@ class GroupSession:
         self._gone = asyncio.Event()
 
     def _become_another(self) -> None:
-        """Be a member of which nobody has heard: a late word of one that left is not about it."""
+        """Take a new member id, so that late messages of the old membership cannot affect it."""
         config = self.config
         self.member = GroupMember(
             _new_member_id(self._rng),
@@ -189,15 +188,14 @@ class GroupSession:
             )
 
     def _known(self, partitions: tuple[TopicPartition, ...]) -> tuple[TopicPartition, ...]:
-        """Those of which the application has to be told that they go; what waits to be said of
-        them is not said any more."""
+        """Withdraw the pending announcements of `partitions`, and return those that the
+        application believes it owns."""
         self._silent |= self.reading.withdraw(News.ASSIGNED, partitions)
         self._silent -= self.reading.withdraw(News.REVOKED, partitions)
         return tuple(tp for tp in partitions if tp not in self._silent)
 
     async def leave(self) -> None:
-        """Commit what is finished and be a member no longer; the coordinator is told, if it hears
-        it within a moment."""
+        """Commit what is finished and leave. Waits `LEAVE_TIMEOUT_MS` at most for the answer."""
         if not self.subscribed:
             return
         await self.stop_reading()
@@ -225,7 +223,7 @@ class GroupSession:
         self._gone.set()
 
     async def wait_left(self) -> None:
-        """While it is leaving, wait until it has: nobody joins again before."""
+        """Wait for a leave in progress, which must end before the next join."""
         if self.subscribed and self._leaving:
             await self._gone.wait()
 
@@ -338,7 +336,7 @@ class GroupSession:
             self.reading.announce(News.ASSIGNED, tps, self._hand_back)
 
     def _reset_of(self, held: Held) -> Reset:
-        """What came after the subscription is new: nothing of it was missed yet."""
+        """A partition that was created after the subscription is read from its start."""
         topic_id, count = self._then.get(held.tp.topic, (b"", 0))
         is_new = held.topic_id != topic_id or held.tp.partition >= count
         return Reset.EARLIEST if is_new else self._reset
@@ -347,7 +345,7 @@ class GroupSession:
         tps, now_ms = [each.tp for each in partitions], self._clock.monotonic_ms()
         self.reading.begin_rebalance(tps, now_ms + self.config.rebalance_timeout_ms)
         self.reading.hold(tps, Hold.REVOKING)
-        # Whoever does not come back in time loses all, and with it what was not committed yet.
+        # A member that misses the deadline loses all partitions, and can no longer commit them.
         self.auto_commit.soon()
         task = self._loop.create_task(self._handover(partitions), name="logd-client group handover")
         self._handovers[task] = None
@@ -419,7 +417,7 @@ class GroupSession:
         return task
 
     def _report(self, task: asyncio.Task[None]) -> None:
-        """What only a bug explains ends the consumer: it must not stand still in silence."""
+        """Fail the consumer if a task has raised, which is a bug: it must not stall silently."""
         problem = None if task.cancelled() else task.exception()
         if problem is not None:
             self.reading.fail(LogdError(f"{task.get_name()} failed: {problem!r}"))
