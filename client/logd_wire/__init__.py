@@ -11,8 +11,9 @@ checksum        CRC-32C
 timestamps      sets a batch's largest timestamp
 control         the markers that end a transaction
 isolation       what a `read_committed` reader leaves out
+time_range      the timestamps that a replay asks for
 partitioner     which partition a key belongs to
-job_headers     the names of the headers of jobs
+job_headers     the names of the headers of jobs; `commit_metadata` is about committed offsets
 errors          the catalogue of errors; `words` and `acl_commands` help to word them
 installing      the command that installs a missing library
 limits          every limit of the protocol and the format
@@ -22,12 +23,15 @@ http2           the HTTP/2 of both ends
 joined          protobuf messages around batches, without further copies
 flat            compiled shortcuts for flat protobuf messages
 produced        compiled steps of a node for a small request; `runs` has those for many batches
+wide            the inner loop of the node's `WideSet`: `pure_wide`, or its compiled twin
 sockets         reads and writes of a node's sockets
 pem             certificates and keys as people save them
 scram           what a cluster stores in place of a password
 security_names  the names of a client's security options
 deferred        work of an import that waits for the first use
+lazy            recognises functions whose call only makes a coroutine or a generator
 shield          waiting and waking, where the one who waits may be cancelled
+platform        what differs between Linux, macOS and Windows
 uptime          the clock that a consumer reads for each record
 """
 

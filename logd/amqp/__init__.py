@@ -14,5 +14,6 @@ consuming     consumers and gets, with their `prefetch` and their `unacked` deli
 transactions  tx.select, tx.commit and tx.rollback
 
 `edge` has the state that handlers share, `memory` bounds incomplete input, and `errors` has the
-reply codes.
+reply codes. `deliveries` turns records into frames, and `unused_arguments` warns of arguments that
+have no effect.
 """

@@ -6,6 +6,7 @@ assembly       the node on real files, threads and sockets
 listeners      its servers, and the limits that they share
 tls            their certificates, and when those are reread
 announcements  what the log says about their addresses
+socket_file    the place of `listeners.local`, whose callers are super users
 """
 
 from __future__ import annotations

@@ -32,6 +32,12 @@ taken though the group has members. Its offsets are pending (`pending`) until a 
 offsets or forgets them. Of the commits of a partition that take effect, the last one made counts.
 
 `classic` describes members of Kafka's classic protocol, alone and in a *mixed* group with these.
+
+state       `group`, `offset_table`
+decisions   `heartbeat_handler`, `membership`, `offsets`, `upkeep`
+checks      `heartbeats`, `refusals`
+assignment  `subscriptions`, `assignors`, `levelling`
+values      `requests`, `descriptions`, `settings`
 """
 
 from __future__ import annotations

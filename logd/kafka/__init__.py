@@ -2,4 +2,12 @@
 
 Start with `apis`, the table of handlers. `server` accepts, `connection` keeps requests in order,
 `stream` moves bytes, and `framing` and `codec` turn them into dicts by the tables in `schema`.
+
+the wire      `primitives`, `arrivals`, `responses`
+all handlers  `edge`, `errors`, `leaders`, `rights`
+writing       `produce`, `produce_codec`
+reading       `fetch`, `fetch_requests`, `fetch_table`, `fetch_codec`, `fetch_cache`, `log_offsets`
+coordinators  `groups`, `transactions`
+the cluster   `metadata`, `topics`, `replicas`, `configs`, `config_entries`, `commands`
+security      `login`, `users`, `acls`
 """

@@ -3,13 +3,17 @@
 Start with `machine`. It checks one of the `commands` against the `image`, and returns `records` and
 a reply. Only `replay` applies records to an image; `snapshot` turns an image back into records.
 
-topics      `topics`, `placement`
+topics      `topics`, `placement`, `topic_levels`
 partitions  `partitions`, `elections`, `reassignment`, `damage`, `ends`
-nodes       `nodes`, `voters`, `sessions`, `access_changes`, `levels`
-security    `access`, `permissions`
+nodes       `nodes`, `voters`, `sessions`, `access_changes`, `levels`, `triage`, `vacancies`
+security    `access`, `permissions`, `vhost_rights`
 AMQP        `topology`, `topology_replay`, `queue_topics`
-schemas     `schemas`, `schema_image`, `schema_replay`
+schemas     `schemas`, `schema_image`, `schema_replay`, `schema_records`
+clients     `group_configs`, `producer_ids`
+disasters   `restore`, `recovery`
 retries     `requests`
+images      `table`, `overlay`, `changes`
+shared      `settings`, `refusals`
 """
 
 from __future__ import annotations

@@ -3,28 +3,38 @@
 node                               starts and stops one node; `gauges` measures it
 services                           the services, as an edge receives them
 tcp_listener                       the connections of a listener for Kafka or AMQP
-records, topics, groups, cluster   operations: each takes the caller, checks, authorizes and acts
+single_publish                     publishes one message without an AMQP connection
+records, topics, groups            operations: each takes the caller, checks, authorizes and acts
 classic_groups                     the same for the members of Kafka's classic groups
 transactions                       the same for transactional ids
-queues                             the same for workers and jobs
-messages                           the same for publishing and consuming messages
-topology, topology_rights          the same for exchanges, bindings and declared queues
+queues, worker_link                the same for jobs and workers
+messages, parcels                  the same for publishing and consuming messages
 security                           the same for users, access rules and the mode
 backups                            the same for backups and restores
+schemas, schema_intake             the same for the schema registry
+topology, policies                 the same for exchanges, bindings, declared queues and policies
+monitoring                         what monitoring tools may see of queues, exchanges and nodes
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
+cluster                            operations on the nodes, the quorum and this node's settings
 protection, queue_changes          the check of `deletion.protection`; changes of a queue's jobs
-consumer_timeouts, new_names       the consumer timeout of a queue; the name of a new topic
+consumer_timeouts, quorum_queues   the consumer timeout and the type of a queue
+new_names, topic_checks            the name of a new topic; checks of requests about topics
+topology_rights, schema_rights     rights on queues and exchanges, and on subjects
 writer                             the write path of one stream, with its byte budget
+poller                             the read path of a client that asks for each response
+flows, large_batches               what a batch needs if it has schedules or flows, or is large
+transaction_gauges                 the state of transactions, for metrics and health checks
 client_calls, connections          the limits that clients share, and the operators' reserve
 access, audit                      rights, and the record of denials and changes
 broker                             the runtime behind one facade, without checks; not for edges
 topic_commands, log_maintenance    its parts for topics, and for trimming and compacting logs
 metered_scheduler                  the scheduler, with the rates of client connections
-socket_transport                   their sockets
+tls_transport, socket_transport    their sockets, with and without TLS
 scheduler                          gives each connection its share of the loop
 accepting                          takes the TCP connections of a listener
 admission, sockets                 for listeners: calls under way, ports
+client_warnings                    warnings about what clients send, at a bounded rate
 caller, checks, limits, incidents  who calls, what a request may contain, which errors are shown
 
 No module imports one above it, and none knows a wire protocol.

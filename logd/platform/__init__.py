@@ -17,6 +17,7 @@ name alone.
 * `keyboard`: single keys of a terminal.
 * `node_support`: the refusal of a node on Windows.
 * `polling`: the scheduler's pollers.
+* `ports`: whether another program serves a port.
 * `processes`: finding and holding the processes of `logd dev`.
 * `resources`: the limit of open files, and the C library's heaps.
 * `streams`: encodings, terminals and closed pipes.

@@ -16,7 +16,15 @@ trim         the offsets before which a trim removes records
 spellings    the ways in which stored bytes are written for people
 search       the search for a text under all those spellings
 errors       the mistakes in what a user has asked for
-the others   the documents of what they are named after
+advice       what an operator should do soon; `sickness` is about a sick node
+balance      the plan that evens out a cluster; `spread` searches for it
+retention    what a change of settings lets retention delete
+commands     commands that a user can paste into a shell
+
+documents      `nodes`, `raft`, `clients`, `security`, `topics`, `partitions`, `records`,
+               `dead_letters`, `groups`, `transactions`, `queues`, `messages`, `exchanges`,
+               `schemas`
+words on jobs  `job_search`, `flow_question`
 
 This module imports nothing, so that a short command loads only what it uses.
 """

@@ -2,11 +2,21 @@
 
 Start with `methods`, the table of all RPCs.
 
-handshake, produce, fetch, plain, offsets, group, admin, quorum   the handlers, over `edge`
-api                                   method tables and streams, free of gRPC for the simulation
-server, binding, identity             those tables on a port, with logins and admission
-http2                                 the port's listener, and the server for logd's own client
-transport, grpc_calls, probes         grpcio, which serves every other client
-parsing, errors                       bytes to requests, exceptions to statuses
-peers                                 what nodes send to each other
+edge                           what the handlers share
+api                            method tables and streams, free of gRPC for the simulation
+server, binding, identity      those tables on a port, with logins and admission
+stalling                       which calls a node with a hung disk refuses
+http2                          the port's listener, and the server for logd's own client
+transport, grpc_calls, probes  grpcio, which serves every other client
+credentials                    the node's certificates, for both servers
+parsing, errors                bytes to requests, exceptions to statuses
+memory                         returns the memory of large messages to the system
+peers                          what nodes send to each other
+
+The handlers, by subject:
+
+records       `produce`, `produce_parts`, `fetch`, `plain`, `offsets`
+coordinators  `group`, `group_values`, `transaction`
+queues        `queue`, `queue_fields`, `work_frames`, `work_lanes`, `exchanges`, `policies`
+the cluster   `handshake`, `admin`, `quorum`, `access`, `backup`, `registry`
 """

@@ -16,4 +16,10 @@ quorum        consensus over its files, and the metadata that it agrees on
 None of these imports one above it. All stand on `ports`, the protocols of the outside world, which
 `adapters` implements, and on `peers`, which is how nodes talk. `pacing` lets long work pause,
 and `callbacks` spreads many short calls over the iterations of the loop.
+
+other nodes  `addresses`, `relay_frames`, `replica_frames`
+time         `calendar_clock`, `steady_clock`, `signal`
+the start    `waiting`
+the writer   `write_list`
+protobuf     `by_type`
 """

@@ -3,15 +3,18 @@
 Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
 docs/reference/on-disk-format.md describes the bytes.
 
-appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `tail_cache`
+appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `tail_cache`,
+                `runs`
 transactions    `open_transactions`, `aborted`
-segments        `segment`, `segment_list`, `log_context`
+segments        `segment`, `segment_list`, `log_context`, `config`
 reading         `segment_reader`, `time_lookup`, `time_blocks`, `no_wait`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
-opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `damage`
-deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`
-small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`
-the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`
+opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `scan`, `recovery_point`
+bad bytes       `damage`, `holes`, `scrubbing`, `rebuilding`
+deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`,
+                `pinned_offsets`
+small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`, `columns`
+the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`, `probe`, `system_files`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it
 offline tools   `dump`, `inspect`, `restored_files`
 """

@@ -16,10 +16,12 @@ schedule_plan       compares the declared schedules with the stored ones
 schedule_keeper     carries that plan out, through a deploy
 schedule_jobs       finds the unfinished job of a schedule that a deploy replaces
 runner              one `App.run`, from declaring its queues to the last answer
+worker_probe        the health of a worker
 slots               runs the handlers; a `slot` is one unit of concurrency
 handlers            which handler a record is for; `hooks` has the calls around it
 outcomes            turns what a handler returns or raises into its job's answer
 storing             holds that answer back until the handler's sends are stored
+follow_ups          marks the jobs that handlers send, so that a full queue takes them
 breakers            carries out what the circuit breakers decide
 time_limit          holds a handler to its time limit
 handler_thread      a thread for functions that block

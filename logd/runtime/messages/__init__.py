@@ -18,5 +18,6 @@ dead_letters  moves dead letters to their targets, as `dead_letter_lines` plans
 forwarder     ticks schedules, and moves their jobs, the children of flows, and reports
 expiry        deletes a queue that is unused
 
-`alarms` keeps the deadlines of both sides.
+`alarms` keeps the deadlines of both sides. `census` collects the stats of queues from their nodes.
+`shared_batches` encodes and decodes once the batches that several queues have in common.
 """

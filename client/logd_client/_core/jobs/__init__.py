@@ -4,6 +4,7 @@ job_format      a job as a record: its arguments as JSON, and the limits on its 
 job_signature   converts arguments and results by the annotations of a handler
 job_types       how a value of an annotated type becomes JSON, and back
 job_values      whether a value survives that conversion
+job_key         takes a job's key from an argument of its task
 job_conditions  conditions that select jobs, such as `error~Timeout`
 event_cursor    the place of a reader in a queue's events
 work_session    a worker's session at one partition: leases in, outcomes out. Start here

@@ -14,6 +14,7 @@ job_children   loads the children of a parent before its handler starts
 job_failures   fetches dead letters for `on_failed`
 queue_admin    inspects and changes a queue, at the leader of each partition
 queue_events   reads the events of a queue
+queue_keys     finds the keys with the most waiting jobs
 queue_workers  lists the workers of a queue
 flow_walk      finds the jobs of a flow in all their queues, and cancels them
 """
