@@ -1,14 +1,22 @@
-"""What `logd backup` does. docs/operating/backups.md has the format, and decision 42 the reasons.
+"""Backing up a cluster and restoring it, as its client.
 
-creating, restoring   the two commands, as coroutines
-topic_restoring       the restore of one topic into a running cluster
-choosing, log_filling which backup a restore takes, and how it writes the logs
-calls                 their calls, each sent to the node that can answer it
-folder                the manifests and chunks in a store
-earlier, pruning      what a new backup builds on, and what is deleted after it
+It prints nothing: it reports to the caller's `Progress`, and to the logger `logd.backup`.
+docs/operating/backups.md has the format, and decision 42 the reasons.
+
+creating, restoring           one backup, and its restore into a new cluster; start here
+topic_restoring               the restore of one topic into a running cluster
+series, repeating             a backup with its pruning, and that at an interval
+choosing                      which backup a restore takes
+log_filling                   the batches that a restore makes of saved logs
+log_writer                    the writing of batches at their offsets, from any source
+transactions                  how they stay whole in a backup, and end in a restore
+rewinding                     the offsets in a consumer's database after a restore
+calls                         the calls, each sent to the node that can answer it; `Progress`
+folder                        the manifests and chunks in a store
+earlier, pruning              what a new backup builds on, and what is deleted after it
 merging, thinning, sweeping   the rules for small chunks, old backups and unused chunks
-targets               which store a command names
-store, bucket         objects in a directory, and in a bucket
-lease, bucket_errors  a bucket's one writer, and what its errors mean
-threads               blocking calls that do not delay the exit
+targets                       which store a path or URL names
+store, bucket                 objects in a directory, and in a bucket
+lease, bucket_errors          a bucket's one writer, and what its errors mean
+threads                       blocking calls that do not delay the exit
 """

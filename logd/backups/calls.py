@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 
@@ -22,6 +22,7 @@ from logd.runtime.quorum.image_codec import decode_image
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message
+    from logd_client import Admin
     from logd_client._engine.admin.engine import AdminEngine
     from logd_client.transaction_info import TransactionInfo
 
@@ -149,6 +150,12 @@ class Calls:
                     raise
             pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
             await self.clock.sleep_ms(pause_ms)
+
+
+def run_with(admin: Admin, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
+    """Run `work` on the loop of `admin`, and wait for its result."""
+    life = admin._life
+    return life.run(work(Calls(life.use())), "backup")
 
 
 def may_pass(error: LogdError) -> bool:

@@ -52,6 +52,7 @@ class _LogCopy:
         folder: Folder,
         earlier: Earlier,
         markers: CopiedMarkers,
+        *,
         topic: TopicImage,
         partition: int,
     ) -> None:
@@ -304,7 +305,7 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])
         await wait_for_commits(calls)
     copies = [
-        _LogCopy(calls, folder, earlier, markers, topic, state.partition)
+        _LogCopy(calls, folder, earlier, markers, topic=topic, partition=state.partition)
         for topic in image.topics_by_name()
         for state in topic.partitions
     ]

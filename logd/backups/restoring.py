@@ -19,7 +19,8 @@ from logd_wire.words import counted
 from logd.backups.calls import Calls, Progress, in_parallel
 from logd.backups.choosing import Choice, newest_first
 from logd.backups.folder import Backup, Folder, chunk_key, log_name
-from logd.backups.log_filling import LogFiller, packed
+from logd.backups.log_filling import LogFiller
+from logd.backups.log_writer import packed
 from logd.backups.store import DirectoryStore
 from logd.metadata import ClusterImage, TopicImage, image_records, replay
 from logd.metadata.levels import can_reach

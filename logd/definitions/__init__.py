@@ -1,5 +1,8 @@
-"""Importing and exporting RabbitMQ's `definitions.json`. See decision 122.
+"""Importing and exporting RabbitMQ's `definitions.json`. It prints nothing. See decision 122.
 
-`document` reads a file. `access`, `policies` and `topology` each compare their lists with the
-cluster and add to a `plan`, which is applied only when all of them have passed.
+importing, exporting         the two directions; start here
+document                     a file, read into entries
+access, policies, topology   each compares its lists with the cluster, and adds to the plan
+plan                         the changes, which are made only when all lists have passed
+cluster                      the calls that `Admin` has no method for
 """

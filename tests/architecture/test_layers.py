@@ -61,6 +61,7 @@ PACKAGES = [
 MODULES = [
     "logd/__main__.py",
     "logd/app.py",
+    *(f"logd/backups/{name}.py" for name in ("folder", "log_writer", "store")),
     "client/logd_client/_transport/http2.py",
     "client/logd_client/_config.py",
     "client/logd_client/_consumer.py",
@@ -146,6 +147,7 @@ def test_a_tree_without_imports_keeps_every_contract(tmp_path: Path, lint) -> No
         ("engines", "logd/backups/x.py", "import logd.cli"),
         ("engines", "logd/backups/x.py", "import rich"),
         ("engines", "logd/definitions/x.py", "import typer"),
+        ("log-writer", "logd/backups/log_writer.py", "import logd.backups.folder"),
         ("node-layers", "logd/node/broker.py", "import logd.node.access"),
         ("node", "logd/node/x.py", "import logd_proto.v1"),
         ("edges", "logd/rpc/x.py", "import logd.node.broker"),

@@ -1,4 +1,4 @@
-"""`logd definitions export`: a cluster's definitions in RabbitMQ's format."""
+"""`logd definitions export`: write the definitions to a file or to stdout."""
 
 from __future__ import annotations
 
@@ -10,94 +10,23 @@ from pathlib import Path
 from logd_wire.words import printable
 
 from logd.cli.connection.connect import open_admin
-from logd.cli.exits import NotFound, complain
+from logd.cli.exits import complain
 from logd.cli.options import Invocation
-from logd.definitions import access
-from logd.definitions.cluster import read_image
-from logd.definitions.document import SECTIONS, Document
-from logd.model import declarations
-from logd.model.queue_config import field_of
-from logd.model.rabbitmq_json import (
-    JsonObject,
-    binding_json,
-    exchange_json,
-    policy_json,
-    queue_json,
-)
-from logd.model.topology import RESERVED_PREFIX, QueueRef, Topology, built_in
-from logd.model.vhosts import is_in, located
+from logd.definitions.exporting import export_definitions
 
 
 def export_file(invocation: Invocation, path: str, vhost: str | None) -> None:
-    notes: list[str] = []
     with open_admin(invocation) as admin:
-        lists = _of_topology(read_image(admin).topology, vhost, notes) | access.export(admin, notes)
-    if vhost is not None:
-        lists = _of_vhost(lists, vhost)
-    text = json.dumps({section: lists.get(section, []) for section in SECTIONS}, indent=2) + "\n"
+        lists, notes = export_definitions(admin, vhost)
+    text = json.dumps(lists, indent=2) + "\n"
     if path == "-":
         print(text, end="")
     else:
         _write_private(Path(path), text)
-        counts = (f"{name}: {len(lists[name]):,}" for name in SECTIONS if lists.get(name))
+        counts = (f"{name}: {len(entries):,}" for name, entries in lists.items() if entries)
         invocation.say(f"wrote {path} ({', '.join(counts)})")
     for note in notes:
         complain(printable(note))
-
-
-def _of_topology(
-    topology: Topology, vhost: str | None, notes: list[str]
-) -> dict[str, list[JsonObject]]:
-    queues = {}
-    for name, queue in sorted(topology.queues.items()):
-        if queue.owner or not is_in(vhost, name):
-            continue
-        if reason := _why_left_out(queue, is_bound=(name, False) in topology.incoming):
-            notes.append(f"{located('queue', name)} is not exported: {reason}")
-            continue
-        queues[name] = queue_json(queue)
-        # Without it, RabbitMQ would give a classic queue the default type of its virtual host.
-        queues[name]["arguments"]["x-queue-type"] = queues[name]["type"]
-        if altered := _altered_settings(queue):
-            notes.append(f"{located('queue', name)} is exported without its altered {altered}")
-    exchanges = sorted(each for each in topology.exchanges.values() if not built_in(each.name))
-    bindings = sorted(each for led in topology.incoming.values() for each in led)
-    policies = [each for of_host in topology.policies.values() for each in of_host.values()]
-    policies.sort(key=lambda each: (each.vhost, each.name))
-    return {
-        "policies": [policy_json(each) for each in policies],
-        "exchanges": [exchange_json(each) for each in exchanges],
-        "queues": list(queues.values()),
-        "bindings": [
-            binding_json(it) for it in bindings if it.to_exchange or it.destination in queues
-        ],
-    }
-
-
-def _why_left_out(queue: QueueRef, *, is_bound: bool) -> str:
-    if not queue.durable:
-        return "it is not durable"
-    if queue.plain_name.startswith(RESERVED_PREFIX):
-        return "its name is reserved"
-    return "" if is_bound or declarations.declaration_of(queue).by_amqp else "it is a job queue"
-
-
-def _altered_settings(queue: QueueRef) -> str:
-    """The settings of arguments that an operator has changed since the declaration."""
-    declared = declarations.config_of(tuple(declarations.declared_settings(queue).items()))
-    own = declarations.config_of(queue.overrides)
-    return ", ".join(
-        setting
-        for setting, _ in declarations.QUEUE_ARGUMENTS.values()
-        if getattr(own, field_of(setting)) != getattr(declared, field_of(setting))
-    )
-
-
-def _of_vhost(lists: dict[str, list[JsonObject]], vhost: str) -> dict[str, list[JsonObject]]:
-    if all(each["name"] != vhost for each in lists["vhosts"]):
-        raise NotFound(f"there is no virtual host {vhost!r}; an export without --vhost lists them")
-    document = Document(lists, vhost)
-    return {name: [entry.fields for entry in document.entries(name)] for name in SECTIONS}
 
 
 def _write_private(path: Path, text: str) -> None:

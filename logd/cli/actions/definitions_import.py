@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from functools import partial
 
-from logd_client import Admin
 from logd_wire.words import counted
 
 from logd.cli.connection.connect import open_admin
@@ -14,13 +12,10 @@ from logd.cli.input.text_files import NotText, read_text
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import TitledTable, emit
 from logd.cli.terminal.status_line import StatusLine
-from logd.definitions import access
-from logd.definitions.cluster import declare, read_image
+from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, BadDefinitions, Document
+from logd.definitions.importing import plan_import
 from logd.definitions.plan import Plan
-from logd.definitions.policies import omit_parameters, plan_policies
-from logd.definitions.topology import TopologyPlanner
-from logd.metadata import ClusterImage
 from logd.model.levels import POLICY_LEVEL
 
 
@@ -31,7 +26,7 @@ def import_file(
         try:
             document = Document(read_text("/dev/stdin" if path == "-" else path), vhost)
             image = read_image(admin)
-            plan = _plan(admin, image, document)
+            plan = plan_import(admin, image, document)
         except (BadDefinitions, NotText) as error:
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
         is_refused = strict and bool(plan.omitted)
@@ -49,17 +44,6 @@ def import_file(
     verb = "made" if is_applied else "dry run: would make"
     invocation.say(f"{verb} {counted(len(plan.changes), 'change')}")
     return ExitCode.OK
-
-
-def _plan(admin: Admin, image: ClusterImage, document: Document) -> Plan:
-    plan = Plan()
-    access.plan(admin, document, plan)
-    plan_policies(admin, image.topology, document, plan)
-    TopologyPlanner(image, partial(declare, admin), plan).add(document)
-    omit_parameters(document, plan)
-    for key in document.unknown:
-        plan.omit(repr(key[:64]), "RabbitMQ's format has no such list")
-    return plan
 
 
 def _apply(invocation: Invocation, plan: Plan) -> None:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, nullcontext
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
@@ -13,11 +11,10 @@ from logd_wire.errors import DataLossError
 from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.outbox import Schema
-from logd.cli.exits import NotFound, UsageProblem
+from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Invocation, group, invocation_of
 
 if TYPE_CHECKING:
-    from logd_client import Admin
     from logd_client.sql import Database
 
     from logd.backups.calls import Calls, Progress
@@ -57,7 +54,6 @@ _Config = Annotated[
     list[str] | None,
     typer.Option("--config", "-c", metavar="K=V", help="With --topic: replace a saved setting."),
 ]
-_COUNTS = ("topics", "queues", "exchanges", "users", "rules")
 
 CREATE_HELP = """Add a backup of the cluster to TARGET. It needs a super user.
 
@@ -107,33 +103,19 @@ def create(
     ] = "",
     machine_role: MachineRole = False,
 ) -> None:
-    from logd.backups import creating, pruning, thinning
+    from logd.backups import thinning
+    from logd.backups.series import BackupSeries
     from logd.cli.connection.connect import open_admin
-    from logd.reports.times import format_bytes
+    from logd.cli.views.backup_view import show_backup
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     if every is not None and keep is None:
         keep_days = keep_days or thinning.DAYS
-
-    def back_up(admin: Admin, progress: Progress) -> creating.Created:
-        nonlocal verify
-        backup, copied = _run_with(
-            admin, lambda calls: creating.create(calls, folder, progress, verify)
-        )
-        verify = False
-        try:
-            pruning.prune(folder, backup, thinning.Keep(keep, keep_days))
-        except DataLossError as error:
-            progress.say(
-                f"no records are deleted, as an earlier manifest is unreadable: {error.message}"
-            )
-        progress.say(f"backup {backup.number} is complete: {format_bytes(copied)} new")
-        return creating.Created(backup, copied)
-
+    series = BackupSeries(folder, thinning.Keep(keep, keep_days), verify=verify)
     if every is not None:
         from logd.cli.actions.backup_service import serve
 
-        serve(invocation, folder, back_up, every, address.strip())
+        serve(invocation, folder, series.add, every, address.strip())
         return
     if address.strip():
         raise UsageProblem("--admin serves a continuous backup: add --every, or leave it out")
@@ -142,8 +124,8 @@ def create(
         folder.locked(writes=True),
         _progress(invocation) as progress,
     ):
-        created = back_up(admin, progress)
-    _show(invocation, created.backup, copied_bytes=created.copied_bytes)
+        created = series.add(admin, progress)
+    show_backup(invocation, created.backup, copied_bytes=created.copied_bytes)
 
 
 RESTORE_HELP = """Restore a whole cluster, or one topic, from TARGET. It needs a super user.
@@ -196,6 +178,7 @@ def restore(
     from logd.backups.restoring import restore_cluster
     from logd.backups.topic_restoring import TopicRequest
     from logd.cli.input.arguments import parse_topic_settings
+    from logd.cli.views.backup_view import show_backup
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     if schema is not None and database is None:
@@ -220,57 +203,29 @@ def restore(
         )
         progress.say(f"backup {backup.number} {'is' if is_new else 'has already been'} restored")
         more = {} if db is None else {"rewound": _rewind(invocation, backup, db)}
-    _show(invocation, backup, **more)
+    show_backup(invocation, backup, **more)
 
 
 def _restore_topic(invocation: Invocation, folder: Folder, request: TopicRequest) -> None:
     from logd.backups.topic_restoring import restore_topic
-    from logd.cli.terminal.output import emit
-    from logd.reports.times import format_bytes
+    from logd.cli.views.backup_view import show_restored_topic
 
     with folder.locked(), _progress(invocation) as progress:
         done = _run(invocation, lambda calls: restore_topic(calls, folder, request, progress))
-    paused = f" and paused: `logd queue resume {shlex.quote(done.name)}` starts it"
-    invocation.say(f"{done.name} is restored" + paused * done.paused)
-    header = ("TOPIC", "BACKUP", "PARTITIONS", "SIZE", "GROUPS")
-    size = format_bytes(done.size_bytes)
-    row = (done.name, done.backup.number, done.partitions, size, len(done.groups))
-    document = done._asdict() | {"backup": _summary(done.backup)}
-    emit(invocation, document=document, tables=[("", header, [row])], names=[done.name])
+    show_restored_topic(invocation, done)
 
 
 def _database(url: str, schema: str | None) -> Database:
-    from logd_client.sql import Database
+    from logd.backups.rewinding import open_database
 
-    db = Database(url, schema=schema, create_tables=False)
-    source = db._pool.source
-    if source.path is not None and not Path(source.path).exists():
-        raise NotFound(f"database {source.where} does not exist")
-    # A wrong URL shows before the restore, and not after it.
-    with db.transaction():
-        return db
+    return open_database(url, schema)
 
 
 def _rewind(invocation: Invocation, backup: Backup, db: Database) -> int:
-    """Returns how many of the database's offsets were beyond the backup."""
-    from logd_client._sql.modes import finish
-    from logd_client._sql.positions import rewind
-
-    from logd.backups.folder import log_name
+    from logd.backups.rewinding import rewind_database
 
     image = _run(invocation, lambda calls: calls.connect())
-    ends = {
-        topic_id.hex(): [
-            backup.logs[log_name(topic_id, each.partition)].end_offset for each in topic.partitions
-        ]
-        for topic_id, topic in backup.image.topics.items()
-        if not topic.internal
-    }
-    moved = finish(rewind(db._pool, (image.cluster_id or b"").hex(), ends))
-    for group_id, topic, partition, before, after in moved:
-        invocation.say(f"group {group_id!a}, {topic!a}[{partition}]: from {before} back to {after}")
-    invocation.say(f"the offsets in database {db._pool.source.where} fit this cluster")
-    return len(moved)
+    return rewind_database(db, backup, image, invocation.say)
 
 
 VERIFY_HELP = """Check every file of a backup against its checksum. It needs no cluster.
@@ -291,13 +246,14 @@ def verify(
     at: At = None,
 ) -> None:
     from logd.backups import restoring
+    from logd.cli.views.backup_view import show_backup
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     with folder.locked(), _progress(invocation) as progress:
         backup = restoring.chosen(folder, _choice(number, at), progress)
         restoring.verify(folder, backup, progress)
         progress.say(f"backup {backup.number} is intact")
-    _show(invocation, backup)
+    show_backup(invocation, backup)
 
 
 LIST_HELP = """List the complete backups in TARGET. It needs no cluster.
@@ -312,6 +268,8 @@ Examples:
 @app.command("ls", cls=Command, help="The same as list.", hidden=True)
 @app.command("list", cls=Command, help=LIST_HELP)
 def list_backups(ctx: typer.Context, target: Target, machine_role: MachineRole = False) -> None:
+    from logd.cli.views.backup_view import show_summaries, summary_of
+
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     folder.cluster_id()
     if folder.is_unfinished:
@@ -319,10 +277,10 @@ def list_backups(ctx: typer.Context, target: Target, machine_role: MachineRole =
     summaries, damage = [], None
     for number in folder.numbers():
         try:
-            summaries.append(_summary(folder.load(number)))
+            summaries.append(summary_of(folder.load(number)))
         except DataLossError as error:
             damage = error
-    _emit(invocation, summaries, summaries)
+    show_summaries(invocation, summaries)
     if damage:
         raise damage
 
@@ -344,28 +302,11 @@ def show(
     machine_role: MachineRole = False,
     at: At = None,
 ) -> None:
-    from logd.backups.folder import log_name
-    from logd.cli.terminal.output import emit
-    from logd.reports.times import format_bytes
+    from logd.cli.views.backup_view import show_partitions
 
     folder = open_folder(target, machine_role)
     folder.cluster_id()
-    backup = _choice(number, at).load(folder)
-    queues = backup.image.topology.queues_by_id
-    rows = []
-    for topic in backup.image.topics_by_name():
-        name = queues[topic.topic_id].name if topic.topic_id in queues else topic.name
-        for state in () if topic.internal else topic.partitions:
-            log = backup.logs[log_name(topic.topic_id, state.partition)]
-            rows.append((name, state.partition, log.start_offset, log.end_offset, log.size))
-    keys = ("topic", "partition", "start_offset", "end_offset", "size_bytes")
-    header = ("TOPIC", "PARTITION", "START", "END", "SIZE")
-    emit(
-        invocation_of(ctx),
-        document=_summary(backup) | {"partitions": [dict(zip(keys, x, strict=True)) for x in rows]},
-        tables=[("", header, [(*row[:-1], format_bytes(row[-1])) for row in rows])],
-        names=list(dict.fromkeys(row[0] for row in rows)),
-    )
+    show_partitions(invocation_of(ctx), _choice(number, at).load(folder))
 
 
 def open_folder(target: str, machine_role: bool) -> Folder:
@@ -409,58 +350,8 @@ def _progress(invocation: Invocation) -> Iterator[Progress]:
 
 
 def _run(invocation: Invocation, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
+    from logd.backups.calls import run_with
     from logd.cli.connection.connect import open_admin
 
     with open_admin(invocation) as admin:
-        return _run_with(admin, work)
-
-
-def _run_with(admin: Admin, work: Callable[[Calls], Coroutine[Any, Any, T]]) -> T:
-    from logd.backups.calls import Calls
-
-    life = admin._life
-    return life.run(work(Calls(life.use())), "backup")
-
-
-def _summary(backup: Backup) -> dict[str, Any]:
-    from logd.model.queue_config import is_queue
-    from logd.model.topology import BUILT_IN
-
-    image = backup.image
-    are_queues = [is_queue(topic.config) for topic in image.topics.values() if not topic.internal]
-    return {
-        "number": backup.number,
-        "backup_id": backup.backup_id.hex(),
-        "cluster_id": (image.cluster_id or b"").hex(),
-        "began_ms": backup.began_ms,
-        "size_bytes": backup.size,
-        "topics": are_queues.count(False),
-        "queues": are_queues.count(True),
-        "exchanges": len(image.topology.exchanges.keys() - BUILT_IN.keys()),
-        "users": len(image.access.users),
-        "rules": len(image.access.rules),
-    }
-
-
-def _show(invocation: Invocation, backup: Backup, **more: int) -> None:
-    summary = _summary(backup) | more
-    _emit(invocation, summary, [summary])
-
-
-def _emit(invocation: Invocation, document: object, summaries: list[dict[str, Any]]) -> None:
-    from logd.cli.terminal.output import emit
-    from logd.reports.times import format_bytes, format_time
-
-    rows = [
-        (
-            each["number"],
-            format_time(each["began_ms"]),
-            format_bytes(each["size_bytes"]),
-            *(each[key] for key in _COUNTS),
-            each["backup_id"],
-        )
-        for each in summaries
-    ]
-    header = ("NUMBER", "BEGAN", "SIZE", *map(str.upper, _COUNTS), "ID")
-    names = [str(each["number"]) for each in summaries]
-    emit(invocation, document=document, tables=[("", header, rows)], names=names)
+        return run_with(admin, work)

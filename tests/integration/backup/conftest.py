@@ -1,6 +1,6 @@
 import pytest
 
-from logd.backups import creating, log_filling
+from logd.backups import creating, log_writer
 from tests.integration.backup.rig import Backups
 
 
@@ -14,4 +14,4 @@ def small_steps(monkeypatch):
     """Many calls and chunks for few records."""
     monkeypatch.setattr(creating, "READ_BYTES", 400)
     monkeypatch.setattr(creating, "CHUNK_BYTES", 1_000)
-    monkeypatch.setattr(log_filling, "WRITE_BYTES", 400)
+    monkeypatch.setattr(log_writer, "WRITE_BYTES", 400)

@@ -8,7 +8,7 @@ import pytest
 from logd_wire import empty_batch
 from logd_wire.errors import DataLossError
 
-from logd.backups import creating, log_filling
+from logd.backups import creating, log_writer
 from logd.testing import run
 from tests.integration.backup.rig import (
     Interrupted,
@@ -238,7 +238,7 @@ def test_both_commands_outlast_the_loss_of_a_leader(backups):
 
 
 def test_a_batch_that_travels_in_parts_and_that_the_topic_would_refuse(backups, monkeypatch):
-    monkeypatch.setattr(log_filling, "PART_BYTES", 1_000)
+    monkeypatch.setattr(log_writer, "PART_BYTES", 1_000)
 
     async def scenario(old):
         await old.create_topic("t", partitions=2)
