@@ -19,7 +19,7 @@ from logd.app.assembly import running_on
 from logd.app.collector import collect_regularly, spare_the_collector
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig, NodeConfigEntry
-from logd.node.node import Node
+from logd.node.node import Node, remedy_for
 from logd.node.sockets import Reserved, reserved_ports
 from logd.platform.resources import allow_open_files
 
@@ -90,7 +90,7 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
     if node.failure is not None:
         raise StorageFailedError(
             f"the node stopped by itself: {node.failure}",
-            hint="nothing was acknowledged after the error; check the disk, then start it again",
+            hint=f"nothing was acknowledged after the error; {remedy_for(node.failure)}",
             retriable=False,
         ) from node.failure
 

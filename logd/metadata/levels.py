@@ -1,22 +1,33 @@
 """Decisions about the cluster's level: the highest version that its records may have.
 
-Every decision passes `within_level`, so a record type only declares its `version`. The first
-decision that needs more than the level raises it, or is refused. See decision 25.
+Every decision passes `within_level`, so a record type only declares its `version`, and a setting
+its `level`. The first decision that needs more than the cluster's level raises it, or is refused.
+See decision 25.
 """
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.commands import ClusterLevel, Outcome, RaiseLevel
 from logd.metadata.image import ClusterImage, NodeImage
-from logd.metadata.records import LevelRaised, VotersChanged
+from logd.metadata.records import (
+    GroupConfigured,
+    LevelRaised,
+    MemoryQueueDeclared,
+    MetadataRecord,
+    TopicConfigured,
+    TopicCreated,
+    VotersChanged,
+)
+from logd.metadata.topic_levels import level_of_settings
 from logd.model.ids import NodeId
 from logd.model.levels import METADATA_VERSION
 
 R = TypeVar("R")
+_WITH_SETTINGS: Final = (TopicCreated, TopicConfigured, MemoryQueueDeclared, GroupConfigured)
 
 
 def raise_level(image: ClusterImage, command: RaiseLevel) -> Outcome[ClusterLevel]:
@@ -31,7 +42,7 @@ def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
 
     Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that may not read them.
     """
-    needed = max((record.version for record in outcome.records), default=image.level)
+    needed = max(map(_level_of, outcome.records), default=image.level)
     if needed <= image.level:
         return outcome
     obstacles = [
@@ -44,9 +55,16 @@ def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
             f"run a release that reads metadata version {needed} on these nodes, or remove them; "
             "`logd cluster level` lists all nodes",
         )
-    first, raised = outcome.records[0], LevelRaised(needed)
+    first = outcome.records[0]
     assert not isinstance(first, VotersChanged), "it is alone in its entry: RaiseLevel comes first"
-    return outcome if first == raised else Outcome((raised, *outcome.records), outcome.reply)
+    others = outcome.records[1:] if isinstance(first, LevelRaised) else outcome.records
+    return Outcome((LevelRaised(needed), *others), outcome.reply)
+
+
+def _level_of(record: MetadataRecord) -> int:
+    if isinstance(record, _WITH_SETTINGS):
+        return max(record.version, level_of_settings(record.overrides))
+    return record.version
 
 
 def can_reach(image: ClusterImage, level: int) -> bool:

@@ -5,7 +5,7 @@ Each mirrors one message of `proto/logd/v1/record.proto`; `record_codec` of
 depends on configuration.
 
 Each record has a `version`: the least that a node must read to replay it correctly. A new record
-type declares the next version, which becomes `METADATA_VERSION`. A type that gains a field makes
+type declares a new level of `logd.model.levels`. A type that gains a field makes
 `version` a property that is higher only where the field is set. The codec writes the version, and
 `logd.metadata.levels` keeps the record out of the log until every node reads it.
 """

@@ -225,7 +225,7 @@ def alter_topic(
         after = replay(image, records).topics[topic.topic_id]
     check_queue_topic(image, after, topic)
     if overrides != topic.overrides:
-        # A kept declaration needs at least the level that any setting does.
+        # A kept declaration needs a higher level than `level_for` asks for.
         records[:0] = kept_declaration(image, after) or level_for(image, settings, after)
     if command.validate_only:
         within_level(image, Outcome(tuple(records), None))

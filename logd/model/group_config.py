@@ -7,25 +7,28 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.settings import Kind, Setting
+from logd.model.levels import GROUP_CONFIG_LEVEL
+from logd.model.settings import Kind, StoredSetting
 
 if TYPE_CHECKING:
     from logd.model.node_config import GroupsSection
 
-SESSION_TIMEOUT: Final = Setting(
+SESSION_TIMEOUT: Final = StoredSetting(
     "consumer.session.timeout.ms",
     Kind.DURATION,
     "45s",
     "How long a member with group.protocol=consumer may be silent before it is removed.",
+    level=GROUP_CONFIG_LEVEL,
     dynamic=True,
     minimum=100,
     maximum=3_600_000,
 )
-HEARTBEAT_INTERVAL: Final = Setting(
+HEARTBEAT_INTERVAL: Final = StoredSetting(
     "consumer.heartbeat.interval.ms",
     Kind.DURATION,
     "1s",
     "How often a member with group.protocol=consumer asks for its assignment.",
+    level=GROUP_CONFIG_LEVEL,
     dynamic=True,
     minimum=50,
     maximum=1_800_000,
@@ -52,7 +55,7 @@ class GroupConfigEntry(NamedTuple):
     doc: str
 
 
-def group_setting(name: str) -> Setting:
+def group_setting(name: str) -> StoredSetting:
     """Raises InvalidConfigError for an unknown name."""
     if name not in GROUP_SETTINGS:
         raise InvalidConfigError(

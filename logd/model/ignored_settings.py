@@ -12,7 +12,8 @@ from typing import Final
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.settings import Kind, Setting, Value
+from logd.model.levels import KAFKA_TOPICS_LEVEL
+from logd.model.settings import Kind, StoredSetting, Value
 from logd.model.units import INT32_MAX, INT64_MAX
 
 THROTTLED_REPLICAS: Final = (
@@ -30,9 +31,18 @@ _ONE_FORMAT: Final = "Batches are stored and served in format 2."
 
 def _ignored(
     name: str, kind: Kind, default: str, why: str, bounds: tuple[int, int] = (0, INT64_MAX)
-) -> Setting:
+) -> StoredSetting:
     doc, (minimum, maximum) = f"No effect. {why}", bounds
-    return Setting(name, kind, default, doc, dynamic=True, minimum=minimum, maximum=maximum)
+    return StoredSetting(
+        name,
+        kind,
+        default,
+        doc,
+        level=KAFKA_TOPICS_LEVEL,
+        dynamic=True,
+        minimum=minimum,
+        maximum=maximum,
+    )
 
 
 #: Kafka 4 lists these for every topic.
@@ -40,19 +50,21 @@ LISTED_BY_KAFKA: Final = (
     _ignored("compression.gzip.level", Kind.INTEGER, "-1", _AS_PRODUCED, (-1, 9)),
     _ignored("compression.lz4.level", Kind.INTEGER, "9", _AS_PRODUCED, (1, 17)),
     _ignored("compression.zstd.level", Kind.INTEGER, "3", _AS_PRODUCED, (-131_072, 22)),
-    Setting(
+    StoredSetting(
         "flush.messages",
         Kind.INTEGER,
         _UNLIMITED,
         "No effect with `flush=batch`. Otherwise any lower value syncs every batch.",
+        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
         minimum=1,
     ),
-    Setting(
+    StoredSetting(
         "flush.ms",
         Kind.DURATION,
         _UNLIMITED,
         "No effect with `flush=batch`. Otherwise records are synced within this time.",
+        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
     ),
     *(_ignored(name, Kind.TEXT, "", "Each node limits all moves.") for name in THROTTLED_REPLICAS),

@@ -7,14 +7,16 @@ from typing import Final
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.settings import Kind, Setting
+from logd.model.levels import PROTECTION_LEVEL
+from logd.model.settings import Kind, StoredSetting
 
-PROTECTION: Final = Setting(
+PROTECTION: Final = StoredSetting(
     "deletion.protection",
     Kind.BOOLEAN,
     "false",
     "Refuses to delete or trim the topic, and to purge or discard a queue's jobs, also for super "
     "users. Retention and compaction go on. It has no node default.",
+    level=PROTECTION_LEVEL,
     dynamic=True,
 )
 

@@ -9,8 +9,9 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
+from logd.model.levels import CONSUMER_TIMEOUT_LEVEL, DELAY_LEVEL, FAIRNESS_LEVEL, QUEUE_LEVEL
 from logd.model.names import check_amqp_name
-from logd.model.settings import Kind, Setting, Value
+from logd.model.settings import Kind, StoredSetting, Value
 from logd.model.units import INT64_MAX, format_duration, parse_duration_ms, parse_integer
 from logd.model.vhosts import check_full_name
 
@@ -149,7 +150,7 @@ def _parse_period(text: str) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class QueueSetting(Setting):
+class QueueSetting(StoredSetting):
     """The setting `queue.a.b`, which is the field `a_b` of `QueueConfig`."""
 
     dynamic: bool = True
@@ -159,7 +160,7 @@ class QueueSetting(Setting):
     syntax: Callable[[str], object] | None = None
 
     def field_value(self, text: str) -> Any:
-        value = Setting.parse(self, text)
+        value = StoredSetting.parse(self, text)
         try:
             return value if self.syntax is None else self.syntax(text)
         except InvalidRequestError as error:
@@ -167,7 +168,7 @@ class QueueSetting(Setting):
 
     def parse(self, text: str) -> Value:
         if self.syntax is None:
-            return Setting.parse(self, text)
+            return StoredSetting.parse(self, text)
         value = self.field_value(text)
         return _NO_LIMIT if value is None else str(value)
 
@@ -178,12 +179,14 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.BOOLEAN,
         "false",
         "Deletes the queue when its last AMQP consumer leaves.",
+        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.concurrency",
         Kind.INTEGER,
         _NO_LIMIT,
         "Most jobs that are leased at once, by all workers together; -1: no limit.",
+        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -192,6 +195,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         _NO_LIMIT,
         "Closes the channel of an AMQP client that leaves a message unacknowledged this long, so "
         "its messages wait again; -1: no limit.",
+        level=CONSUMER_TIMEOUT_LEVEL,
         maximum=INT64_MAX,
         syntax=_parse_period,
     ),
@@ -201,6 +205,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "",
         "The exchange that gets failed jobs and rejected, expired or dropped messages; "
         "`amq.default`: the default exchange; empty: none.",
+        level=QUEUE_LEVEL,
         syntax=check_amqp_name,
     ),
     QueueSetting(
@@ -208,6 +213,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         "",
         "The routing key of dead letters. If it is not set, they keep their own.",
+        level=QUEUE_LEVEL,
         syntax=check_amqp_name,
     ),
     QueueSetting(
@@ -215,12 +221,14 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "Most redeliveries of a message, after losses and requeues together; -1: no limit.",
+        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.expires.ms",
         Kind.DURATION,
         _NO_LIMIT,
         "Deletes the queue once it has been unused this long; -1: never.",
+        level=QUEUE_LEVEL,
         maximum=DURATION_MS_MAX,
         syntax=_parse_period,
     ),
@@ -230,6 +238,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "false",
         "Keys take turns within a priority, so a key with few jobs does not wait behind one with "
         "many.",
+        level=FAIRNESS_LEVEL,
     ),
     QueueSetting(
         "queue.keep_done",
@@ -237,6 +246,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         str(KEEP_DONE),
         "Finished jobs that are kept with their results: a count (`100`) or an age (`1h`); -1: "
         "all. A kept job keeps its id taken.",
+        level=QUEUE_LEVEL,
         syntax=_parse_keep,
     ),
     QueueSetting(
@@ -244,6 +254,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         str(KEEP_ALL),
         "Failed jobs that are kept with their errors: a count or an age; -1: all.",
+        level=QUEUE_LEVEL,
         syntax=_parse_keep,
     ),
     QueueSetting(
@@ -251,6 +262,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         "5",
         "A job fails once this many workers were lost while they held it; -1: no limit.",
+        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -258,6 +270,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "Most waiting messages before `queue.overflow` applies; -1: no limit.",
+        level=QUEUE_LEVEL,
         maximum=INT64_MAX,
     ),
     QueueSetting(
@@ -265,6 +278,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.SIZE,
         _NO_LIMIT,
         "Most bytes of waiting messages before `queue.overflow` applies; -1: no limit.",
+        level=QUEUE_LEVEL,
         maximum=INT64_MAX,
     ),
     QueueSetting(
@@ -272,6 +286,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "The highest priority of AMQP messages, which is delivered first; -1: no priorities.",
+        level=QUEUE_LEVEL,
         maximum=255,
     ),
     QueueSetting(
@@ -279,6 +294,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         "",
         "The name for AMQP clients, if its topic cannot have it. Their declaration sets it.",
+        level=QUEUE_LEVEL,
         dynamic=False,
         syntax=check_full_name,
     ),
@@ -287,6 +303,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.CHOICE,
         "drop-head",
         "A full queue drops its next message (`drop-head`) or refuses new ones (`reject-publish`).",
+        level=QUEUE_LEVEL,
         choices=("drop-head", "reject-publish"),
     ),
     QueueSetting(
@@ -295,6 +312,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         _NO_LIMIT,
         "Most jobs of one key that are in progress, backoff included; 1 keeps the order of each "
         "key; -1: no limit.",
+        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -302,6 +320,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         _NO_LIMIT,
         "Most jobs that start in any period, as in `50/s`, `100/m` or `10/5s`; -1: no limit.",
+        level=QUEUE_LEVEL,
         syntax=parse_rate,
     ),
     QueueSetting(
@@ -309,6 +328,7 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         _NO_LIMIT,
         "Most jobs of one key that start in any period, as in `2/s`; -1: no limit.",
+        level=FAIRNESS_LEVEL,
         syntax=parse_rate,
     ),
     QueueSetting(
@@ -316,12 +336,14 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.BOOLEAN,
         "false",
         "Delivers to one consumer at a time; the next takes over when it leaves.",
+        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.ttl.ms",
         Kind.DURATION,
         _NO_LIMIT,
         "A job fails if it has not started this long after it became due; -1: no limit.",
+        level=QUEUE_LEVEL,
         maximum=DURATION_MS_MAX,
     ),
     QueueSetting(
@@ -330,12 +352,19 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "classic",
         f"A `quorum` queue has AMQP's priorities 0 to {QUORUM_PRIORITY_MAX} without "
         "`queue.max_priority`. A client's declaration sets it.",
+        level=DELAY_LEVEL,
         choices=("classic", QUORUM),
     ),
 )
 
-QUEUE_SETTINGS: Final[tuple[Setting, ...]] = (
-    Setting(QUEUE, Kind.BOOLEAN, "false", "Makes the topic a queue. Set only at creation."),
+QUEUE_SETTINGS: Final[tuple[StoredSetting, ...]] = (
+    StoredSetting(
+        QUEUE,
+        Kind.BOOLEAN,
+        "false",
+        "Makes the topic a queue. Set only at creation.",
+        level=QUEUE_LEVEL,
+    ),
     *_FIELDS,
 )
 

@@ -149,6 +149,14 @@ class Setting:
         return str(value)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
+class StoredSetting(Setting):
+    """A setting of a topic, a queue or a group, which the cluster's metadata stores."""
+
+    #: From `logd.model.levels`. A node below it cannot read metadata that has the setting.
+    level: int
+
+
 def format_value(value: Value) -> str:
     """Return the plain form that Kafka's tools show: `true`, `604800000`, `batch`."""
     match value:

@@ -18,6 +18,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, KIB
 from logd_wire.words import counted
 
 from logd.model.ignored_settings import IGNORED_SETTINGS, check_ignored_value
+from logd.model.levels import BASE_LEVEL, KAFKA_TOPICS_LEVEL
 from logd.model.protection import PROTECTION, is_protected
 from logd.model.queue_config import (
     QUEUE,
@@ -28,7 +29,14 @@ from logd.model.queue_config import (
     parse_queue_config,
 )
 from logd.model.restore_source import RESTORE_SOURCE
-from logd.model.settings import FlushMode, FlushPolicy, Kind, Setting, did_you_mean, format_value
+from logd.model.settings import (
+    FlushMode,
+    FlushPolicy,
+    Kind,
+    StoredSetting,
+    did_you_mean,
+    format_value,
+)
 from logd.model.topic_spellings import usual_spelling
 from logd.model.units import INT32_MAX, INT64_MAX, format_duration, format_size
 
@@ -40,172 +48,192 @@ FLUSH: Final = "flush"
 #: All nodes go by one value: a default is written into new topics.
 AGREED: Final = (FLUSH, MIN_ISR)
 
-TOPIC_SETTINGS: Final[tuple[Setting, ...]] = (
-    Setting(
+TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
+    StoredSetting(
         "cleanup.policy",
         Kind.CHOICE,
         "delete",
         "`delete` removes whole segments by age, size and record count. `compact` keeps the "
         "newest record of each key, and none without a key. `compact,delete` does both. Empty "
         "keeps everything.",
+        level=BASE_LEVEL,
         dynamic=True,
         choices=("delete", "compact", "compact,delete", "delete,compact", ""),
     ),
-    Setting(
+    StoredSetting(
         "compression.type",
         Kind.CHOICE,
         "producer",
         "No effect. Batches keep the producer's compression.",
+        level=BASE_LEVEL,
         dynamic=True,
         choices=("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
     ),
-    Setting(
+    StoredSetting(
         "delete.retention.ms",
         Kind.DURATION,
         "24h",
         "How long a tombstone stays after its first compaction, so that consumers see it.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         "file.delete.delay.ms",
         Kind.DURATION,
         "60s",
         "How long the files of removed segments stay on disk, so that readers can finish. A full "
         "disk does not wait for it.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         FLUSH,
         Kind.FLUSH,
         "batch",
         "When records are synced: `batch` before the acknowledgement, `interval:10ms` within that "
         "time, `none` when the operating system decides. A change takes effect once every "
         "replica's node has received it.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         "index.interval.bytes",
         Kind.SIZE,
         "4096",
         "Approximate distance between index entries.",
+        level=BASE_LEVEL,
         dynamic=True,
         maximum=INT32_MAX,
     ),
-    Setting(
+    StoredSetting(
         _MAX_LAG,
         Kind.DURATION,
         "7d",
         "A partition is compacted, whatever its dirty ratio, once an uncompacted record was "
         "appended this long ago. The default rises to a larger `min.compaction.lag.ms`.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
     ),
-    Setting(
+    StoredSetting(
         "max.message.bytes",
         Kind.SIZE,
         "1040KiB",
         f"Largest record batch, as it is sent. A value above {format_size(BATCH_BYTES_MAX)} means "
         "that limit.",
+        level=BASE_LEVEL,
         dynamic=True,
         maximum=INT32_MAX,
     ),
-    Setting(
+    StoredSetting(
         "message.timestamp.after.max.ms",
         Kind.DURATION,
         "1h",
         "A batch with a record time further in the future is refused.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         BEFORE_MAX_MS,
         Kind.DURATION,
         str(INT64_MAX),
         "A batch with a record time further in the past is refused. Any lower value makes the "
         "node decode every batch.",
+        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         "message.timestamp.type",
         Kind.CHOICE,
         "CreateTime",
         "`CreateTime` keeps the producer's timestamps. `LogAppendTime` replaces them with the "
         "leader's time at the append, and refuses none.",
+        level=BASE_LEVEL,
         dynamic=True,
         choices=("CreateTime", "LogAppendTime"),
     ),
-    Setting(
+    StoredSetting(
         "min.cleanable.dirty.ratio",
         Kind.RATIO,
         "0.5",
         "Share of uncompacted bytes at which a partition is compacted.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         _MIN_LAG,
         Kind.DURATION,
         "0",
         "Minimum time after its append before compaction may remove a record.",
+        level=BASE_LEVEL,
         dynamic=True,
     ),
-    Setting(
+    StoredSetting(
         MIN_ISR,
         Kind.INTEGER,
         "1",
         "Minimum in-sync replicas for acks=all. If not set, 2 for topics with 3 replicas or more. "
         "A value above the replication factor means all replicas. "
         "A node's default is copied into new topics, so changing it affects no existing topic.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
         maximum=INT32_MAX,
     ),
-    Setting(
+    StoredSetting(
         "retention.bytes",
         Kind.SIZE,
         "-1",
         "Old segments are deleted while the partition keeps at least this size; -1: no limit.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=-INT64_MAX - 1,
     ),
-    Setting(
+    StoredSetting(
         "retention.ms",
         Kind.DURATION,
         "7d",
         "A segment is deleted when its newest record is older; -1: no limit. The append time "
         "replaces a timestamp that is in the future, or had already expired at the append.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=-1,
     ),
-    Setting(
+    StoredSetting(
         "retention.records",
         Kind.INTEGER,
         "-1",
         "Old segments are deleted while the partition keeps this many offsets; -1: no limit.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=-1,
     ),
-    Setting(
+    StoredSetting(
         "segment.bytes",
         Kind.SIZE,
         "64MiB",
         "A segment is rolled before it exceeds this size.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=KIB,
         maximum=INT32_MAX,
     ),
-    Setting(
+    StoredSetting(
         "segment.ms",
         Kind.DURATION,
         "7d",
         "A segment is rolled this long after its first append, even on an idle topic.",
+        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
     ),
-    Setting(
+    StoredSetting(
         "validate",
         Kind.CHOICE,
         "header",
         "`header` checks a produced batch's header and checksum. `records` also decodes it, which "
         "costs CPU. Compacted topics always check records.",
+        level=BASE_LEVEL,
         dynamic=True,
         choices=("header", "records"),
     ),
@@ -220,7 +248,9 @@ ALL_TOPIC_SETTINGS: Final = (
     *IGNORED_SETTINGS.values(),
 )
 
-_BY_NAME: Final[dict[str, Setting]] = {setting.name: setting for setting in ALL_TOPIC_SETTINGS}
+_BY_NAME: Final[dict[str, StoredSetting]] = {
+    setting.name: setting for setting in ALL_TOPIC_SETTINGS
+}
 _OPTIONAL: Final = frozenset({*IGNORED_SETTINGS, PROTECTION.name, RESTORE_SOURCE.name})
 
 _Items = tuple[tuple[str, str], ...]

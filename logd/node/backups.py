@@ -9,7 +9,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.groups import Commit, OffsetToCommit
-from logd.metadata import ClusterImage, CreateTopic, RaiseLevel
+from logd.metadata import ClusterImage, CreateTopic
 from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
 from logd.model.access import NO_SECRET
 from logd.model.ids import TopicId, TopicPartitionId, format_id
@@ -21,6 +21,7 @@ from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT64_MAX, check_count, check_partition, check_range, check_topic_id
+from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.log_copies import LogPart
 
@@ -52,8 +53,7 @@ class BackupService:
     async def read_metadata(self, caller: Caller) -> ClusterImage:
         """The image with every change that was answered before, without the cluster's secret."""
         self._access.check_backup(caller, _READ)
-        # It changes nothing, and is answered when this node has all that the controller had.
-        await self._broker.submit(RaiseLevel(self._broker.image.level))
+        await wait_for_metadata(self._broker)
         self._audit.changed(caller, "read the metadata for a backup or a restore, with all users")
         image = self._broker.image
         return replace(image, access=replace(image.access, secret=NO_SECRET))
@@ -85,7 +85,7 @@ class BackupService:
             return
         if backup_id not in self._broker.image.topics:
             # Another node may have begun the restore a moment ago.
-            await self._broker.submit(RaiseLevel(self._broker.image.level))
+            await wait_for_metadata(self._broker)
         check_restoring(self._broker.image, backup_id)
         await self._broker.submit(replace(topic, internal=topic.name == GROUP_TOPIC))
 

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 from logd_wire.errors import InvalidRecordError, RecordTooLargeError
 
-from logd.metadata import RaiseLevel
 from logd.model.access import Operation, Resource
 from logd.model.levels import FLOWS_LEVEL
 from logd.node.access import Access
@@ -16,18 +15,10 @@ from logd.runtime.queues.roles import Demand
 
 
 class MetadataLacksError(InvalidRecordError):
-    """A refusal for what this node's metadata lacks. It is final only after `reach_level`."""
+    """A refusal for what this node's metadata lacks. It is final after `wait_for_metadata`."""
 
     #: The cluster level that the batch needs.
     level = FLOWS_LEVEL
-
-
-async def reach_level(broker: Broker, level: int) -> None:
-    """Raise the level if need be, and wait for all metadata that the controller has.
-
-    Raises LogdError, which names the nodes that are too old.
-    """
-    await broker.submit(RaiseLevel(level))
 
 
 def may_remove(access: Access, caller: Caller, name: str) -> bool:

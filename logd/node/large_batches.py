@@ -16,7 +16,7 @@ from logd.model.topic_config import TopicConfig
 from logd.model.topology import QueueRef
 from logd.node.broker import Broker
 from logd.runtime.records.batch_checks import check_size
-from logd.runtime.records.large_level import admit_jobs, reach_level, size_of
+from logd.runtime.records.large_level import admit_jobs, admit_large, size_of
 
 #: The default of `max.message.bytes`: a record of 1 MiB with room for its framing.
 _USUAL_BATCH_BYTES: Final = BASE_RECORD_BYTES_MAX + 16 * KIB
@@ -56,7 +56,7 @@ async def admit_size(broker: Broker, topic_id: bytes, partition: int, size: int)
     config = broker.topic_config(topic)
     check_size(f"{topic.name}-{partition}", config, size)
     if size > BASE_BATCH_BYTES_MAX:
-        await reach_level(broker, f"a batch of {size} bytes")
+        await admit_large(broker, f"a batch of {size} bytes")
     return config
 
 

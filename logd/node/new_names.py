@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from logd_wire.errors import InvalidTopicNameError
 from logd_wire.names import check_topic_name, shown
 
-from logd.metadata.commands import RaiseLevel
 from logd.metadata.queue_topics import topic_name_for
 from logd.model.access import Operation
 from logd.model.levels import VHOST_LEVEL
@@ -18,6 +17,7 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.topology_rights import check_right
+from logd.runtime.quorum.levels import require_level
 
 
 async def authorized_name(
@@ -45,7 +45,7 @@ async def authorized_name(
             f"does not begin with {RESERVED_PREFIX}",
         )
     check_right(access, caller, Operation.CREATE, name)
-    if name.startswith(VHOST_PREFIX) and broker.image.level < VHOST_LEVEL and not dry:
+    if name.startswith(VHOST_PREFIX) and not dry:
         # An older controller would take a full name for a name in `/`.
-        await broker.submit(RaiseLevel(VHOST_LEVEL))
+        await require_level(broker, VHOST_LEVEL)
     return topic_name_for(broker.image, name)

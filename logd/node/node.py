@@ -19,7 +19,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from logd_wire.errors import ConfigError, LogdError, StorageFailedError, StorageFullError
+from logd_wire.errors import (
+    ConfigError,
+    CorruptBatchError,
+    DataLossError,
+    ErrorCode,
+    InvalidConfigError,
+    LogdError,
+    StorageFailedError,
+    StorageFullError,
+)
 
 from logd.metadata import ClusterImage, MetadataMachine, MetadataSettings
 from logd.model.ids import ClusterId, DirectoryId
@@ -192,7 +201,7 @@ class Node:
                 raise self.failure from None
             raise StorageFailedError(
                 f"the node could not start: {self.failure}",
-                hint="see the error before this one; check the disk",
+                hint=f"see the error before this one; {remedy_for(self.failure)}",
             ) from self.failure
         finally:
             watch.cancel()
@@ -527,3 +536,15 @@ class Node:
         if clean:
             self._steady.save()
         self._directory.close(clean=clean)
+
+
+def remedy_for(failure: BaseException) -> str:
+    """What an operator does about the error that has stopped a node."""
+    code = failure.code if isinstance(failure, LogdError) else None
+    if code is ErrorCode.UNSUPPORTED_VERSION or isinstance(failure, InvalidConfigError):
+        return "this release cannot read what the cluster has stored: upgrade logd on this node"
+    if isinstance(
+        failure, OSError | StorageFailedError | StorageFullError | CorruptBatchError | DataLossError
+    ):
+        return "check the disk, then start it again"
+    return "the node's log has the traceback; start it again, and report the error if it returns"

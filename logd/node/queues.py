@@ -19,7 +19,7 @@ from logd.node.audit import Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range, one_of
-from logd.node.flows import check_may_remove, reach_level
+from logd.node.flows import check_may_remove
 from logd.node.protection import check_may_destroy
 from logd.node.queue_changes import QueueChange, apply_change
 from logd.node.worker_link import WorkerLink, check_frame, check_notes, within_level, within_rights
@@ -36,6 +36,7 @@ from logd.runtime.queues.key_purge import KeyPurge
 from logd.runtime.queues.link import FRAME_BYTES, Budget
 from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
+from logd.runtime.quorum.levels import require_level
 from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.records.partition import Partition
 
@@ -343,8 +344,7 @@ class QueueService:
 
     async def _writable(self, led: Partition, level: int) -> Dispatcher:
         """The partition's dispatcher, once the cluster has the level. Raises LogdError."""
-        if self._broker.image.level < level:
-            await reach_level(self._broker, level)
+        await require_level(self._broker, level)
         dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
         dispatcher.check_writable()
         return dispatcher
@@ -353,8 +353,7 @@ class QueueService:
         """Raise unless the caller's rules of removal would be followed."""
         led = self._partition(caller, Operation.DESCRIBE, name, partition)
         check_may_remove(self._access, caller, led.topic)
-        if self._broker.image.level < CONTROLS_LEVEL:
-            await reach_level(self._broker, CONTROLS_LEVEL)
+        await require_level(self._broker, CONTROLS_LEVEL)
 
     async def purge_key(
         self,

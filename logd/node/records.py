@@ -37,13 +37,14 @@ from logd.node.checks import (
     check_range,
     check_topic_id,
 )
-from logd.node.flows import MetadataLacksError, admit_roles, reach_level
+from logd.node.flows import MetadataLacksError, admit_roles
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import PositionReader
 from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
 from logd.runtime.callbacks import ANSWERS, WRITES, CallbackQueue
 from logd.runtime.ports import Clock
+from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
@@ -196,7 +197,7 @@ class RecordService:
             self._check_again(caller, Operation.WRITE, name)
             outcome = produce(topic.topic_id, partition, batch)
             if outcome.done() and isinstance(lack := outcome.exception(), MetadataLacksError):
-                await reach_level(self._broker, lack.level)
+                await wait_for_metadata(self._broker, level=lack.level)
                 self._check_again(caller, Operation.WRITE, name)
                 outcome = produce(topic.topic_id, partition, batch)
         except BaseException:

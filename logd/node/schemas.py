@@ -12,7 +12,6 @@ from weakref import WeakValueDictionary
 from logd_wire.errors import LogdError
 from logd_wire.errors import TimeoutError as CallTimeoutError
 
-from logd.metadata import RaiseLevel
 from logd.metadata.commands import SchemaChange
 from logd.metadata.schema_image import SchemaImage, Version
 from logd.metadata.schemas import (
@@ -49,6 +48,7 @@ from logd.node.client_warnings import Warnings
 from logd.node.schema_intake import SchemaIntake
 from logd.node.schema_rights import SchemaRights
 from logd.runtime.ports import Clock
+from logd.runtime.quorum.levels import wait_for_metadata
 
 _logger = logging.getLogger(__name__)
 
@@ -427,8 +427,7 @@ class SchemaService:
 
     async def _newest(self) -> SchemaImage:
         """The image with every change that any node has answered."""
-        # It changes nothing, and is answered when this node has all that the controller had.
-        await self._broker.submit(RaiseLevel(self._broker.image.level))
+        await wait_for_metadata(self._broker)
         return self._broker.image.schemas
 
     async def _with_id(self, caller: Caller, schema_id: int) -> SchemaImage:

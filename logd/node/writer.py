@@ -38,7 +38,7 @@ from logd.node.checks import (
     check_partition,
     check_topic_id,
 )
-from logd.node.flows import MetadataLacksError, admit_roles, reach_level
+from logd.node.flows import MetadataLacksError, admit_roles
 from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
 from logd.observe import ApiMeter
@@ -46,6 +46,7 @@ from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.pacing import slices
 from logd.runtime.ports import Clock
 from logd.runtime.queues.options import may_be_marked
+from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.outcomes import ProduceOutcome
 
 #: Topics whose authorization a writer remembers.
@@ -175,7 +176,7 @@ class Writer:
         while batches:
             level, refusal = self._lacking_level, None
             try:
-                await reach_level(self._broker, level)
+                await wait_for_metadata(self._broker, level=level)
             except LogdError as error:
                 refusal = error
             self._follow_rights()
@@ -302,7 +303,7 @@ class Writer:
         """Give the broker batches whose bytes are on the budget.
 
         A batch may lack metadata. If it needs a level above `asked_level`, it is returned with all
-        batches behind it, and their bytes leave the budget. Otherwise `reach_level` has been tried
+        batches behind it, and their bytes leave the budget. Otherwise the controller has been asked
         for it already, and it fails, with `refusal` if that attempt raised one.
         """
         broker, begun_ns = self._broker, self._now_ns()

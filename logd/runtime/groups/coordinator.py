@@ -37,7 +37,7 @@ from logd.groups import (
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
 from logd.groups.subscriptions import MayRead
-from logd.metadata import ClusterImage, PartitionImage, RaiseLevel
+from logd.metadata import ClusterImage, PartitionImage
 from logd.metadata.restore import is_restoring
 from logd.model.access import Mode
 from logd.model.ids import TopicPartitionId
@@ -57,6 +57,7 @@ from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wa
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing, paced, slices
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
+from logd.runtime.quorum.levels import require_level, wait_for_metadata
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.records.partition import Partition
@@ -209,8 +210,7 @@ class GroupCoordinator:
 
     async def reach_classic_level(self) -> None:
         """Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that are in the way."""
-        if self._metadata.image.level < CLASSIC_LEVEL:
-            await self._metadata.submit(RaiseLevel(CLASSIC_LEVEL))
+        await require_level(self._metadata, CLASSIC_LEVEL)
 
     async def join(self, request: Join) -> Joined:
         """Join a classic group. All its records follow from a join, which raises the level."""
@@ -232,7 +232,7 @@ class GroupCoordinator:
             return await ask()
         what = f"group {group_id!r} cannot mix classic members with others yet"
         try:
-            await self._metadata.submit(RaiseLevel(MIXED_LEVEL))
+            await wait_for_metadata(self._metadata, level=MIXED_LEVEL)
         except LogdError as error:
             if error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise CoordinatorLoadingError(f"{what}: {error.message}") from error

@@ -20,7 +20,6 @@ from dataclasses import dataclass, field
 from logd_wire import WireRecord, decode_batch, encode_batch
 from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedError, StorageFullError
 
-from logd.metadata.commands import RaiseLevel
 from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
@@ -33,6 +32,7 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE, ROLE_HEADERS
+from logd.runtime.quorum.levels import require_level
 from logd.runtime.records.large_level import Metadata, admit_messages
 from logd.runtime.relay_frames import Append
 
@@ -130,8 +130,7 @@ class DeadLetterMover:
             self._lines.clear()
 
     async def _raise_level(self) -> None:
-        if self._metadata.image.level < LINES_LEVEL:
-            await self._metadata.submit(RaiseLevel(LINES_LEVEL))
+        await require_level(self._metadata, LINES_LEVEL)
 
     async def _run_move(self, move: Moving) -> None:
         await self._dispatcher.commit()

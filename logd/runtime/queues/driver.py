@@ -23,6 +23,7 @@ from logd_wire.errors import LogdError, UnknownTopicError
 from logd_wire.limits import MIB
 
 from logd.metadata import ClusterImage
+from logd.model.levels import COMPACT_CHECKPOINTS_LEVEL
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
@@ -52,8 +53,6 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import too_few_in_sync
 from logd.storage import Appended, LogView
 
-#: From this level on, checkpoints are compact, and are appended a few parts at a time.
-COMPACT_CHECKPOINTS_VERSION: Final = 18
 #: A checkpoint is due after this much work, which is roughly the microseconds of a replay; after
 #: more if the state is large. A plain checkpoint costs more to write, so it is written less often.
 CHECKPOINT_WORK: Final = 400_000
@@ -430,7 +429,7 @@ class QueueDriver(Leadership[Dispatcher]):
 
     @property
     def _is_compact(self) -> bool:
-        return self._image().level >= COMPACT_CHECKPOINTS_VERSION
+        return self._image().level >= COMPACT_CHECKPOINTS_LEVEL
 
     def _checkpoint_due_ms(self, state: State) -> int | None:
         since = self._since

@@ -5,26 +5,15 @@ An older node takes a batch above 8 MiB for damage, and fails a job above 1 MiB 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Collection, Iterable
-from typing import Protocol
+from collections.abc import Collection, Iterable
 
 from logd_wire import RecordView
 from logd_wire.errors import ErrorCode, LogdError, RecordTooLargeError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 
-from logd.metadata import ClusterImage
-from logd.metadata.commands import ClusterLevel, RaiseLevel
 from logd.model.levels import LARGE_LEVEL, TRAILER_LEVEL
 from logd.model.trailers import trailer_sizes
-
-
-class Metadata(Protocol):
-    """The cluster's metadata, as far as raising its level needs it."""
-
-    @property
-    def image(self) -> ClusterImage: ...
-
-    def submit(self, command: RaiseLevel, /) -> Awaitable[ClusterLevel]: ...
+from logd.runtime.quorum.levels import Metadata, require_level
 
 
 async def admit_jobs(metadata: Metadata, records: Iterable[RecordView]) -> None:
@@ -32,22 +21,20 @@ async def admit_jobs(metadata: Metadata, records: Iterable[RecordView]) -> None:
     if metadata.image.level < LARGE_LEVEL:
         size = max(map(size_of, records), default=0)
         if size > BASE_RECORD_BYTES_MAX:
-            await reach_level(metadata, f"a message of {size} bytes")
+            await admit_large(metadata, f"a message of {size} bytes")
 
 
 async def admit_messages(metadata: Metadata, records: Collection[RecordView]) -> None:
     """As `admit_jobs`, for AMQP messages, whose properties may be large too."""
     if metadata.image.level < TRAILER_LEVEL and any(map(trailer_sizes, records)):
-        await reach_level(metadata, "a message with over 64 KiB of properties", TRAILER_LEVEL)
+        await admit_large(metadata, "a message with over 64 KiB of properties", TRAILER_LEVEL)
     await admit_jobs(metadata, records)
 
 
-async def reach_level(metadata: Metadata, what: str, level: int = LARGE_LEVEL) -> None:
+async def admit_large(metadata: Metadata, what: str, level: int = LARGE_LEVEL) -> None:
     """Raise the level for `what`, or RecordTooLargeError that names the nodes in the way."""
-    if metadata.image.level >= level:
-        return
     try:
-        await metadata.submit(RaiseLevel(level))
+        await require_level(metadata, level)
     except LogdError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise

@@ -34,6 +34,7 @@ from logd.runtime.machines.drivers import Drivers
 from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 from logd.runtime.ports import Ports, Spawn
+from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.steady_clock import SteadyClock
@@ -178,7 +179,7 @@ class TransactionCoordinator:
             self.check_available()
             if is_restoring(self._metadata.image):
                 raise CoordinatorLoadingError("this cluster is being restored from a backup")
-            await self._metadata.submit(RaiseLevel(TRANSACTIONS_LEVEL))
+            await wait_for_metadata(self._metadata, level=TRANSACTIONS_LEVEL)
         state = await self._coordinators.find(transactional_id)
         if not self.is_in_use:
             self.check_available()

@@ -25,7 +25,7 @@ def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_c
         driver, "encode_checkpoint", partial(driver.encode_checkpoint, part_bytes=200)
     )
     if not is_compact:
-        monkeypatch.setattr(driver, "COMPACT_CHECKPOINTS_VERSION", METADATA_VERSION + 1)
+        monkeypatch.setattr(driver, "COMPACT_CHECKPOINTS_LEVEL", METADATA_VERSION + 1)
 
     async def scenario(cluster):
         raw = await Raw(cluster).create(retention__ms="1000")

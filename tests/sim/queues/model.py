@@ -128,7 +128,7 @@ class World:
         steady = SteadyClock(CalendarClock(self.clock), MemoryFiles())
         context = LeaderContext("queue", lambda: True, log, self.clock, steady)
         is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
-        level = CONTROLS_LEVEL if is_old else driver.COMPACT_CHECKPOINTS_VERSION
+        level = CONTROLS_LEVEL if is_old else driver.COMPACT_CHECKPOINTS_LEVEL
         image = SimpleNamespace(
             topics={log.id.topic_id}, topic_ids={log.topic}, level=level, cluster_id=None
         )
