@@ -16,7 +16,7 @@ async def settle(steps: int = 10) -> None:
 
 
 async def until(condition: Callable[[], object], limit_s: float = PATIENCE_S) -> None:
-    """Wait, on a virtual clock, until something is so."""
+    """Wait until `condition` holds, by the clock of the running loop."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + limit_s
     while not condition():

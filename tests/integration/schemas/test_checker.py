@@ -4,6 +4,7 @@ import asyncio
 import json
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 from logd_wire.errors import OverloadedError, ShuttingDownError
@@ -19,10 +20,12 @@ from logd.model.schemas import (
 )
 from logd.schemas.checker import Checker, Limits, missing_libraries
 from logd.testing.loop import VirtualLoop
+from tests.support import loops
 from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
 from tools import like_macos
 
 AVRO, JSON = SchemaType.AVRO, SchemaType.JSON
+until = partial(loops.until, limit_s=60)
 
 
 @pytest.fixture
@@ -49,12 +52,6 @@ def command(process):
         return process.cmdline()
     except need_psutil().NoSuchProcess:
         return []
-
-
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 async def parse(checker, text, kind=AVRO):

@@ -12,6 +12,7 @@ from logd_client.values import TopicPartition
 from logd_proto.v1 import group_pb2
 from logd_wire.errors import UnknownTopicError
 
+from tests.support.loops import until
 from tests.unit.client.facades import Facades, comes_true, member
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run
@@ -21,7 +22,6 @@ from tests.unit.client.test_group_engine import (
     engine_of,
     join,
     member_world,
-    until,
 )
 
 T0 = TopicPartition("t", 0)

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -20,7 +19,7 @@ from logd_proto.v1 import group_pb2
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceError, error_for
 
-from logd.testing.clock import SimClock
+from tests.support.loops import until
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.harness import World, read, run, wait_readable
 from tests.unit.client.memory_group import MemoryGroup
@@ -52,14 +51,6 @@ def engine_of(world: World, *, reset: Reset = Reset.EARLIEST, **group: Any) -> C
 
 async def join(engine: ConsumerEngine, *told: News) -> None:
     await engine.join(Subscription(("t",)), frozenset(told))
-
-
-async def until(condition: Callable[[], object], seconds: float = 60) -> None:
-    loop = asyncio.get_running_loop()
-    end = loop.time() + seconds
-    while not condition():
-        assert loop.time() < end, "it does not come"
-        await SimClock(loop).sleep_ms(10)
 
 
 def member_world(nodes: int = 1, partitions: int = 2, each: int = 10) -> tuple[World, MemoryGroup]:

@@ -19,8 +19,9 @@ from logd_proto.v1 import group_pb2
 from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import ErrorCode, LogdError, RebalanceError, error_for
 
+from tests.support.loops import until
 from tests.unit.client.harness import read, run, wait_readable
-from tests.unit.client.test_group_engine import T0, engine_of, join, member_world, until
+from tests.unit.client.test_group_engine import T0, engine_of, join, member_world
 
 
 def test_committed_offsets_are_asked_for_again_under_the_new_epoch() -> None:
