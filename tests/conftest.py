@@ -113,7 +113,7 @@ def record_figure(
 ) -> Callable[[str, Figure], None]:
     """`record_figure(name, value)` keeps a measured value; the unit is in the name.
 
-    Figures are shown at the end of the run; `tools/proof.py` collects them for docs/proof.md.
+    Figures are shown at the end of the run; `tools/proof.py` collects them in docs/proof.json.
     """
     # One short write in append mode is whole, also beside other workers of the same run.
     target = os.environ.get(FIGURES_VARIABLE)

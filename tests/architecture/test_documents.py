@@ -9,9 +9,10 @@ import pytest
 from logd_wire import limits
 
 from logd import __version__
+from logd.model.levels import METADATA_VERSION
 from logd.model.node_settings import SETTINGS_BY_NAME
 from tests.architecture import documents
-from tests.architecture.sources import ROOT, Source, report, text_files
+from tests.architecture.sources import ROOT, Source, python_files, report, text_files
 
 
 def test_nothing_is_left_to_do() -> None:
@@ -150,6 +151,23 @@ def test_the_page_of_limits_is_true() -> None:
         if f"| `{setting.name}` | " in page:
             default = setting.default.replace("MiB", " MiB")
             assert f"| `{setting.name}` | {default} |" in page
+
+
+def test_the_format_reference_has_the_newest_version_and_every_magic() -> None:
+    page = (ROOT / "docs/reference/on-disk-format.md").read_text()
+    assert f"This release reads 1 to {METADATA_VERSION}." in page
+    assert f"\n| {METADATA_VERSION} | " in page.partition("### Versions of metadata records")[2]
+    code = "".join(source.text for source in python_files("logd"))
+    magics = re.findall(r'MAGIC\b.* = b"(logd-\w+)', code)
+    assert set(magics) == set(re.findall(r"`(logd-\w+)`", page))
+
+
+@pytest.mark.parametrize("page", ["internals/contributing.md", "reference/on-disk-format.md"])
+def test_the_paths_on_a_page_exist(page: str) -> None:
+    text = (ROOT / "docs" / page).read_text()
+    paths = re.findall(r"`((?:bench|client|docs|logd|proto|tests|tools)/[\w./-]+)`", text)
+    assert paths
+    assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
 def dead_links(pages: dict[str, str]) -> list[str]:
