@@ -47,7 +47,7 @@ from logd.runtime.cluster.stall import Stall
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.messages import Messages
-from logd.runtime.peers import PeerAnswer, PeerCall, ask_node
+from logd.runtime.peers import A, Call, ask_node
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.queues.roles import Admit
@@ -226,7 +226,7 @@ class Broker:
     def random_bytes(self, count: int) -> bytes:
         return self._rng.randbytes(count)
 
-    async def ask(self, node_id: NodeId, call: PeerCall, *, timeout_ms: int) -> PeerAnswer:
+    async def ask(self, node_id: NodeId, call: Call[A], *, timeout_ms: int) -> A:
         """Call another registered node; raises LogdError."""
         return await ask_node(self._transport, self.image, node_id, call, timeout_ms)
 

@@ -37,7 +37,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
 from logd.node.checks import check_drawn_id, check_range
 from logd.runtime.pacing import Pacer
-from logd.runtime.peers import AskDenials, DenialsTold
+from logd.runtime.peers import AskDenials
 from logd.runtime.ports import Clock
 
 KEEP_OLD_MS_MAX: Final = 366 * 86_400_000
@@ -278,7 +278,6 @@ class SecurityService:
             answer = await self._broker.ask(node_id, AskDenials(), timeout_ms=_ASK_TIMEOUT_MS)
         except LogdError as error:
             return NodeDenials(node_id, (), error.message)
-        assert isinstance(answer, DenialsTold)
         return NodeDenials(node_id, answer.denials)
 
     async def set_mode(

@@ -54,13 +54,24 @@ class PeerIdentity:
     lineage: bytes = b""
 
 
-@dataclass(frozen=True, slots=True)
-class Identify:
-    """Who are you, and who leads? Answered by `Identified`, also to strangers."""
+class PeerAnswer:
+    """A node's answer to a call."""
+
+    __slots__ = ()
+
+
+A = TypeVar("A", bound=PeerAnswer)
+A_co = TypeVar("A_co", bound=PeerAnswer, covariant=True)
+
+
+class Call(Generic[A_co]):
+    """A request to another node. The type argument is the type of its answer."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Identified:
+class Identified(PeerAnswer):
     identity: PeerIdentity
     term: Term
     #: NO_NODE: unknown.
@@ -76,22 +87,38 @@ class Identified:
 
 
 @dataclass(frozen=True, slots=True)
-class Submit:
-    """Decide on a command; only the leader does. Answered by `Submitted`, or refused."""
-
-    command: Command[Reply]
+class Identify(Call[Identified]):
+    """Who are you, and who leads? Strangers get an answer too."""
 
 
 @dataclass(frozen=True, slots=True)
-class Submitted(Generic[R_co]):
+class Submitted(PeerAnswer, Generic[R_co]):
     reply: R_co
     #: End index of the log at which the reply holds: a node that has applied so far sees it.
     index: LogIndex
 
 
 @dataclass(frozen=True, slots=True)
-class NodeHeartbeat:
-    """The session of a node with the controller. Answered by `NodeHeartbeatAnswer`."""
+class Submit(Call[Submitted[R_co]]):
+    """Decide on a command; only the leader does."""
+
+    command: Command[R_co]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeHeartbeatAnswer(PeerAnswer):
+    """`fenced`: the controller does not count on the node (yet, or any more)."""
+
+    fenced: bool
+    #: For so long the node has lacked a change of users, rules or mode; see `AccessChanges`.
+    behind_ms: int = 0
+    #: None: its release does not say.
+    clock: ClockReading | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class NodeHeartbeat(Call[NodeHeartbeatAnswer]):
+    """The session of a node with the controller."""
 
     node_id: NodeId
     incarnation_id: bytes
@@ -110,20 +137,15 @@ class NodeHeartbeat:
 
 
 @dataclass(frozen=True, slots=True)
-class NodeHeartbeatAnswer:
-    """`fenced`: the controller does not count on the node (yet, or any more)."""
-
-    fenced: bool
-    #: For so long the node has lacked a change of users, rules or mode; see `AccessChanges`.
-    behind_ms: int = 0
-    #: None: its release does not say.
-    clock: ClockReading | None = None
+class ChunkTaken(PeerAnswer):
+    #: The position of the chunk expected next; `size_bytes`: complete.
+    position: int
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotChunk:
-    """A part of a snapshot, in order. Answered by `ChunkTaken` when it is kept; the last one when
-    all of it is durable."""
+class SnapshotChunk(Call[ChunkTaken]):
+    """A part of a snapshot, in order. It is answered when it is kept; the last one when all of it
+    is durable."""
 
     term: Term
     snapshot: SnapshotMeta
@@ -134,24 +156,11 @@ class SnapshotChunk:
 
 
 @dataclass(frozen=True, slots=True)
-class ChunkTaken:
-    #: The position of the chunk expected next; `size_bytes`: complete.
-    position: int
-
-
-@dataclass(frozen=True, slots=True)
 class BoundsQuery:
     """A partition, and an offset whose append time is asked for; -1: none."""
 
     partition: TopicPartitionId
     offset: int = -1
-
-
-@dataclass(frozen=True, slots=True)
-class AskBounds:
-    """Where do partitions that you lead begin and end? Answered by `BoundsTold`."""
-
-    queries: tuple[BoundsQuery, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,19 +179,26 @@ BoundsAnswer = Bounds | LogdError
 
 
 @dataclass(frozen=True, slots=True)
-class BoundsTold:
+class BoundsTold(PeerAnswer):
     #: In the order of the queries.
     answers: tuple[BoundsAnswer, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class AskDenials:
-    """Whom did you refuse, or let through in mode `report`? Answered by `DenialsTold`."""
+class AskBounds(Call[BoundsTold]):
+    """Where do partitions that you lead begin and end?"""
+
+    queries: tuple[BoundsQuery, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class DenialsTold:
+class DenialsTold(PeerAnswer):
     denials: tuple[Denial, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AskDenials(Call[DenialsTold]):
+    """Whom did you refuse, or let through in mode `report`?"""
 
 
 #: The id of a queue, and the number of a partition.
@@ -190,32 +206,20 @@ QueuePart = tuple[bytes, int]
 
 
 @dataclass(frozen=True, slots=True)
-class AskQueues:
-    """A call for the counts and rates of a node's queues. Answered by `QueuesTold`."""
-
-    parts: tuple[QueuePart, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class QueuesTold:
+class QueuesTold(PeerAnswer):
     #: In the order of the parts; None: the node does not know.
     stats: tuple[QueueStats | None, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class ReadRange:
-    """Which batches of this epoch does your replica have in a range? Answered by `RangeRead`."""
+class AskQueues(Call[QueuesTold]):
+    """A call for the counts and rates of a node's queues."""
 
-    partition: TopicPartitionId
-    offset: int
-    end_offset: int
-    leader_epoch: int
-    #: The bytes of a large batch that earlier answers have brought.
-    position: int = 0
+    parts: tuple[QueuePart, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class RangeRead:
+class RangeRead(PeerAnswer):
     """The fields of `ReadRangeResponse`."""
 
     next_offset: int
@@ -227,6 +231,18 @@ class RangeRead:
     forgotten_end: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class ReadRange(Call[RangeRead]):
+    """Which batches of this epoch does your replica have in a range?"""
+
+    partition: TopicPartitionId
+    offset: int
+    end_offset: int
+    leader_epoch: int
+    #: The bytes of a large batch that earlier answers have brought.
+    position: int = 0
+
+
 class AddressedMarker(NamedTuple):
     """A marker for one leadership of its partition."""
 
@@ -235,18 +251,18 @@ class AddressedMarker(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class WriteMarkers:
-    """End transactions in partitions that you lead. Answered by `MarkersWritten`."""
+class MarkersWritten(PeerAnswer):
+    #: In the order of the markers; None: that one is committed.
+    errors: tuple[LogdError | None, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class WriteMarkers(Call[MarkersWritten]):
+    """End transactions in partitions that you lead."""
 
     coordinator_partition: int
     serial: Serial
     markers: tuple[AddressedMarker, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class MarkersWritten:
-    #: In the order of the markers; None: that one is committed.
-    errors: tuple[LogdError | None, ...]
 
 
 class Claim(NamedTuple):
@@ -266,57 +282,37 @@ class Addition(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class AddToTransaction:
-    """Will these partitions get a marker? Answered by `PartitionsAdded`."""
-
-    additions: tuple[Addition, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class PartitionsAdded:
+class PartitionsAdded(PeerAnswer):
     #: In the order of the additions.
     answers: tuple[Serial | LogdError, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class AskTransactions:
-    """What became of these transactions? Answered by `TransactionOutcomes`."""
+class AddToTransaction(Call[PartitionsAdded]):
+    """Will these partitions get a marker?"""
 
-    coordinator_partition: int
-    leftovers: tuple[Leftover, ...]
+    additions: tuple[Addition, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class TransactionOutcomes:
+class TransactionOutcomes(PeerAnswer):
     serial: Serial
     #: In the order of the leftovers.
     verdicts: tuple[Verdict, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class AskTransactions(Call[TransactionOutcomes]):
+    """What became of these transactions?"""
+
+    coordinator_partition: int
+    leftovers: tuple[Leftover, ...]
+
+
 TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
-TransactionAnswer = MarkersWritten | PartitionsAdded | TransactionOutcomes
-PeerCall = (
-    Identify
-    | Submit
-    | NodeHeartbeat
-    | SnapshotChunk
-    | AskBounds
-    | AskDenials
-    | AskQueues
-    | ReadRange
-    | TransactionCall
-)
-PeerAnswer = (
-    Identified
-    | Submitted[Reply]
-    | NodeHeartbeatAnswer
-    | ChunkTaken
-    | BoundsTold
-    | DenialsTold
-    | QueuesTold
-    | RangeRead
-    | TransactionAnswer
-)
+DataCall = AskBounds | AskDenials | AskQueues | ReadRange | TransactionCall
+#: Every call, so that mypy finds one that a handler does not answer.
+PeerCall = Identify | Submit[Reply] | NodeHeartbeat | SnapshotChunk | DataCall
 
 
 class PeerTransport(Protocol):
@@ -338,7 +334,7 @@ class PeerTransport(Protocol):
         """Send to `message.to`, in order; never waits. What cannot be sent is dropped."""
         ...
 
-    async def call(self, address: str, call: PeerCall, *, timeout_ms: int) -> PeerAnswer:
+    async def call(self, address: str, call: Call[A], *, timeout_ms: int) -> A:
         """Ask the node at `address`.
 
         Raises the LogdError that it answered with, NetworkError, TimeoutError.
@@ -365,8 +361,8 @@ class PeerTransport(Protocol):
 
 
 async def ask_node(
-    peers: PeerTransport | None, image: ClusterImage, to: NodeId, call: PeerCall, timeout_ms: int
-) -> PeerAnswer:
+    peers: PeerTransport | None, image: ClusterImage, to: NodeId, call: Call[A], timeout_ms: int
+) -> A:
     """Call a node at its registered address. Raises LogdError."""
     node = image.nodes.get(to)
     if peers is None or node is None or not node.peer_address:

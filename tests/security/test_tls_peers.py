@@ -17,7 +17,6 @@ from logd.app import running_node
 from logd.metadata import SetMode
 from logd.model.access import Mode, Secret
 from logd.model.node_config import load_node_config
-from logd.rpc.peers.codec import IDENTIFY
 from logd.rpc.peers.handlers import build_peer_methods
 from logd.rpc.peers.network import PeerNetwork
 from logd.tls.names import is_node
@@ -108,7 +107,7 @@ async def test_a_node_says_why_it_does_not_talk_to_another(tmp_path, caplog, wor
     async with peer_port(tmp_path, other) as address:
         channel = network.connect(address)
         with pytest.raises(NetworkError):
-            await channel.unary(IDENTIFY, IdentifyRequest(), timeout_ms=20_000)
+            await channel.unary("/logd.v1.Peer/Identify", IdentifyRequest(), timeout_ms=20_000)
         await until(lambda: words in caplog.text)
         await channel.close()
         await network.close()

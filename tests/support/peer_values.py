@@ -22,7 +22,6 @@ from logd.consensus.messages import AppendRequest
 from logd.metadata import (
     AllocateProducerIds,
     AnyCommand,
-    Command,
     ReassignPartition,
     RemoveNode,
     ReplaceNode,
@@ -79,9 +78,11 @@ from logd.runtime.peers import (
     AskQueues,
     Claim,
     PeerIdentity,
+    R_co,
     RangeRead,
     ReadRange,
     SnapshotChunk,
+    Submit,
     Submitted,
 )
 
@@ -354,8 +355,8 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     SchemaType: lambda _: st.sampled_from(SchemaType),
     Compatibility: lambda _: st.sampled_from(Compatibility),
     MetadataRecord: lambda how: _dataclass(ExchangeDeleted, how),
-    Command[Reply]: lambda how: _of(AnyCommand, "command", how),
-    Submitted[Reply]: lambda how: st.builds(
+    Submit[Reply]: lambda how: st.builds(Submit, _of(AnyCommand, "command", how)),
+    Submitted[R_co]: lambda how: st.builds(
         Submitted, _of(Reply, "reply", how), _of(LogIndex, "index", how)
     ),
     LogPoint: _points,

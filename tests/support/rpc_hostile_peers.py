@@ -16,7 +16,8 @@ from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError
 from logd_wire.limits import MESSAGE_BYTES_MAX, MIB
 
-from logd.rpc.peers import codec, status_codec, transaction_codec
+from logd.rpc.peers import codec
+from logd.rpc.peers.calls import PEER_METHODS
 from tests.support.peer_values import NO_RECORD
 from tests.support.rpc_attacks import Case, connected, expect_status
 from tests.support.rpc_forge import field, many, nested_groups
@@ -29,19 +30,7 @@ SENDER: Final = pb.PeerSender(
     cluster_id=b"\xff" * 16, node_id=9, directory_id=b"\xfe" * 16, protocol_version=1
 )
 _SENDER_BYTES: Final = field(1, SENDER.SerializeToString())
-CALLS: Final[dict[str, type[Message]]] = {
-    codec.IDENTIFY: pb.IdentifyRequest,
-    codec.SUBMIT: pb.SubmitRequest,
-    codec.HEARTBEAT: pb.HeartbeatRequest,
-    codec.SNAPSHOT_CHUNK: pb.SnapshotChunkRequest,
-    codec.ASK_BOUNDS: pb.AskBoundsRequest,
-    codec.READ_RANGE: pb.ReadRangeRequest,
-    status_codec.ASK_DENIALS: pb.AskDenialsRequest,
-    status_codec.ASK_QUEUES: pb.AskQueuesRequest,
-    transaction_codec.WRITE_MARKERS: pb.WriteMarkersRequest,
-    transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionRequest,
-    transaction_codec.ASK_TRANSACTIONS: pb.AskTransactionsRequest,
-}
+CALLS: Final = {method.path: method.request_type for method in PEER_METHODS}
 INT64_MIN: Final = -(2**63)
 INT64_MAX: Final = 2**63 - 1
 
@@ -214,7 +203,7 @@ def raft_cases() -> Iterable[Case]:
         "Submit: a message of 16 MiB and one byte",
         partial(
             expect_status,
-            method=codec.SUBMIT,
+            method="/logd.v1.Peer/Submit",
             data=bytes(MESSAGE_BYTES_MAX + 1),
             status=grpc.StatusCode.RESOURCE_EXHAUSTED,
         ),

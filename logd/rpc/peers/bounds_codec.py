@@ -11,10 +11,29 @@ from logd.node.checks import INT32_MAX
 from logd.node.incidents import presentable
 from logd.rpc.errors import to_proto
 from logd.rpc.peers import values
-from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
+from logd.runtime.peers import AskBounds, Bounds, BoundsAnswer, BoundsQuery, BoundsTold
+from logd.runtime.records.log_bounds import QUERIES_MAX
 
 
-def encode_query(query: BoundsQuery) -> pb.BoundsQuery:
+def encode_call(sender: pb.PeerSender, call: AskBounds) -> pb.AskBoundsRequest:
+    queries = map(_encode_query, call.queries)
+    return pb.AskBoundsRequest(sender=sender, queries=queries)
+
+
+def decode_call(request: pb.AskBoundsRequest) -> AskBounds:
+    values.count_at_most("partitions in one call", len(request.queries), QUERIES_MAX)
+    return AskBounds(tuple(map(_decode_query, request.queries)))
+
+
+def encode_answer(answer: BoundsTold) -> pb.AskBoundsResponse:
+    return pb.AskBoundsResponse(answers=map(_encode_bounds, answer.answers))
+
+
+def decode_answer(response: pb.AskBoundsResponse) -> BoundsTold:
+    return BoundsTold(tuple(map(_decode_bounds, response.answers)))
+
+
+def _encode_query(query: BoundsQuery) -> pb.BoundsQuery:
     """Return the message of a query."""
     return pb.BoundsQuery(
         topic_id=query.partition.topic_id,
@@ -23,7 +42,7 @@ def encode_query(query: BoundsQuery) -> pb.BoundsQuery:
     )
 
 
-def decode_query(message: pb.BoundsQuery) -> BoundsQuery:
+def _decode_query(message: pb.BoundsQuery) -> BoundsQuery:
     """Return the query; raises InvalidRequestError."""
     return BoundsQuery(
         TopicPartitionId(
@@ -34,7 +53,7 @@ def decode_query(message: pb.BoundsQuery) -> BoundsQuery:
     )
 
 
-def encode_bounds(answer: BoundsAnswer) -> pb.BoundsAnswer:
+def _encode_bounds(answer: BoundsAnswer) -> pb.BoundsAnswer:
     """Return the message of an answer."""
     if isinstance(answer, LogdError):
         return pb.BoundsAnswer(error=to_proto(presentable(answer, "AskBounds")))
@@ -46,7 +65,7 @@ def encode_bounds(answer: BoundsAnswer) -> pb.BoundsAnswer:
     )
 
 
-def decode_bounds(message: pb.BoundsAnswer) -> BoundsAnswer:
+def _decode_bounds(message: pb.BoundsAnswer) -> BoundsAnswer:
     """Return the answer; raises InvalidRequestError."""
     if message.HasField("error"):
         return from_proto(message.error)

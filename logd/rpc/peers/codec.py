@@ -1,4 +1,4 @@
-"""Messages and calls between nodes ⇄ protobuf; strict about everything that comes in.
+"""Raft messages ⇄ protobuf; strict about everything that comes in.
 
 The sender of a raft message is that of its stream, which the first frame introduced: no message
 can speak for anybody else. What voters an entry brings, its payload says; a function that reads
@@ -10,10 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, assert_never
 
-from google.protobuf.message import Message as ProtoMessage
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import InvalidRequestError, LogdError
-from logd_wire.limits import BASE_RECORD_BYTES_MAX, BATCH_RECORDS_MAX, MIB
+from logd_wire.limits import BASE_RECORD_BYTES_MAX, BATCH_RECORDS_MAX
 
 from logd.consensus.checks import ENTRY_BYTES_MAX
 from logd.consensus.log_types import Entry, LogPoint, Voters
@@ -31,99 +30,24 @@ from logd.consensus.messages import (
     VoteResponse,
 )
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.rpc.peers import range_codec, status_codec, transaction_codec, values
-from logd.rpc.peers.bounds_codec import decode_bounds, decode_query, encode_bounds, encode_query
-from logd.rpc.peers.clock_codec import decode_clock, encode_clock
-from logd.rpc.peers.commands import decode_command, decode_reply, encode_command, encode_reply
-from logd.rpc.peers.vitals_codec import decode_vitals, encode_vitals
+from logd.rpc.peers import values
 from logd.runtime.peers import (
-    AddToTransaction,
-    AskBounds,
-    AskDenials,
-    AskQueues,
-    AskTransactions,
-    BoundsTold,
-    ChunkTaken,
-    DenialsTold,
-    Identified,
-    Identify,
-    MarkersWritten,
-    NodeHeartbeat,
-    NodeHeartbeatAnswer,
-    PartitionsAdded,
-    PeerAnswer,
-    PeerCall,
     PeerIdentity,
-    QueuesTold,
-    RangeRead,
-    ReadRange,
-    SnapshotChunk,
-    Submit,
-    Submitted,
-    TransactionOutcomes,
-    WriteMarkers,
 )
-from logd.runtime.records.log_bounds import QUERIES_MAX
 
 PEER_SERVICE: Final = pb.DESCRIPTOR.services_by_name["Peer"].full_name
 RAFT: Final = f"/{PEER_SERVICE}/Raft"
-IDENTIFY: Final = f"/{PEER_SERVICE}/Identify"
-SUBMIT: Final = f"/{PEER_SERVICE}/Submit"
-HEARTBEAT: Final = f"/{PEER_SERVICE}/Heartbeat"
-SNAPSHOT_CHUNK: Final = f"/{PEER_SERVICE}/SnapshotChunk"
-ASK_BOUNDS: Final = f"/{PEER_SERVICE}/AskBounds"
-READ_RANGE: Final = f"/{PEER_SERVICE}/ReadRange"
 REPLICATE: Final = f"/{PEER_SERVICE}/Replicate"
 RELAY: Final = f"/{PEER_SERVICE}/Relay"
-
-#: What each method of the service answers with, for whoever calls it.
-PEER_RESPONSES: Final[dict[str, type[ProtoMessage]]] = {
-    RAFT: pb.RaftResponse,
-    IDENTIFY: pb.IdentifyResponse,
-    SUBMIT: pb.SubmitResponse,
-    HEARTBEAT: pb.HeartbeatResponse,
-    SNAPSHOT_CHUNK: pb.SnapshotChunkResponse,
-    ASK_BOUNDS: pb.AskBoundsResponse,
-    READ_RANGE: pb.ReadRangeResponse,
-    status_codec.ASK_DENIALS: pb.AskDenialsResponse,
-    status_codec.ASK_QUEUES: pb.AskQueuesResponse,
-    transaction_codec.WRITE_MARKERS: pb.WriteMarkersResponse,
-    transaction_codec.ADD_TO_TRANSACTION: pb.AddToTransactionResponse,
-    transaction_codec.ASK_TRANSACTIONS: pb.AskTransactionsResponse,
-    REPLICATE: pb.ReplicateResponse,
-    RELAY: pb.RelayResponse,
-}
 
 #: Entries of one append.
 ENTRIES_MAX: Final = 10_000
 #: Messages of one frame.
 FRAME_MESSAGES_MAX: Final = 1_000
-CHUNK_BYTES_MAX: Final = 4 * MIB
 
 #: The voters that an entry with these payloads puts in force; None: it is about something else.
 #: Raises LogdError for a payload that it cannot read.
 VotersOf = Callable[[tuple[bytes, ...]], Voters | None]
-
-CallRequest = (
-    pb.IdentifyRequest
-    | pb.SubmitRequest
-    | pb.HeartbeatRequest
-    | pb.SnapshotChunkRequest
-    | pb.AskBoundsRequest
-    | status_codec.Request
-    | pb.ReadRangeRequest
-    | transaction_codec.Request
-)
-CallResponse = (
-    pb.IdentifyResponse
-    | pb.SubmitResponse
-    | pb.HeartbeatResponse
-    | pb.SnapshotChunkResponse
-    | pb.AskBoundsResponse
-    | status_codec.Response
-    | pb.ReadRangeResponse
-    | transaction_codec.Response
-)
 
 
 class Route(NamedTuple):
@@ -325,175 +249,3 @@ def _voters(payloads: tuple[bytes, ...], voters_of: VotersOf) -> Voters | None:
         raise InvalidRequestError(
             f"an entry cannot be read: {error.message}", hint=error.hint
         ) from None
-
-
-# --- calls ----------------------------------------------------------------------------------------
-
-
-def encode_call(sender: PeerIdentity, call: PeerCall) -> tuple[str, CallRequest]:
-    """Return the method and its request."""
-    speaker = values.encode_sender(sender)
-    match call:
-        case Identify():
-            return IDENTIFY, pb.IdentifyRequest(sender=speaker)
-        case Submit():
-            return SUBMIT, pb.SubmitRequest(sender=speaker, command=encode_command(call.command))
-        case NodeHeartbeat():
-            return HEARTBEAT, pb.HeartbeatRequest(
-                sender=speaker,
-                node_id=call.node_id,
-                incarnation_id=call.incarnation_id,
-                applied_index=call.applied_index,
-                metadata_version=call.metadata_version,
-                kafka_address=call.kafka_address,
-                kafka_nodes=call.kafka_nodes,
-                vitals=encode_vitals(call.vitals) if call.vitals else None,
-                clock=encode_clock(call.clock),
-            )
-        case SnapshotChunk():
-            return SNAPSHOT_CHUNK, pb.SnapshotChunkRequest(
-                sender=speaker,
-                term=call.term,
-                snapshot=values.encode_snapshot(call.snapshot),
-                position=call.position,
-                size_bytes=call.size_bytes,
-                data=call.data,
-            )
-        case WriteMarkers() | AddToTransaction() | AskTransactions():
-            return transaction_codec.encode_call(speaker, call)
-        case ReadRange():
-            return READ_RANGE, range_codec.encode_call(speaker, call)
-        case AskDenials() | AskQueues():
-            return status_codec.encode_call(speaker, call)
-        case AskBounds():
-            queries = map(encode_query, call.queries)
-            return ASK_BOUNDS, pb.AskBoundsRequest(sender=speaker, queries=queries)
-        case _:
-            assert_never(call)
-
-
-def decode_caller(request: CallRequest) -> PeerIdentity:
-    """Return who makes a call; raises InvalidRequestError, LogdError (UNSUPPORTED_VERSION)."""
-    if not request.HasField("sender"):
-        values.malformed("a call that does not say who calls")
-    return values.decode_sender(request.sender)
-
-
-def decode_call(request: CallRequest) -> PeerCall:
-    """Return the call; raises InvalidRequestError when it makes no sense."""
-    match request:
-        case pb.IdentifyRequest():
-            return Identify()
-        case pb.SubmitRequest():
-            return Submit(decode_command(request.command))
-        case pb.HeartbeatRequest():
-            return NodeHeartbeat(
-                values.node_id(request.node_id),
-                values.id_bytes("incarnation_id", request.incarnation_id),
-                values.index("applied_index", request.applied_index),
-                values.number("metadata_version", request.metadata_version),
-                values.address(request.kafka_address, what="kafka_address"),
-                tuple(map(values.node_id, request.kafka_nodes)),
-                decode_vitals(request.vitals) if request.HasField("vitals") else None,
-                decode_clock(request),
-            )
-        case pb.SnapshotChunkRequest():
-            return _chunk(request)
-        case pb.WriteMarkersRequest() | pb.AddToTransactionRequest() | pb.AskTransactionsRequest():
-            return transaction_codec.decode_call(request)
-        case pb.ReadRangeRequest():
-            return range_codec.decode_call(request)
-        case pb.AskDenialsRequest() | pb.AskQueuesRequest():
-            return status_codec.decode_call(request)
-        case pb.AskBoundsRequest():
-            values.count_at_most("partitions in one call", len(request.queries), QUERIES_MAX)
-            return AskBounds(tuple(map(decode_query, request.queries)))
-        case _:
-            assert_never(request)
-
-
-def _chunk(request: pb.SnapshotChunkRequest) -> SnapshotChunk:
-    size_bytes = values.number("size_bytes", request.size_bytes)
-    position = values.number("position", request.position, maximum=size_bytes)
-    values.count_at_most("bytes in one chunk", len(request.data), CHUNK_BYTES_MAX)
-    if position + len(request.data) > size_bytes:
-        values.malformed(
-            f"{len(request.data)} bytes at {position} of a snapshot of {size_bytes} bytes"
-        )
-    return SnapshotChunk(
-        values.term(request.term),
-        values.decode_snapshot(request.snapshot),
-        position,
-        size_bytes,
-        request.data,
-    )
-
-
-def encode_answer(answer: PeerAnswer) -> CallResponse:
-    """Return the response of a call."""
-    match answer:
-        case Identified():
-            return pb.IdentifyResponse(
-                identity=values.encode_sender(answer.identity),
-                term=answer.term,
-                leader_id=answer.leader_id,
-                leader_address=answer.leader_address,
-                last_term=answer.log_end.term,
-                end_index=answer.log_end.index,
-                metadata_version=answer.metadata_version,
-                clock=encode_clock(answer.clock),
-            )
-        case Submitted():
-            return pb.SubmitResponse(reply=encode_reply(answer.reply), index=answer.index)
-        case NodeHeartbeatAnswer():
-            return pb.HeartbeatResponse(
-                fenced=answer.fenced, behind_ms=answer.behind_ms, clock=encode_clock(answer.clock)
-            )
-        case ChunkTaken():
-            return pb.SnapshotChunkResponse(position=answer.position)
-        case MarkersWritten() | PartitionsAdded() | TransactionOutcomes():
-            return transaction_codec.encode_answer(answer)
-        case RangeRead():
-            return range_codec.encode_answer(answer)
-        case DenialsTold() | QueuesTold():
-            return status_codec.encode_answer(answer)
-        case BoundsTold():
-            return pb.AskBoundsResponse(answers=map(encode_bounds, answer.answers))
-        case _:
-            assert_never(answer)
-
-
-def decode_answer(response: ProtoMessage) -> PeerAnswer:
-    """Return the answer; raises InvalidRequestError when it makes no sense."""
-    match response:
-        case pb.IdentifyResponse():
-            return Identified(
-                values.decode_sender(response.identity),
-                values.term(response.term),
-                values.node_id(response.leader_id, what="leader_id", or_none=True),
-                values.address(response.leader_address),
-                LogPoint(
-                    values.term(response.last_term), values.index("end_index", response.end_index)
-                ),
-                values.number("metadata_version", response.metadata_version),
-                decode_clock(response),
-            )
-        case pb.SubmitResponse():
-            reply = decode_reply(response.reply)
-            return Submitted(reply, values.index("index", response.index))
-        case pb.HeartbeatResponse():
-            return NodeHeartbeatAnswer(response.fenced, response.behind_ms, decode_clock(response))
-        case pb.SnapshotChunkResponse():
-            return ChunkTaken(values.number("position", response.position))
-        case (
-            pb.WriteMarkersResponse() | pb.AddToTransactionResponse() | pb.AskTransactionsResponse()
-        ):
-            return transaction_codec.decode_answer(response)
-        case pb.ReadRangeResponse():
-            return range_codec.decode_answer(response)
-        case pb.AskDenialsResponse() | pb.AskQueuesResponse():
-            return status_codec.decode_answer(response)
-        case pb.AskBoundsResponse():
-            return BoundsTold(tuple(map(decode_bounds, response.answers)))
-        case _:
-            values.malformed(f"{response.DESCRIPTOR.name} answers no call")

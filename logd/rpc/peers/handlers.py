@@ -2,37 +2,27 @@
 
 from __future__ import annotations
 
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
+from google.protobuf.message import Message
 from logd_proto.v1 import peer_pb2 as pb
 
 from logd.node.admission import CallLimits
 from logd.node.caller import Caller
 from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
+from logd.rpc.peers.calls import PEER_METHODS, PeerMethod, decode_caller
 from logd.rpc.peers.codec import (
-    ASK_BOUNDS,
-    HEARTBEAT,
-    IDENTIFY,
     PEER_SERVICE,
     RAFT,
-    READ_RANGE,
     RELAY,
     REPLICATE,
-    SNAPSHOT_CHUNK,
-    SUBMIT,
-    CallRequest,
-    CallResponse,
     VotersOf,
-    decode_call,
-    decode_caller,
     decode_introduction,
     decode_messages,
-    encode_answer,
 )
 from logd.rpc.peers.relay_streams import PeerRelaySource
 from logd.rpc.peers.replica_streams import PeerReplicaSource
-from logd.rpc.peers.status_codec import ASK_DENIALS, ASK_QUEUES
-from logd.rpc.peers.transaction_codec import ADD_TO_TRANSACTION, ASK_TRANSACTIONS, WRITE_MARKERS
 from logd.rpc.peers.values import malformed
 from logd.runtime.peers import PeerHandler
 
@@ -92,10 +82,11 @@ class PeerHandlers:
             del first
             await self._handler.on_relay(source.sender, source)
 
-    async def call(self, request: CallRequest, _caller: Caller) -> CallResponse:
+    async def call(self, method: PeerMethod[Any], request: Message, _caller: Caller) -> Message:
         """Answer any of the calls."""
         sender = decode_caller(request)
-        return encode_answer(await self._handler.on_call(sender, decode_call(request)))
+        answer = await self._handler.on_call(sender, method.decode_call(request))
+        return method.encode_answer(answer)
 
 
 def build_peer_methods(handler: PeerHandler, voters_of: VotersOf) -> Methods:
@@ -103,17 +94,8 @@ def build_peer_methods(handler: PeerHandler, voters_of: VotersOf) -> Methods:
     handlers = PeerHandlers(handler, voters_of)
     return Methods(
         unary={
-            IDENTIFY: UnaryMethod(pb.IdentifyRequest, handlers.call),
-            SUBMIT: UnaryMethod(pb.SubmitRequest, handlers.call),
-            HEARTBEAT: UnaryMethod(pb.HeartbeatRequest, handlers.call),
-            ASK_BOUNDS: UnaryMethod(pb.AskBoundsRequest, handlers.call),
-            ASK_DENIALS: UnaryMethod(pb.AskDenialsRequest, handlers.call),
-            ASK_QUEUES: UnaryMethod(pb.AskQueuesRequest, handlers.call),
-            READ_RANGE: UnaryMethod(pb.ReadRangeRequest, handlers.call),
-            WRITE_MARKERS: UnaryMethod(pb.WriteMarkersRequest, handlers.call),
-            ADD_TO_TRANSACTION: UnaryMethod(pb.AddToTransactionRequest, handlers.call),
-            ASK_TRANSACTIONS: UnaryMethod(pb.AskTransactionsRequest, handlers.call),
-            SNAPSHOT_CHUNK: UnaryMethod(pb.SnapshotChunkRequest, handlers.call),
+            method.path: UnaryMethod(method.request_type, partial(handlers.call, method))
+            for method in PEER_METHODS
         },
         streams={
             RAFT: StreamMethod(pb.RaftRequest, pb.RaftResponse, handlers.raft),

@@ -21,7 +21,7 @@ from logd_client._transport.diagnosis import try_to_connect
 from logd_client._transport.security import PLAINTEXT, Certificates, Security
 
 from logd.model.addresses import host_of
-from logd.rpc.peers.codec import PEER_RESPONSES
+from logd.rpc.peers.calls import PEER_RESPONSES
 from logd.tls.store import CertificateStore
 
 _logger = logging.getLogger("logd.peer")

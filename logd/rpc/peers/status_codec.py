@@ -13,32 +13,35 @@ from logd.model.queue_stats import QueueStats
 from logd.rpc.peers import values
 from logd.runtime.peers import ASKED_QUEUES_MAX, AskDenials, AskQueues, DenialsTold, QueuesTold
 
-_SERVICE: Final = pb.DESCRIPTOR.services_by_name["Peer"].full_name
-ASK_DENIALS: Final = f"/{_SERVICE}/AskDenials"
-ASK_QUEUES: Final = f"/{_SERVICE}/AskQueues"
-
-Request = pb.AskDenialsRequest | pb.AskQueuesRequest
-Response = pb.AskDenialsResponse | pb.AskQueuesResponse
-
 _denial_fields: Final = attrgetter(*Denial._fields)
 _stats_fields: Final = attrgetter(*QueueStats._fields)
 
 
-def encode_call(sender: pb.PeerSender, call: AskDenials | AskQueues) -> tuple[str, Request]:
-    """Return the method and the request of a call."""
-    if isinstance(call, AskDenials):
-        return ASK_DENIALS, pb.AskDenialsRequest(sender=sender)
-    return ASK_QUEUES, pb.AskQueuesRequest(
+def encode_denials_call(sender: pb.PeerSender, _call: AskDenials) -> pb.AskDenialsRequest:
+    return pb.AskDenialsRequest(sender=sender)
+
+
+def decode_denials_call(_request: pb.AskDenialsRequest) -> AskDenials:
+    return AskDenials()
+
+
+def encode_denials_answer(answer: DenialsTold) -> pb.AskDenialsResponse:
+    return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
+
+
+def decode_denials_answer(response: pb.AskDenialsResponse) -> DenialsTold:
+    return DenialsTold(tuple(Denial(*_denial_fields(each)) for each in response.denials))
+
+
+def encode_queues_call(sender: pb.PeerSender, call: AskQueues) -> pb.AskQueuesRequest:
+    return pb.AskQueuesRequest(
         sender=sender,
         queue_ids=[queue_id for queue_id, _ in call.parts],
         partitions=[number for _, number in call.parts],
     )
 
 
-def decode_call(request: Request) -> AskDenials | AskQueues:
-    """Return the call; raises InvalidRequestError."""
-    if isinstance(request, pb.AskDenialsRequest):
-        return AskDenials()
+def decode_queues_call(request: pb.AskQueuesRequest) -> AskQueues:
     values.count_at_most("queues in one call", len(request.queue_ids), ASKED_QUEUES_MAX)
     if len(request.partitions) != len(request.queue_ids):
         values.malformed("queues whose columns differ in length")
@@ -47,18 +50,12 @@ def decode_call(request: Request) -> AskDenials | AskQueues:
     return AskQueues(tuple(zip(ids, numbers, strict=True)))
 
 
-def encode_answer(answer: DenialsTold | QueuesTold) -> Response:
-    """Return the response of a call."""
-    if isinstance(answer, DenialsTold):
-        return pb.AskDenialsResponse(denials=[each._asdict() for each in answer.denials])
+def encode_queues_answer(answer: QueuesTold) -> pb.AskQueuesResponse:
     stats = [{"known": True, **each._asdict()} if each else {} for each in answer.stats]
     return pb.AskQueuesResponse(stats=stats)
 
 
-def decode_answer(response: Response) -> DenialsTold | QueuesTold:
-    """Return the answer; raises InvalidRequestError."""
-    if isinstance(response, pb.AskDenialsResponse):
-        return DenialsTold(tuple(Denial(*_denial_fields(each)) for each in response.denials))
+def decode_queues_answer(response: pb.AskQueuesResponse) -> QueuesTold:
     return QueuesTold(tuple(map(_decode_stats, response.stats)))
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Final, assert_never
-
 from logd_client._errors import from_proto
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import LogdError
@@ -33,87 +31,85 @@ from logd.runtime.peers import (
     Claim,
     MarkersWritten,
     PartitionsAdded,
-    TransactionAnswer,
-    TransactionCall,
     TransactionOutcomes,
     WriteMarkers,
 )
 
-_SERVICE: Final = pb.DESCRIPTOR.services_by_name["Peer"].full_name
-WRITE_MARKERS: Final = f"/{_SERVICE}/WriteMarkers"
-ADD_TO_TRANSACTION: Final = f"/{_SERVICE}/AddToTransaction"
-ASK_TRANSACTIONS: Final = f"/{_SERVICE}/AskTransactions"
 
-
-Request = pb.WriteMarkersRequest | pb.AddToTransactionRequest | pb.AskTransactionsRequest
-Response = pb.WriteMarkersResponse | pb.AddToTransactionResponse | pb.AskTransactionsResponse
-
-
-def encode_call(sender: pb.PeerSender, call: TransactionCall) -> tuple[str, Request]:
-    """Return the method and its request."""
-    match call:
-        case WriteMarkers():
-            return WRITE_MARKERS, pb.WriteMarkersRequest(
-                sender=sender,
-                coordinator_partition=call.coordinator_partition,
-                serial=_encode_serial(call.serial),
-                markers=map(_encode_marker, call.markers),
-            )
-        case AddToTransaction():
-            additions = map(_encode_addition, call.additions)
-            return ADD_TO_TRANSACTION, pb.AddToTransactionRequest(
-                sender=sender, additions=additions
-            )
-        case AskTransactions():
-            return ASK_TRANSACTIONS, pb.AskTransactionsRequest(
-                sender=sender,
-                coordinator_partition=call.coordinator_partition,
-                leftovers=[_encode_part(*each) for each in call.leftovers],
-            )
-        case _:
-            assert_never(call)
-
-
-def decode_call(request: Request) -> TransactionCall:
-    """Return the call; raises InvalidRequestError."""
-    if isinstance(request, pb.AddToTransactionRequest):
-        values.count_at_most("partitions in one call", len(request.additions), ADDITIONS_MAX)
-        return AddToTransaction(tuple(map(_decode_addition, request.additions)))
-    number = values.number(
-        "coordinator_partition", request.coordinator_partition, maximum=COORDINATOR_PARTITIONS - 1
+def encode_markers_call(sender: pb.PeerSender, call: WriteMarkers) -> pb.WriteMarkersRequest:
+    return pb.WriteMarkersRequest(
+        sender=sender,
+        coordinator_partition=call.coordinator_partition,
+        serial=_encode_serial(call.serial),
+        markers=map(_encode_marker, call.markers),
     )
-    if isinstance(request, pb.AskTransactionsRequest):
-        values.count_at_most("transactions in one call", len(request.leftovers), LEFTOVERS_MAX)
-        return AskTransactions(number, tuple(map(_decode_part, request.leftovers)))
+
+
+def decode_markers_call(request: pb.WriteMarkersRequest) -> WriteMarkers:
+    number = _decode_coordinator(request.coordinator_partition)
     values.count_at_most("markers in one call", len(request.markers), MARKERS_MAX)
     markers = tuple(map(_decode_marker, request.markers))
     return WriteMarkers(number, _decode_serial(request.serial), markers)
 
 
-def encode_answer(answer: TransactionAnswer) -> Response:
-    """Return the response of a call."""
-    match answer:
-        case MarkersWritten():
-            return pb.WriteMarkersResponse(results=map(_encode_result, answer.errors))
-        case PartitionsAdded():
-            return pb.AddToTransactionResponse(results=map(_encode_result, answer.answers))
-        case TransactionOutcomes():
-            serial = _encode_serial(answer.serial)
-            return pb.AskTransactionsResponse(serial=serial, verdicts=answer.verdicts)
-        case _:
-            assert_never(answer)
+def encode_markers_answer(answer: MarkersWritten) -> pb.WriteMarkersResponse:
+    return pb.WriteMarkersResponse(results=map(_encode_result, answer.errors))
 
 
-def decode_answer(response: Response) -> TransactionAnswer:
-    """Return the answer; raises InvalidRequestError."""
-    if isinstance(response, pb.AskTransactionsResponse):
-        numbers = (values.number("verdict", n, maximum=max(Verdict)) for n in response.verdicts)
-        return TransactionOutcomes(_decode_serial(response.serial), tuple(map(Verdict, numbers)))
-    if isinstance(response, pb.WriteMarkersResponse):
-        return MarkersWritten(tuple(map(_decode_error, response.results)))
+def decode_markers_answer(response: pb.WriteMarkersResponse) -> MarkersWritten:
+    return MarkersWritten(tuple(map(_decode_error, response.results)))
+
+
+def encode_additions_call(
+    sender: pb.PeerSender, call: AddToTransaction
+) -> pb.AddToTransactionRequest:
+    additions = map(_encode_addition, call.additions)
+    return pb.AddToTransactionRequest(sender=sender, additions=additions)
+
+
+def decode_additions_call(request: pb.AddToTransactionRequest) -> AddToTransaction:
+    values.count_at_most("partitions in one call", len(request.additions), ADDITIONS_MAX)
+    return AddToTransaction(tuple(map(_decode_addition, request.additions)))
+
+
+def encode_additions_answer(answer: PartitionsAdded) -> pb.AddToTransactionResponse:
+    return pb.AddToTransactionResponse(results=map(_encode_result, answer.answers))
+
+
+def decode_additions_answer(response: pb.AddToTransactionResponse) -> PartitionsAdded:
     return PartitionsAdded(
         tuple(_decode_error(each) or _decode_serial(each.serial) for each in response.results)
     )
+
+
+def encode_leftovers_call(
+    sender: pb.PeerSender, call: AskTransactions
+) -> pb.AskTransactionsRequest:
+    return pb.AskTransactionsRequest(
+        sender=sender,
+        coordinator_partition=call.coordinator_partition,
+        leftovers=[_encode_part(*each) for each in call.leftovers],
+    )
+
+
+def decode_leftovers_call(request: pb.AskTransactionsRequest) -> AskTransactions:
+    number = _decode_coordinator(request.coordinator_partition)
+    values.count_at_most("transactions in one call", len(request.leftovers), LEFTOVERS_MAX)
+    return AskTransactions(number, tuple(map(_decode_part, request.leftovers)))
+
+
+def encode_leftovers_answer(answer: TransactionOutcomes) -> pb.AskTransactionsResponse:
+    serial = _encode_serial(answer.serial)
+    return pb.AskTransactionsResponse(serial=serial, verdicts=answer.verdicts)
+
+
+def decode_leftovers_answer(response: pb.AskTransactionsResponse) -> TransactionOutcomes:
+    numbers = (values.number("verdict", n, maximum=max(Verdict)) for n in response.verdicts)
+    return TransactionOutcomes(_decode_serial(response.serial), tuple(map(Verdict, numbers)))
+
+
+def _decode_coordinator(number: int) -> int:
+    return values.number("coordinator_partition", number, maximum=COORDINATOR_PARTITIONS - 1)
 
 
 def _encode_part(key: TopicPartitionId, producer_id: int, epoch: int) -> pb.TransactionPart:

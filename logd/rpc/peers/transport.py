@@ -17,11 +17,12 @@ from logd_wire.errors import InvalidRequestError, NetworkError
 
 from logd.consensus.messages import Message
 from logd.model.ids import NodeId
-from logd.rpc.peers.codec import Route, decode_answer, encode_call
+from logd.rpc.peers.calls import method_of
+from logd.rpc.peers.codec import Route
 from logd.rpc.peers.link import PeerLink
 from logd.rpc.peers.relay_streams import PeerRelayStream
 from logd.rpc.peers.replica_streams import PeerReplicaStream
-from logd.runtime.peers import PeerAnswer, PeerCall, PeerIdentity
+from logd.runtime.peers import A, Call, PeerIdentity
 from logd.runtime.ports import Clock, Rng
 
 #: Connections for calls that are kept, of those not in use.
@@ -73,21 +74,22 @@ class RpcPeerTransport:
         if (message.sender, message.sender_directory) == (sender.node_id, sender.directory_id):
             link.send(message.body)
 
-    async def call(self, address: str, call: PeerCall, *, timeout_ms: int) -> PeerAnswer:
+    async def call(self, address: str, call: Call[A], *, timeout_ms: int) -> A:
         if self._identity is None:
             raise RuntimeError("a call before introduce()")
         if self._closed:
             raise _closed(address)
-        method, request = encode_call(self._identity, call)
+        method = method_of(call)
+        request = method.encode_call(self._identity, call)
         try:
             async with self._calls.channel(address) as channel:
-                response = await channel.unary(method, request, timeout_ms=timeout_ms)
+                response = await channel.unary(method.path, request, timeout_ms=timeout_ms)
         except NetworkError:
             if self._closed:
                 raise _closed(address) from None
             raise
         try:
-            return decode_answer(response)
+            return method.decode_answer(response)
         except InvalidRequestError as error:
             raise NetworkError(error.message, hint=error.hint, broker=address) from None
 

@@ -176,7 +176,6 @@ class Formation:
             else:
                 self._refusals[node_id] = error
             return None
-        assert isinstance(answer, Identified), "the transport matches answers to calls"
         self._refusals.pop(node_id, None)
         self.answers[answer.identity.node_id] = answer
         return answer

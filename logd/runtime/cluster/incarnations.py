@@ -10,7 +10,7 @@ from logd_wire.errors import ConfigError, ErrorCode, InvalidRequestError, LogdEr
 
 from logd.model.ids import NodeId
 from logd.runtime.addresses import AddressBook
-from logd.runtime.peers import Identified, Identify, PeerIdentity, PeerTransport
+from logd.runtime.peers import Identify, PeerIdentity, PeerTransport
 from logd.runtime.ports import Clock
 
 _logger = logging.getLogger("logd.peer")
@@ -80,7 +80,6 @@ class Incarnations:
             answer = await self._transport.call(address, Identify(), timeout_ms=PROBE_TIMEOUT_MS)
         except LogdError:
             return None
-        assert isinstance(answer, Identified), "the transport matches answers to calls"
         found = answer.identity
         return found.incarnation_id if found.directory_id == like.directory_id else None
 

@@ -35,7 +35,7 @@ from logd.consensus.messages import (
     Message,
     VoteRequest,
 )
-from logd.metadata import ClusterImage, RegisterNode
+from logd.metadata import ClusterImage, RegisterNode, Reply
 from logd.model.access import Denial
 from logd.model.clocks import ClockReading
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, NodeId, Term, format_id
@@ -51,6 +51,7 @@ from logd.runtime.peers import (
     BoundsAnswer,
     BoundsQuery,
     BoundsTold,
+    DataCall,
     DenialsTold,
     Identified,
     Identify,
@@ -59,6 +60,7 @@ from logd.runtime.peers import (
     PeerCall,
     PeerIdentity,
     QueuesTold,
+    RangeRead,
     ReadRange,
     SnapshotChunk,
     Submit,
@@ -117,7 +119,7 @@ class PeerService:
         self._member: Member | None = None
         self._left = False
         #: Answers the repairs of other replicas, also while this node is starting.
-        self.ranges: Callable[[ReadRange], Awaitable[PeerAnswer]] | None = None
+        self.ranges: Callable[[ReadRange], Awaitable[RangeRead]] | None = None
         #: Set before the node says who it is.
         self.timekeeper: Timekeeper | None = None
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
@@ -189,9 +191,7 @@ class PeerService:
                 _check_directory(sender, member)
                 return await self._answer_about_data(call, member)
 
-    async def _answer_about_data(
-        self, call: AskBounds | ReadRange | AskDenials | AskQueues | TransactionCall, member: Member
-    ) -> PeerAnswer:
+    async def _answer_about_data(self, call: DataCall, member: Member) -> PeerAnswer:
         match call:
             case AskBounds():
                 return BoundsTold(await member.bounds.here(call.queries))
@@ -230,7 +230,7 @@ class PeerService:
             raise self._not_yet("is starting")
         return self._queues
 
-    async def _read_range(self, call: ReadRange) -> PeerAnswer:
+    async def _read_range(self, call: ReadRange) -> RangeRead:
         if self.ranges is None:
             raise self._not_yet("is starting")
         return await self.ranges(call)
@@ -294,7 +294,7 @@ class PeerService:
             )
         return member
 
-    def _check_submit(self, sender: PeerIdentity, call: Submit, member: Member) -> None:
+    def _check_submit(self, sender: PeerIdentity, call: Submit[Reply], member: Member) -> None:
         command = call.command
         if not isinstance(command, RegisterNode):
             _check_directory(sender, member)

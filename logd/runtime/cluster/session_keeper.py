@@ -187,7 +187,6 @@ class SessionKeeper:
             raise NotLeaderError("no controller is known", code=ErrorCode.NOT_CONTROLLER)
         asked_ms = self._clock.boot_time().ms
         answer = await self._transport.call(address, call, timeout_ms=timeout_ms)
-        assert isinstance(answer, NodeHeartbeatAnswer), "the transport matches answers to calls"
         self._timekeeper.follow(answer.clock, self._clock.boot_time().ms - asked_ms)
         return answer
 

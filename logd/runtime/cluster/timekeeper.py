@@ -25,7 +25,7 @@ from logd.model.clocks import (
 )
 from logd.model.ids import ClusterId, NodeId
 from logd.runtime.cluster.formation import IDENTIFY_TIMEOUT_MS, RETRY_MS
-from logd.runtime.peers import Identified, Identify, PeerTransport
+from logd.runtime.peers import Identify, PeerTransport
 from logd.runtime.ports import Disk
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage.clock_guard import NOISE_MS
@@ -89,7 +89,7 @@ class Timekeeper:
                 answer = await transport.call(address, Identify(), timeout_ms=IDENTIFY_TIMEOUT_MS)
             except LogdError:
                 return
-            if isinstance(answer, Identified) and answer.identity.cluster_id in (None, cluster_id):
+            if answer.identity.cluster_id in (None, cluster_id):
                 heard.append((answer.clock, self._boot_ms()))
                 if answer.clock and answer.clock.standing is Standing.RUNNING:
                     # No answer can be better, so a silent peer need not delay the start.

@@ -134,9 +134,7 @@ class Messages:
         if node_id == self._own_id:
             return self.tell(call)
         image = self._metadata.image
-        answer = await ask_node(self._ports.transport, image, node_id, call, timeout_ms)
-        assert isinstance(answer, QueuesTold)
-        return answer
+        return await ask_node(self._ports.transport, image, node_id, call, timeout_ms)
 
     async def purge(self, queue: QueueRef) -> int:
         await self._settled(queue)

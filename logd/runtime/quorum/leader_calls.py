@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar, cast
+from typing import Final, TypeVar
 
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, NotLeaderError
 from logd_wire.errors import TimeoutError as CallTimeoutError
@@ -89,9 +89,8 @@ class LeaderCalls:
         except (NetworkError, CallTimeoutError):
             self._reached = ("", 0)
             raise
-        assert isinstance(answer, Submitted), "the transport matches answers to calls"
         self._reached = (address, self._clock.monotonic_ms())
-        return cast("Submitted[R]", answer)
+        return answer
 
     async def _reach(self, transport: PeerTransport, address: str, timeout_ms: int) -> None:
         """Check that the leader is reachable, so that a later failure means an unknown outcome."""

@@ -110,7 +110,6 @@ class SnapshotSender:
             SnapshotChunk(body.term, body.snapshot, position, size, data),
             timeout_ms=CHUNK_TIMEOUT_MS,
         )
-        assert isinstance(answer, ChunkTaken), "the transport matches answers to calls"
         return answer.position
 
     def close(self) -> None:

@@ -23,7 +23,6 @@ from logd.runtime.peers import (
     Bounds,
     BoundsAnswer,
     BoundsQuery,
-    BoundsTold,
     PeerTransport,
 )
 from logd.runtime.ports import Clock, Disk
@@ -161,7 +160,6 @@ class LogBounds:
             raise NotLeaderError(f"node {asked.node_id} cannot be asked: nobody knows where it is")
         call = AskBounds(asked.queries)
         answer = await self._transport.call(address, call, timeout_ms=timeout_ms)
-        assert isinstance(answer, BoundsTold), "the transport matches answers to calls"
         if len(answer.answers) != len(asked.queries):
             raise InvalidRequestError(
                 f"node {asked.node_id} answered {len(answer.answers)} of {len(asked.queries)}"

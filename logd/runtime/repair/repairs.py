@@ -164,9 +164,7 @@ class Repairs:
         partition.repair_ended(unavailable=left if is_best else lost, lost=lost)
 
     async def _ask(self, node_id: NodeId, call: ReadRange) -> RangeRead:
-        answer = await ask_node(self._ports.transport, self._image(), node_id, call, ASK_TIMEOUT_MS)
-        assert isinstance(answer, RangeRead), "each call has one type of answer"
-        return answer
+        return await ask_node(self._ports.transport, self._image(), node_id, call, ASK_TIMEOUT_MS)
 
 
 def _silence(sources: Sources) -> str:

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, Protocol
 
 from logd_wire.errors import ErrorCode, LogdError, NetworkError, NotCoordinatorError
 
@@ -22,13 +22,13 @@ from logd.model.transactions import Leftover, Serial, Verdict
 from logd.runtime.peers import (
     ADDITIONS_MAX,
     LEFTOVERS_MAX,
+    A,
     Addition,
     AddToTransaction,
     AskTransactions,
+    Call,
     Claim,
     PartitionsAdded,
-    PeerAnswer,
-    TransactionCall,
     TransactionOutcomes,
 )
 from logd.runtime.ports import Spawn
@@ -40,24 +40,27 @@ CALLS_MAX: Final = 32
 #: For a call; a coordinator keeps a request for 2 s at most.
 TIMEOUT_MS: Final = 3_000
 
-#: Calls a node, which may be this one, with a timeout in milliseconds. Raises LogdError.
-CallNode = Callable[[NodeId, TransactionCall, int], Awaitable[PeerAnswer]]
 _Waiting = tuple[Addition, asyncio.Future[Serial]]
+
+
+class Cluster(Protocol):
+    """The metadata and the other nodes, as this node sees them."""
+
+    @property
+    def image(self) -> ClusterImage: ...
+
+    def ask(self, node_id: NodeId, call: Call[A], *, timeout_ms: int) -> Awaitable[A]: ...
 
 
 class CoordinatorClient:
     """A leader's client of the coordinators. It also answers such calls for those on this node."""
 
     def __init__(
-        self,
-        coordinator: TransactionCoordinator,
-        image: Callable[[], ClusterImage],
-        call: CallNode,
-        spawn: Spawn,
+        self, coordinator: TransactionCoordinator, cluster: Cluster, own_id: NodeId, spawn: Spawn
     ) -> None:
         self._coordinator = coordinator
-        self._image = image
-        self._call = call
+        self._cluster = cluster
+        self._own_id = own_id
         self._spawn = spawn
         self._waiting: dict[NodeId, dict[Claim, list[_Waiting]]] = {}
         self._calls: Counter[NodeId] = Counter()
@@ -70,7 +73,7 @@ class CoordinatorClient:
     def check_epoch(self, number: int, serial: Serial) -> None:
         """Refuse a deposed coordinator of partition `number`, or note a current one's epoch."""
         known = self._epochs.get(number, 0)
-        if (topic := self._image().topics.get(TRANSACTION_TOPIC_ID)) is not None:
+        if (topic := self._cluster.image.topics.get(TRANSACTION_TOPIC_ID)) is not None:
             known = max(known, topic.partition(number).leader_epoch)
         if serial.epoch < known:
             raise NotCoordinatorError(
@@ -111,8 +114,11 @@ class CoordinatorClient:
     async def _put(self, node_id: NodeId, taken: list[_Waiting]) -> None:
         call = AddToTransaction(tuple(addition for addition, _ in taken))
         try:
-            told = await self._call(node_id, call, TIMEOUT_MS)
-            if not isinstance(told, PartitionsAdded) or len(told.answers) != len(taken):
+            if node_id == self._own_id:
+                told = await self.answer_additions(call)
+            else:
+                told = await self._cluster.ask(node_id, call, timeout_ms=TIMEOUT_MS)
+            if len(told.answers) != len(taken):
                 raise mismatch(node_id)
             answers = told.answers
         except LogdError as error:
@@ -127,8 +133,12 @@ class CoordinatorClient:
             # The partitions were restored without it.
             return TransactionOutcomes(Serial(0, 0), (Verdict.UNKNOWN,) * len(leftovers))
         node_id = self._coordinator.leader_of(number)
-        told = await self._call(node_id, AskTransactions(number, tuple(leftovers)), TIMEOUT_MS)
-        if not isinstance(told, TransactionOutcomes) or len(told.verdicts) != len(leftovers):
+        call = AskTransactions(number, tuple(leftovers))
+        if node_id == self._own_id:
+            told = await self.answer_leftovers(call)
+        else:
+            told = await self._cluster.ask(node_id, call, timeout_ms=TIMEOUT_MS)
+        if len(told.verdicts) != len(leftovers):
             raise mismatch(node_id)
         self.check_epoch(number, told.serial)
         return told
@@ -157,7 +167,7 @@ class CoordinatorClient:
         The coordinator would send the marker to the earlier leader. That one has no transaction to
         end and reports success, so the transaction would stay open at the new leader.
         """
-        topic = self._image().topic(key.topic_id)
+        topic = self._cluster.image.topic(key.topic_id)
         if topic.partition(key.partition).leader_epoch < leader_epoch:
             raise NotCoordinatorError(
                 f"the coordinator has yet to learn who leads {topic.name}-{key.partition}",

@@ -9,8 +9,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Sequence
-from typing import Final, Protocol, assert_never
+from collections.abc import Sequence
+from typing import Final, assert_never
 
 from logd_wire import Buffer, verify_produced_batch
 from logd_wire.errors import InvalidRecordError, InvalidRequestError, LogdError, OutcomeUnknownError
@@ -27,7 +27,6 @@ from logd.runtime.peers import (
     Claim,
     MarkersWritten,
     PeerAnswer,
-    PeerCall,
     TransactionCall,
     WriteMarkers,
 )
@@ -39,22 +38,13 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import other_epoch
 from logd.runtime.transactions.admission import Admissions, PendingWrite
 from logd.runtime.transactions.coordinator import TransactionCoordinator
-from logd.runtime.transactions.coordinator_client import CoordinatorClient, mismatch
+from logd.runtime.transactions.coordinator_client import Cluster, CoordinatorClient, mismatch
 from logd.runtime.transactions.hanging import SWEEP_INTERVAL_MS, HangingTransactions
 from logd.runtime.transactions.led_logs import LedLogs, check_begun
 
 #: How long one marker may take to be committed, and a call that has many.
 MARKER_TIMEOUT_MS: Final = 4_000
 CALL_TIMEOUT_MS: Final = 5_000
-
-
-class Cluster(Protocol):
-    """The metadata and the other nodes, as this node sees them."""
-
-    @property
-    def image(self) -> ClusterImage: ...
-
-    def ask(self, node_id: NodeId, call: PeerCall, *, timeout_ms: int) -> Awaitable[PeerAnswer]: ...
 
 
 class TransactionGate:
@@ -75,9 +65,7 @@ class TransactionGate:
         self._cluster = cluster
         self._clock = clock
         self._spawn = spawn
-        self._coordinators = CoordinatorClient(
-            coordinator, lambda: cluster.image, self._call, spawn
-        )
+        self._coordinators = CoordinatorClient(coordinator, cluster, self._own_id, spawn)
         self._hanging = HangingTransactions(logs, self._coordinators)
         self.admissions = Admissions(
             logs,
@@ -160,10 +148,17 @@ class TransactionGate:
         image = self._cluster.image
         addressed = tuple(AddressedMarker(m, _leader_epoch(image, m.partition)) for m in markers)
         call = WriteMarkers(coordinator_partition, serial, addressed)
-        told = await self._call(node_id, call, CALL_TIMEOUT_MS)
-        if not isinstance(told, MarkersWritten) or len(told.errors) != len(markers):
+        if node_id == self._own_id:
+            told = await self._answer_markers(call)
+        else:
+            told = await self._cluster.ask(node_id, call, timeout_ms=CALL_TIMEOUT_MS)
+        if len(told.errors) != len(markers):
             raise mismatch(node_id)
         return told.errors
+
+    async def _answer_markers(self, call: WriteMarkers) -> MarkersWritten:
+        errors = await asyncio.gather(*(self._mark(call, each) for each in call.markers))
+        return MarkersWritten(tuple(errors))
 
     async def _mark(self, call: WriteMarkers, addressed: AddressedMarker) -> LogdError | None:
         marker, leader_epoch = addressed
@@ -185,17 +180,11 @@ class TransactionGate:
 
     # --- calls between nodes -----------------------------------------------------------------
 
-    async def _call(self, node_id: NodeId, call: TransactionCall, timeout_ms: int) -> PeerAnswer:
-        if node_id == self._own_id:
-            return await self.answer(call)
-        return await self._cluster.ask(node_id, call, timeout_ms=timeout_ms)
-
     async def answer(self, call: TransactionCall) -> PeerAnswer:
         """Answer a leader or a coordinator. Raises LogdError."""
         match call:
             case WriteMarkers():
-                errors = await asyncio.gather(*(self._mark(call, each) for each in call.markers))
-                return MarkersWritten(tuple(errors))
+                return await self._answer_markers(call)
             case AddToTransaction():
                 return await self._coordinators.answer_additions(call)
             case AskTransactions():

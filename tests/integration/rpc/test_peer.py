@@ -23,6 +23,7 @@ from logd.metadata import DeleteTopic
 from logd.model.ids import ClusterId, LogIndex, NodeId, Term
 from logd.rpc.api import Methods, ServerStream, StreamMethod
 from logd.rpc.peers import codec
+from logd.rpc.peers.calls import PEER_RESPONSES
 from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
 from logd.rpc.peers.send_queue import CONNECTED
 from logd.rpc.server import RpcServer
@@ -57,12 +58,12 @@ def test_every_rpc_of_the_descriptor_has_a_handler() -> None:
     service = pb.DESCRIPTOR.services_by_name["Peer"]
     assert (service.full_name,) == PEER_SERVICES
     expected = {f"/{service.full_name}/{method.name}" for method in service.methods}
-    assert {*methods.unary, *methods.streams} == expected == set(codec.PEER_RESPONSES)
+    assert {*methods.unary, *methods.streams} == expected == set(PEER_RESPONSES)
     for method in service.methods:
         name = f"/{service.full_name}/{method.name}"
         found: Any = methods.streams.get(name) or methods.unary.get(name)
         assert found.request_type.DESCRIPTOR is method.input_type
-        assert codec.PEER_RESPONSES[name].DESCRIPTOR is method.output_type
+        assert PEER_RESPONSES[name].DESCRIPTOR is method.output_type
 
 
 # --- messages -------------------------------------------------------------------------------------
@@ -296,11 +297,11 @@ async def test_frames_that_are_too_large_are_refused() -> None:
             )
             async with connected(one.port) as channel:
                 with pytest.raises(InvalidRequestError, match="at most") as caught:
-                    await call(channel, codec.IDENTIFY, padded, pb.IdentifyResponse)
+                    await call(channel, "/logd.v1.Peer/Identify", padded, pb.IdentifyResponse)
             assert caught.value.code is wanted
         await expect_status(
             one.port,
-            codec.SUBMIT,
+            "/logd.v1.Peer/Submit",
             bytes(MESSAGE_BYTES_MAX + 1),
             grpc.StatusCode.RESOURCE_EXHAUSTED,
         )

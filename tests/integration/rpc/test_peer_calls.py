@@ -24,7 +24,6 @@ from logd.consensus.log_types import LOG_START, SnapshotMeta
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.node.caller import Caller
 from logd.rpc.api import Methods, UnaryMethod
-from logd.rpc.peers import codec
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
 from logd.runtime.peers import (
@@ -113,7 +112,9 @@ async def test_an_answer_that_makes_no_sense_is_no_answer() -> None:
 
     async with members(1) as (one,):
         two = Member(2)
-        methods = Methods({codec.SNAPSHOT_CHUNK: UnaryMethod(pb.SnapshotChunkRequest, odd)})
+        methods = Methods(
+            {"/logd.v1.Peer/SnapshotChunk": UnaryMethod(pb.SnapshotChunkRequest, odd)}
+        )
         await two.listen(methods)
         with pytest.raises(NetworkError, match="position is -1"):
             await one.transport.call(two.address, CHUNK, timeout_ms=5_000)

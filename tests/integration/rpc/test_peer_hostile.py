@@ -10,7 +10,6 @@ import pytest
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.limits import MIB
 
-from logd.rpc.peers import codec
 from logd.rpc.peers import values as peer_values
 from tests.integration.rpc.test_memory import settle
 from tests.support.rpc_attacks import Case
@@ -24,7 +23,7 @@ Record = Callable[[str, int | float | str], None]
 async def identify(port: int) -> None:
     async with connect(port) as channel:
         request = pb.IdentifyRequest(sender=SENDER)
-        answer = await call(channel, codec.IDENTIFY, request, pb.IdentifyResponse)
+        answer = await call(channel, "/logd.v1.Peer/Identify", request, pb.IdentifyResponse)
     peer_values.decode_sender(answer.identity)
 
 

@@ -20,7 +20,6 @@ from logd.app import running_node
 from logd.consensus.log_types import Role
 from logd.model.node_config import NodeConfig, load_node_config
 from logd.node.node import Node
-from logd.rpc.peers import codec
 from logd.rpc.peers import values as peer_values
 from tests.support.nodes import environment, free_port
 from tests.support.rpc_attacks import connected
@@ -118,7 +117,7 @@ def loaded(folder: Path, **others: str) -> NodeConfig:
 async def identified(address: str) -> pb.IdentifyResponse:
     async with connected(int(address.rpartition(":")[2])) as channel:
         request = pb.IdentifyRequest(sender=SENDER)
-        return await call(channel, codec.IDENTIFY, request, pb.IdentifyResponse)
+        return await call(channel, "/logd.v1.Peer/Identify", request, pb.IdentifyResponse)
 
 
 async def test_a_node_alone_may_listen_to_others(

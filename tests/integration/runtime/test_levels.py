@@ -98,7 +98,9 @@ def test_a_controller_without_the_command_is_named(monkeypatch: pytest.MonkeyPat
     async def scenario(cluster: MemoryCluster) -> None:
         assert await formed(cluster, 1, 2, 3) == 1
         # To an older release, a later kind of command is a message without a kind.
-        monkeypatch.setattr("logd.rpc.peers.codec.encode_command", lambda _: peer_pb2.Command())
+        monkeypatch.setattr(
+            "logd.rpc.peers.cluster_codec.encode_command", lambda _: peer_pb2.Command()
+        )
         with pytest.raises(LogdError, match="the controller, node 1, runs an older release"):
             await broker(cluster, 2).submit(RaiseLevel(7))
         monkeypatch.undo()

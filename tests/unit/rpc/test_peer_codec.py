@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import fields
-from typing import Any, get_args
+from typing import Any, get_args, get_origin
 
 import pytest
 from google.protobuf.message import Message as ProtoMessage
@@ -20,7 +20,8 @@ from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.rpc.parsing import parse_request
 from logd.rpc.peers import codec
 from logd.rpc.peers import values as peer_values
-from logd.runtime.peers import PeerAnswer, PeerCall, PeerIdentity, Submit, Submitted
+from logd.rpc.peers.calls import PEER_METHODS, decode_caller, method_of
+from logd.runtime.peers import PeerCall, PeerIdentity, Submit, Submitted
 from tests.support.peer_values import (
     NO_RECORD,
     VOTERS,
@@ -36,7 +37,12 @@ PART = {"topic_id": b"t" * 16, "epoch": 2}
 
 BODIES = get_args(Body)
 CALLS = get_args(PeerCall)
-ANSWERS = get_args(PeerAnswer)
+BY_REQUEST = {method.request_type: method for method in PEER_METHODS}
+BY_RESPONSE = {method.response_type: method for method in PEER_METHODS}
+#: By the `A` of the call's base class `Call[A]`.
+BY_ANSWER = {get_args(method.call_type.__orig_bases__[0])[0]: method for method in PEER_METHODS}
+SUBMIT = BY_REQUEST[pb.SubmitRequest]
+ANSWERS = tuple(BY_ANSWER)
 COMMANDS = get_args(AnyCommand)
 REPLIES = get_args(Reply)
 
@@ -71,24 +77,33 @@ def test_a_raft_message_comes_out_as_it_went_in(kind: Any, full: bool, data: st.
     assert codec.decode_messages(arrived.messages, route, voters_of) == [expected]
 
 
+def test_every_call_and_every_unary_rpc_has_one_row() -> None:
+    rpcs = pb.DESCRIPTOR.services_by_name["Peer"].methods
+    unary = [f"/logd.v1.Peer/{rpc.name}" for rpc in rpcs if not rpc.client_streaming]
+    assert sorted(method.path for method in PEER_METHODS) == sorted(unary)
+    assert {method.call_type for method in PEER_METHODS} == {get_origin(c) or c for c in CALLS}
+    assert len(PEER_METHODS) == len(CALLS)
+
+
 @both(CALLS)
 @given(st.data())
 def test_a_call_comes_out_as_it_went_in(kind: Any, full: bool, data: st.DataObject) -> None:
     call, sender = data.draw(strategy_for(kind, full=full)), data.draw(identities)
-    method, request = codec.encode_call(sender, call)
-    arrived = over_the_wire(request)
-    assert method in codec.PEER_RESPONSES
-    assert codec.decode_caller(arrived) == sender
-    assert codec.decode_call(arrived) == call
+    method = method_of(call)
+    arrived = over_the_wire(method.encode_call(sender, call))
+    assert type(arrived) is method.request_type
+    assert decode_caller(arrived) == sender
+    assert method.decode_call(arrived) == call
 
 
 @both(ANSWERS)
 @given(st.data())
 def test_an_answer_comes_out_as_it_went_in(kind: Any, full: bool, data: st.DataObject) -> None:
     answer = data.draw(strategy_for(kind, full=full))
-    response = codec.encode_answer(answer)
-    assert type(response) in codec.PEER_RESPONSES.values()
-    assert codec.decode_answer(over_the_wire(response)) == answer
+    method = BY_ANSWER[kind]
+    response = method.encode_answer(answer)
+    assert type(response) is method.response_type
+    assert method.decode_answer(over_the_wire(response)) == answer
 
 
 @both(COMMANDS)
@@ -97,14 +112,14 @@ def test_every_command_can_be_submitted(kind: Any, full: bool, data: st.DataObje
     command = data.draw(strategy_for(kind, full=full))
     assert not full or has_no_defaults(command)
     call = Submit(command)
-    assert codec.decode_call(over_the_wire(codec.encode_call(ME, call)[1])) == call
+    assert SUBMIT.decode_call(over_the_wire(SUBMIT.encode_call(ME, call))) == call
 
 
 @both(REPLIES)
 @given(st.data())
 def test_every_reply_comes_back(kind: Any, full: bool, data: st.DataObject) -> None:
     answer = Submitted(data.draw(strategy_for(kind, full=full)), LogIndex(7))
-    assert codec.decode_answer(over_the_wire(codec.encode_answer(answer))) == answer
+    assert SUBMIT.decode_answer(over_the_wire(SUBMIT.encode_answer(answer))) == answer
 
 
 # --- what is refused ------------------------------------------------------------------------------
@@ -236,7 +251,7 @@ def test_whoever_does_not_say_who_speaks_is_refused() -> None:
     with pytest.raises(InvalidRequestError, match="does not begin with its sender"):
         codec.decode_introduction(pb.RaftRequest())
     with pytest.raises(InvalidRequestError, match="does not say who calls"):
-        codec.decode_caller(pb.IdentifyRequest())
+        decode_caller(pb.IdentifyRequest())
 
 
 @pytest.mark.parametrize(
@@ -264,7 +279,7 @@ def test_whoever_does_not_say_who_speaks_is_refused() -> None:
 )
 def test_calls_that_make_no_sense_are_refused(request_: Any, words: str) -> None:
     with pytest.raises(InvalidRequestError, match=words):
-        codec.decode_call(request_)
+        BY_REQUEST[type(request_)].decode_call(request_)
 
 
 def test_answers_that_make_no_sense_are_refused() -> None:
@@ -277,32 +292,23 @@ def test_answers_that_make_no_sense_are_refused() -> None:
             "high_watermark is -1",
         ),
         (pb.AskTransactionsResponse(verdicts=[4]), "verdict is 4"),
-        (pb.RaftResponse(), "RaftResponse answers no call"),
     ):
         with pytest.raises(LogdError, match=words):
-            codec.decode_answer(response)
+            BY_RESPONSE[type(response)].decode_answer(response)
 
 
-REQUESTS: list[type[Any]] = [
-    pb.IdentifyRequest,
-    pb.SubmitRequest,
-    pb.HeartbeatRequest,
-    pb.SnapshotChunkRequest,
-    pb.AskBoundsRequest,
-    pb.AskQueuesRequest,
-    pb.ReadRangeRequest,
-    pb.WriteMarkersRequest,
-    pb.AddToTransactionRequest,
-    pb.AskTransactionsRequest,
-]
+def test_the_response_of_another_method_is_refused() -> None:
+    for response in (pb.RaftResponse(), pb.HeartbeatResponse()):
+        with pytest.raises(InvalidRequestError, match=f"{type(response).__name__} answers no call"):
+            SUBMIT.decode_answer(response)
 
 
-@given(st.sampled_from(REQUESTS), st.binary(max_size=300))
-def test_any_bytes_are_a_call_or_refused(kind: type[Any], data: bytes) -> None:
+@given(st.sampled_from(PEER_METHODS), st.binary(max_size=300))
+def test_any_bytes_are_a_call_or_refused(method: Any, data: bytes) -> None:
     try:
-        request = parse_request(kind, data)
-        codec.decode_caller(request)
-        codec.decode_call(request)
+        request = parse_request(method.request_type, data)
+        decode_caller(request)
+        method.decode_call(request)
     except LogdError as error:
         assert error.code in {ErrorCode.INVALID_REQUEST, ErrorCode.UNSUPPORTED_VERSION}
 
