@@ -156,7 +156,13 @@ def produce(
     headers: Headers = None,
     partition: Annotated[
         int | None,
-        typer.Option("--partition", "-p", min=0, metavar="N", help="Default: by key, else spread."),
+        typer.Option(
+            "--partition",
+            "-p",
+            min=0,
+            metavar="N",
+            help="Partition to write to. Default: chosen by key, or spread if there is no key.",
+        ),
     ] = None,
     codec: Annotated[
         Codec | None, typer.Option("--compression", "-z", help="How batches are compressed.")

@@ -48,7 +48,9 @@ File = Annotated[str, typer.Argument(metavar="FILE", help="The schema; - reads s
 TypeOption = Annotated[
     Type | None,
     typer.Option(
-        "--type", case_sensitive=False, help="Default: by the suffix .avsc, .json or .proto."
+        "--type",
+        case_sensitive=False,
+        help="Type of the schema. Default: chosen by the suffix .avsc, .json or .proto.",
     ),
 ]
 References = Annotated[
