@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine, Mapping, Sequence
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import ConfigError
@@ -39,39 +38,38 @@ def new_lifecycle(
 
 
 def exchanges_of(engine: AdminEngine) -> ExchangeAdmin:
-    """Only the calls on exchanges pay for importing them."""
-    found: ExchangeAdmin = import_module("logd_client._engine.admin.exchange_admin").ExchangeAdmin(
-        engine.calls
-    )
-    return found
+    # Only the calls on exchanges pay for importing them.
+    from logd_client._engine.admin.exchange_admin import ExchangeAdmin
+
+    return ExchangeAdmin(engine.calls)
 
 
 def clients_of(
     engine: AdminEngine, node_id: int | None, limit: int
 ) -> Coroutine[Any, Any, ClientListing]:
-    """Only this call pays for importing its module."""
+    # Only this call pays for the import.
+    from logd_client._engine.admin.client_listing import list_clients
+
     if node_id is not None:
         node_id = integer("node_id", node_id, 0, 2**31 - 1)
     limit = integer("limit", limit, 0, 2**31 - 1)
-    module = import_module("logd_client._engine.admin.client_listing")
-    call: Coroutine[Any, Any, ClientListing] = module.list_clients(engine.cluster, node_id, limit)
-    return call
+    return list_clients(engine.cluster, node_id, limit)
 
 
 def registry_answer(
     engine: AdminEngine, method: str, target: str, body: bytes
 ) -> Coroutine[Any, Any, tuple[int, bytes]]:
-    """Only this call pays for importing its module."""
-    module = import_module("logd_client._engine.admin.registry_call")
-    call: Coroutine[Any, Any, tuple[int, bytes]] = module.ask(engine.calls, method, target, body)
-    return call
+    # Only this call pays for the import.
+    from logd_client._engine.admin.registry_call import ask
+
+    return ask(engine.calls, method, target, body)
 
 
 def transactions_of(engine: AdminEngine) -> TransactionAdmin:
-    """Only the calls on transactions pay for importing them."""
-    module = import_module("logd_client._engine.admin.transaction_admin")
-    found: TransactionAdmin = module.TransactionAdmin(engine.cluster, engine.clock, engine.rng)
-    return found
+    # Only the calls on transactions pay for importing them.
+    from logd_client._engine.admin.transaction_admin import TransactionAdmin
+
+    return TransactionAdmin(engine.cluster, engine.clock, engine.rng)
 
 
 def verifiers_of(password: str | None) -> list[Verifier]:
@@ -79,9 +77,9 @@ def verifiers_of(password: str | None) -> list[Verifier]:
     if password is None:
         return []
     # Only this call pays for importing `hashlib`.
-    return list(
-        import_module("logd_wire.scram").new_verifiers(password_bytes(password, "the password"))
-    )
+    from logd_wire.scram import new_verifiers
+
+    return list(new_verifiers(password_bytes(password, "the password")))
 
 
 def partition_count(partitions: int | None) -> int:

@@ -7,8 +7,7 @@ import contextlib
 import os
 import socket
 import sys
-from importlib import import_module
-from types import ModuleType
+from collections.abc import Iterator
 from typing import Any, Final, Protocol
 from weakref import WeakValueDictionary
 
@@ -101,10 +100,11 @@ def _is_ours(descriptor: int) -> bool:
         return False
 
 
-def imported(name: str) -> ModuleType:
-    """An import on the I/O thread. A child that is forked during it would wait for it for ever."""
+@contextlib.contextmanager
+def importing() -> Iterator[None]:
+    """Guards an import on the I/O thread. A child forked during it would wait for it for ever."""
     with _no_fork:
-        return import_module(name)
+        yield
 
 
 def _release_sockets() -> None:

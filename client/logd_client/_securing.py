@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
-from importlib import import_module
 from typing import Any, Final, TypedDict
 
 from logd_wire.errors import ConfigError
@@ -72,8 +71,10 @@ def security_of(given: Mapping[str, Any], environ: Mapping[str, str]) -> Securit
     login = _login(options, required=protocol.startswith("SASL"))
     if protocol.endswith("SSL"):
         # Only clients with TLS pay for importing `ssl`, and not on the I/O thread.
-        import_module("logd_client._transport.tls")
-        return Security(import_module("logd_client._transport.tls_files").TlsFiles(**files), login)
+        import logd_client._transport.tls  # noqa: F401
+        from logd_client._transport.tls_files import TlsFiles
+
+        return Security(TlsFiles(**files), login)
     if files:
         raise ConfigError(
             f"{next(iter(files))} is set, but security_protocol is {protocol}",

@@ -11,7 +11,6 @@ import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from functools import lru_cache
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol
 
 from logd_wire import deferred
@@ -62,7 +61,7 @@ class DeadLetter:
 
     def __post_init__(self) -> None:
         # A consumer starts without the producer, and its I/O thread should not import it.
-        import_module("logd_client._engine.producer.engine")
+        import logd_client._engine.producer.engine  # noqa: F401
 
 
 Action = Retry | Skip | Stop | DeadLetter

@@ -6,7 +6,6 @@ nothing for whatever is there. Both make the same bytes, records and errors.
 
 from __future__ import annotations
 
-import importlib
 import os
 from typing import Final
 
@@ -28,7 +27,9 @@ def _chosen(wanted: str) -> str:
     if wanted == "pure":
         return "pure"
     try:
-        built = importlib.import_module("logd_wire._speed")
+        # The extension is optional, and the pure codec must not load it.
+        import logd_wire._speed as built
+
         if not hasattr(built, _NEWEST_NAME):
             raise ImportError(f"{built.__file__} was built from older sources")
     except ImportError as error:

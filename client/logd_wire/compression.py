@@ -67,11 +67,13 @@ def check_supported(compression: Compression) -> None:
 
 def _cramjam() -> Any:
     try:
-        return importlib.import_module("logd_wire._cramjam")
+        # cramjam is optional, and few batches need it.
+        import logd_wire._cramjam as codecs
     except ImportError as error:
         raise Unsupported(
             f"snappy and lz4 need the package cramjam: {error}", hint=install_command("cramjam")
         ) from error
+    return codecs
 
 
 def _within_limit(area: bytes | None) -> bytes:

@@ -8,7 +8,6 @@ import resource
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from importlib import import_module
 
 from logd_wire.errors import ConfigError
 from logd_wire.installing import install_command
@@ -61,7 +60,10 @@ def check_extras(config: NodeConfig) -> None:
     """Raise ConfigError for a listener whose libraries are not installed."""
     if not config.listeners.schema_registry:
         return
-    if missing := import_module("logd.schemas.checker").missing_libraries():
+    # Most nodes have no registry, and start faster without the module.
+    from logd.schemas.checker import missing_libraries
+
+    if missing := missing_libraries():
         raise ConfigError(
             f"listeners.schema_registry needs {', '.join(missing)}",
             hint=install_command(*missing),
@@ -185,16 +187,18 @@ class _ClientServers:
 
     def add_schema_registry(self, reserved: Reserved) -> None:
         """Its connections are its own, because an idle one gives way to a new one."""
+        # Most nodes have no registry, and start faster without the module.
+        from logd.http.registry import RegistryEndpoints, limits_within
+
         node, setting = self._node, "schema_registry"
-        module = import_module("logd.http.registry")
-        endpoints = module.RegistryEndpoints(
+        endpoints = RegistryEndpoints(
             node.services,
             node.ports.clock,
             node.meters.requests,
             node.config,
             closed=self._always_needs_login(setting),
         )
-        limits = module.limits_within(file_shares(node.config).sockets)
+        limits = limits_within(file_shares(node.config).sockets)
         server = HttpServer(endpoints, limits, tls=self._tls.contexts(setting), name=setting)
         self._http.append(server)
         server.serve(reserved.listening(setting))

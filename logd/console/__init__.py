@@ -14,7 +14,6 @@ This module imports nothing until `create_app` is asked for, so that commands st
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -23,7 +22,10 @@ else:
 
     def __getattr__(name: str) -> object:
         if name in __all__:
-            return getattr(import_module("logd.console.app"), name)
+            # Commands start without the application.
+            from logd.console import app
+
+            return getattr(app, name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from importlib import import_module
 from typing import Final
 from urllib.parse import parse_qs
 
@@ -82,9 +81,10 @@ class Endpoints:
         return json_response(503 if reasons else 200, document)
 
     async def _management(self, request: Request) -> Response:
-        module = import_module("logd.http.management")
-        response: Response = await module.respond(self._watch, request)
-        return response
+        # Most nodes never get such a request, and start faster without the module.
+        from logd.http.management import respond
+
+        return await respond(self._watch, request)
 
     async def _metrics(self, request: Request) -> Response:
         if refusal := await self._guard.metrics_refusal(request):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from dataclasses import replace
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from logd.metadata.schema_image import IMPORTS_MAX, SchemaImage, Version
@@ -54,8 +53,9 @@ class SchemaIntake:
         self._broker.check_running()
         if self._started is None:
             # Most nodes never check a schema, and start faster without the module.
-            module = import_module("logd.schemas.checker")
-            self._started = module.Checker(blocking=not self._has_threads)
+            from logd.schemas.checker import Checker
+
+            self._started = Checker(blocking=not self._has_threads)
         return self._started
 
     def pinned(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import cached_property
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from logd_proto.v1 import admin_pb2
@@ -23,8 +22,10 @@ class RegistryHandlers:
 
     @cached_property
     def _api(self) -> RegistryApi:
-        api: RegistryApi = import_module("logd.registry.api").RegistryApi(self._services)
-        return api
+        # Most nodes never get this call, and start faster without the routes.
+        from logd.registry.api import RegistryApi
+
+        return RegistryApi(self._services)
 
     async def ask(
         self, request: admin_pb2.AskRegistryRequest, caller: Caller

@@ -13,7 +13,7 @@ import sys
 import threading
 import warnings
 from collections.abc import Callable
-from importlib import import_module
+from types import ModuleType
 from typing import Any, Final
 
 from logd_wire.installing import install_command
@@ -35,11 +35,6 @@ from logd.platform.children import cap_memory
 from logd.schemas.checker import LIBRARIES, PROBLEMS_MAX, CheckResult
 from logd.schemas.documents import dump, invalid, load
 
-_MODULES: Final = {
-    SchemaType.AVRO: "logd.schemas.avro",
-    SchemaType.JSON: "logd.schemas.json_schema",
-    SchemaType.PROTOBUF: "logd.schemas.protobuf",
-}
 _NICENESS: Final = 10
 #: The libraries need many frames for each level of a schema.
 _FRAMES: Final = 4000
@@ -93,10 +88,29 @@ _VERBS: Final[dict[str, Callable[..., object]]] = {
 }
 
 
+def _module_of(kind: SchemaType) -> ModuleType:
+    match kind:
+        case SchemaType.AVRO:
+            # Its libraries are optional, and slow to import.
+            from logd.schemas import avro
+
+            return avro
+        case SchemaType.JSON:
+            # Its libraries are optional, and slow to import.
+            from logd.schemas import json_schema
+
+            return json_schema
+        case SchemaType.PROTOBUF:
+            # Its libraries are optional, and slow to import.
+            from logd.schemas import protobuf
+
+            return protobuf
+
+
 def _answer(question: tuple[Any, ...], cpu_s: float, memory_bytes: int) -> CheckResult:
     verb, kind, *arguments = question
     try:
-        module = import_module(_MODULES[kind])
+        module = _module_of(kind)
         # SIGPROF ends the process, also in the middle of a library's C code.
         signal.setitimer(signal.ITIMER_PROF, cpu_s)
         return CheckResult(_VERBS[verb](module, *arguments))

@@ -23,11 +23,13 @@ else:
 
     def __getattr__(name: str) -> object:
         if name in _MODULES:
-            support = import_module("logd.platform.node_support")
-            if not support.RUNS_NODES and name != "ServedNode":
+            # A pytest run that uses no node must not pay for the import.
+            from logd.platform import node_support
+
+            if not node_support.RUNS_NODES and name != "ServedNode":
                 # The use fails and the import does not, so a suite's other tests still run.
                 def refuse(*_: object, **__: object) -> None:
-                    raise support.no_node(f"logd.testing.{name}")
+                    raise node_support.no_node(f"logd.testing.{name}")
 
                 return type(name, (), {"__init__": refuse})
             return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -7,7 +7,6 @@ import os
 import re
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import AbstractContextManager
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -72,9 +71,11 @@ def _serve(settings: Settings) -> AbstractContextManager[ServedNode]:
 
 
 def _require_node_support(fixture: str) -> None:
-    support = import_module("logd.platform.node_support")
-    if not support.RUNS_NODES:
-        pytest.fail(support.no_node(f"the fixture {fixture}").text, pytrace=False)
+    # A pytest run that uses no node must not pay for the import.
+    from logd.platform import node_support
+
+    if not node_support.RUNS_NODES:
+        pytest.fail(node_support.no_node(f"the fixture {fixture}").text, pytrace=False)
 
 
 # The older form of wrapper, because the plugin loads into whichever pytest is installed.

@@ -21,6 +21,7 @@ _TO_A_TOOL = re.compile(r"\s*#\s*(?:noqa|type:|pyright:).*$")
 
 #: An import that does not begin in the first column.
 _NESTED_IMPORT = re.compile(r"(?:^[ \t]+|[:;][ \t]*)(?:import|from)\b", re.MULTILINE)
+_IMPORT_BY_STRING = re.compile(r'(import_module|__import__|deferred\.module)\(\s*"(logd[\w.]*)"')
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -138,6 +139,25 @@ def _imported_roots(node: ast.Import | ast.ImportFrom) -> list[str]:
     if isinstance(node, ast.Import):
         return [alias.name.partition(".")[0] for alias in node.names]
     return [(node.module or "").partition(".")[0] if node.level == 0 else "a sibling"]
+
+
+def hidden_imports(source: Source) -> Iterator[Violation]:
+    """Imports of our modules by a fixed string, which mypy and the layer check cannot follow.
+
+    A `deferred.module` is followed through its ordinary import under `TYPE_CHECKING`.
+    """
+    for call in _IMPORT_BY_STRING.finditer(source.text):
+        function, name = call.groups()
+        if function != "deferred.module" or name not in _imported_names(source):
+            line = source.text.count("\n", 0, call.start()) + 1
+            yield Violation(source.path, line, f"imports {name} by string: write an import")
+
+
+def _imported_names(source: Source) -> Iterator[str]:
+    for node in statements(source.tree):
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+            yield from (prefix + alias.name for alias in node.names)
 
 
 def undeserved_complexity(source: Source) -> Iterator[Violation]:

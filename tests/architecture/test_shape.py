@@ -148,6 +148,17 @@ def test_a_reason_covers_only_the_imports_right_below_it() -> None:
     assert [violation.line for violation in found] == [7]
 
 
+def test_the_checks_can_follow_the_imports_of_the_product() -> None:
+    found = [v for source in product_files() for v in shape.hidden_imports(source)]
+    assert not found, report(found)
+
+
+def test_an_import_by_string_is_seen() -> None:
+    typed = "if TYPE_CHECKING:\n    from logd import a\n"
+    calls = 'deferred.module("logd.a")\ndeferred.module("logd.b")\nimport_module("logd.a")\n'
+    assert [violation.line for violation in shape.hidden_imports(_of(typed + calls))] == [4, 5]
+
+
 def test_only_dispatch_is_excused_from_complexity() -> None:
     found = [v for source in python_files() for v in shape.undeserved_complexity(source)]
     assert not found, report(found)

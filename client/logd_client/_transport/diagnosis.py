@@ -6,7 +6,6 @@ import asyncio
 import builtins
 import re
 import socket
-from collections.abc import Callable
 from typing import Final
 
 from logd_wire.errors import LogdError, NetworkError, TimeoutError, TlsError
@@ -41,12 +40,12 @@ async def try_to_connect(address: str, timeout_s: float) -> None:
 async def _tls_problem(address: str, tls: Certificates | None) -> str | None:
     if is_socket_file(address):
         return None
-    # Only a connection that fails pays for importing `ssl`.
-    find: Callable[..., str | None] = _fork.imported(
-        "logd_client._transport.tls_diagnosis"
-    ).tls_problem
+    with _fork.importing():
+        # Only a connection that fails pays for importing `ssl`.
+        from logd_client._transport.tls_diagnosis import tls_problem
+
     try:
-        return await asyncio.to_thread(find, address, tls)
+        return await asyncio.to_thread(tls_problem, address, tls)
     except RuntimeError:
         # The process ends, and starts no threads.
         return None

@@ -146,9 +146,11 @@ class Dialer:
         mine = self._certificates()
         if mine is None:
             return None
-        # Only clients with TLS pay for importing `ssl`.
-        make: Callable[..., Cipher] = _fork.imported("logd_client._transport.tls").Tls
-        return make(mine, sockets.host_and_port(self._address)[0])
+        with _fork.importing():
+            # Only clients with TLS pay for importing `ssl`.
+            from logd_client._transport.tls import Tls
+
+        return Tls(mine, sockets.host_and_port(self._address)[0])
 
     def _forget(self, connection: Connection) -> None:
         self._connections.discard(connection)

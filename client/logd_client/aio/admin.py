@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from importlib import import_module
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, Unpack
 
@@ -290,8 +289,10 @@ class Admin:
 
     def queue(self, name: str) -> QueueAdmin:
         """The jobs of an existing queue, to inspect and change. This call sends nothing."""
-        found: QueueAdmin = import_module("logd_client.aio.queue_admin").QueueAdmin(self, name)
-        return found
+        # Only the calls on jobs pay for importing them.
+        from logd_client.aio.queue_admin import QueueAdmin
+
+        return QueueAdmin(self, name)
 
     async def set_policy(
         self,
