@@ -7,7 +7,13 @@ clients    the clients of one user
 registry   the schema registry with the rights of one user
 routes     every page and action
 web        what a section imports: routing, the request, problems, streaming
-rendering  the templates, with formats and values as their filters
+rendering  the templates, with `formats` and `values` as their filters
+server     the console as a process, on uvicorn
+
+sections  `overview`, `topics`, `groups`, `queues`, `exchanges`, `schemas`, `logins`
+requests  `page_request`, `paths`, `problems`, `streaming`
+forms     `places`, `typed`
+rates     `sampler`, `sampling`, `charts`
 
 This module imports nothing until `create_app` is asked for, so that commands start without it.
 """

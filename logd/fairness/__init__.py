@@ -1,8 +1,8 @@
 """Which connection the loop serves next: a machine without I/O. See decision 67.
 
-fair_queue   the order of the connections that wait, and the length of a slice
-read_size    how much one read may take from a connection
-shared_limit how much of a limit one user may hold
+fair_queue    the order of the connections that wait, and the length of a slice
+read_size     how much one read may take from a connection
+shared_limit  how much of a limit one user may hold
 """
 
 from __future__ import annotations
