@@ -66,6 +66,10 @@ class Worker:
         self._limit.daemon = True
         self._limit.start()
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     def line(self) -> str:
         """The worker's next line: `ready`, then its outcome."""
         assert self._process.stdout is not None

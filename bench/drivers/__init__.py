@@ -3,5 +3,6 @@
     python -m bench.drivers.NAME TASK        TASK: bench.task.Task as JSON
 
 A worker prints `ready` when it is connected and warm, waits for a line, measures, and prints its
-Outcome as one line of JSON. It cleans up when its input ends.
+Outcome as one line of JSON. It cleans up when its input ends. The driver `turns` differs: it
+stays for many short turns, and is measured from outside.
 """

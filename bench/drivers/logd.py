@@ -83,7 +83,7 @@ def produce(task: Task, measure: Measure) -> None:
     with Producer(task.address, **measure.configured(producer_options(task))) as producer:
 
         def fill(seconds: float) -> int:
-            (_fill_many if bulk else _fill_each)(producer, task, slices.during(seconds), deliveries)
+            (_fill_many if bulk else fill_each)(producer, task, slices.during(seconds), deliveries)
             return slices.done
 
         measure.warm_records = fill(task.warm_seconds)
@@ -106,7 +106,7 @@ def _for_bulk(task: Task) -> list[Any]:
             return records
 
 
-def _fill_each(
+def fill_each(
     producer: Producer[Any, Any], task: Task, slices: Iterable[list[Any]], deliveries: Deliveries
 ) -> None:
     send, topic, note = producer.send, task.topic, deliveries.note
@@ -196,7 +196,7 @@ def _read_laps(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -
             if task.api == "iterate":
                 _look_at(task, itertools.islice(stream, count))
             else:
-                _read_many(consumer, task, count)
+                read_many(consumer, task, count)
         if task.everyday:
             consumer.commit()
         return laps.done
@@ -207,7 +207,7 @@ def _read_laps(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -
     measure.finish(read(task.seconds))
 
 
-def _read_many(consumer: Consumer[bytes, bytes], task: Task, count: int) -> None:
+def read_many(consumer: Consumer[bytes, bytes], task: Task, count: int) -> None:
     while count:
         for records in consumer.getmany(max_records=min(count, task.read_records)).values():
             _look_at(task, records)

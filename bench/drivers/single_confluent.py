@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from confluent_kafka import KafkaError, KafkaException, Producer
 
 from bench.drivers.single import call_one_by_one
 from bench.drivers.worker import Measure, task_of_arguments, value_of
+from bench.task import Task
 
 _SETTINGS = {
     "acks": "all",
@@ -15,10 +18,10 @@ _SETTINGS = {
 }
 
 
-def main() -> None:
-    task = task_of_arguments()
-    measure, value = Measure(task, "confluent-kafka"), value_of(task)
-    producer = Producer({"bootstrap.servers": task.address, **measure.configured(_SETTINGS)})
+def sender(task: Task) -> Callable[[], None]:
+    """A function that sends a record and waits for its delivery report."""
+    value = value_of(task)
+    producer = Producer({"bootstrap.servers": task.address, **_SETTINGS})
     producer.list_topics(task.topic)
     reports: list[KafkaError | None] = []
 
@@ -29,7 +32,14 @@ def main() -> None:
         if (error := reports.pop()) is not None:
             raise KafkaException(error)
 
-    call_one_by_one(measure, call)
+    return call
+
+
+def main() -> None:
+    task = task_of_arguments()
+    measure = Measure(task, "confluent-kafka")
+    measure.configured(_SETTINGS)
+    call_one_by_one(measure, sender(task))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,56 @@
+"""A commit's files with their own compiled codec, kept in a cache."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from importlib.machinery import EXTENSION_SUFFIXES
+from pathlib import Path
+
+from bench.interpreters import ROOT
+
+CODEC = Path("client", "logd_wire", f"_speed{EXTENSION_SUFFIXES[0]}")
+
+
+class CheckoutError(Exception):
+    """A commit is unknown, or cannot be built."""
+
+
+def resolve(revision: str) -> str:
+    """The full hash of a branch, a tag or another name of a commit."""
+    command = ["git", "rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}"]
+    try:
+        return _run(ROOT, *command).stdout.strip()
+    except CheckoutError as error:
+        raise CheckoutError(
+            f"{revision!r} is no commit of this clone: check the name, or fetch it"
+        ) from error
+
+
+def build(commit: str, cache: Path) -> Path:
+    """The folder of a resolved commit. Only a complete build gets that name."""
+    folder = cache.absolute() / f"{commit}-{sys.implementation.cache_tag}"
+    if (folder / CODEC).exists():
+        return folder
+    cache.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
+        archive, tree = f"{scratch}/tree.tar", Path(scratch, "tree")
+        _run(ROOT, "git", "archive", "--prefix=tree/", "--output", archive, commit)
+        _run(tree.parent, "tar", "-xf", archive)
+        built = _run(tree / "client", sys.executable, "setup.py", "build_ext", "--inplace")
+        # The extension is optional, so its build also succeeds without a compiler.
+        if not (tree / CODEC).exists():
+            raise CheckoutError(
+                f"the codec of {commit[:12]} was not built; it needs a C compiler and "
+                f"Python's headers: {built.stderr.strip()[-400:]}"
+            )
+        tree.rename(folder)
+    return folder
+
+
+def _run(folder: Path, *command: str) -> subprocess.CompletedProcess[str]:
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise CheckoutError(f"`{' '.join(command)}` failed: {done.stderr.strip()[-400:]}")
+    return done

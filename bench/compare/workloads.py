@@ -1,0 +1,34 @@
+"""What is compared. `bench.drivers.turns` has the client of each workload."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Workload(NamedTuple):
+    """A client's call on a cluster of some size."""
+
+    api: str
+    #: In one turn, which should take about 30 ms: the machine's speed changes little in that time.
+    messages: int
+    nodes: int = 1
+    partitions: int = 1
+
+    @property
+    def parts(self) -> tuple[str, ...]:
+        """The processes that run this project's code."""
+        return ("nodes",) if self.api in ("kafka", "fanout") else ("nodes", "client")
+
+
+WORKLOADS = {
+    "send": Workload("send", 5_000, partitions=12),
+    "read": Workload("read", 12_000, partitions=12),
+    "lone": Workload("lone", 40),
+    "commit": Workload("commit", 15),
+    "transaction": Workload("transaction", 6),
+    "jobs": Workload("jobs", 500),
+    "kafka": Workload("kafka", 40),
+    "fanout": Workload("fanout", 4),
+    "send-3": Workload("send", 3_000, nodes=3, partitions=12),
+    "lone-3": Workload("lone", 12, nodes=3, partitions=3),
+}

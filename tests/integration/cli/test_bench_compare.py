@@ -1,0 +1,68 @@
+"""`python -m bench.compare` with real commits and processes. Calls are bounded, and never time."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from bench.compare import checkout
+from bench.compare.workloads import WORKLOADS
+from bench.interpreters import own
+from tests.support.needs import need_linux
+
+#: Makes 2 000 more calls for each `send_and_wait`.
+SLOW_CLIENT = """
+def _slowly(*arguments, _send=Producer.send_and_wait, **options):
+    sum(each for each in range(2_000))
+    return _send(*arguments, **options)
+Producer.send_and_wait = _slowly
+"""
+
+
+def compare(folder, *words):
+    need_linux("the CPU clocks of other processes")
+    (folder / "data").mkdir(exist_ok=True)
+    places = ["--out", str(folder), "--data-dir", str(folder / "data")]
+    done = subprocess.run(
+        own().command("bench.compare", "--rounds=1", "--turns=1", *places, *words),
+        env={**os.environ, **own().environment(), "LOGD_BENCH_CACHE": str(folder)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert list((folder / "data").iterdir()) == []
+    return done
+
+
+@pytest.mark.timeout(600)
+def test_the_base_runs_its_own_cached_code(tmp_path):
+    need_linux("the CPU clocks of other processes")
+    base = checkout.build(checkout.resolve("HEAD"), tmp_path / "commits")
+    with (base / "client/logd_client/producer.py").open("a") as source:
+        source.write(SLOW_CLIENT)
+    done = compare(tmp_path, "HEAD")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert all(f"| {name} | nodes | unsure |" in done.stdout for name in WORKLOADS)
+    (calls,) = json.loads((tmp_path / "compare.json").read_text())["runs"]["lone calls"]
+    assert 1_500 < calls["base.client"] - calls["tree.client"] < 2_500
+
+    (base / "logd/__main__.py").write_text("raise SystemExit('a broken node')")
+    done = compare(tmp_path, "HEAD")
+    assert done.returncode == 2
+    assert "a broken node" in done.stdout
+
+
+def test_a_build_without_a_codec_is_refused_and_not_kept(tmp_path, monkeypatch):
+    monkeypatch.setenv("CC", "false")
+    with pytest.raises(checkout.CheckoutError, match="needs a C compiler"):
+        checkout.build(checkout.resolve("HEAD"), tmp_path)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_an_unknown_commit_is_refused(tmp_path):
+    done = compare(tmp_path, "no-such-commit")
+    assert done.returncode == 2
+    assert "'no-such-commit' is no commit of this clone" in done.stderr
