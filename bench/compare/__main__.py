@@ -36,7 +36,7 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     add = parser.add_argument
     add("base", metavar="COMMIT", help="such as HEAD, a branch or a hash")
     add("--only", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="these workloads")
-    add("--turns", type=at_least(1, most=100), default=16, help="of a side in a round; default: 16")
+    add("--turns", type=at_least(1, most=100), default=12, help="of a side in a round; default: 12")
     arguments = parser.parse_args(words)
     if not hasattr(os, "sched_setaffinity"):
         parser.error(f"the comparison needs Linux; this is {sys.platform}")
