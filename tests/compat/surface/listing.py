@@ -3,6 +3,7 @@
     python tests/compat/surface/listing.py tests/compat/surface/released.txt
 
 Run it once for each release, with the release's code on `PYTHONPATH`. It only adds to the file.
+It also rewrites `stored.json` beside it, with what that release can read.
 
 A line has a kind, a name, a colon and the parts of that name. A parameter is `1:value` (with its
 position) or `key` (by keyword only), and ends in `=` if it has a default. A field is
@@ -12,6 +13,7 @@ position) or `key` (by keyword only), and ends in `=` if it has a default. A fie
 from __future__ import annotations
 
 import inspect
+import json
 import pkgutil
 import re
 import sys
@@ -27,10 +29,11 @@ import typer
 from logd_proto import v1
 
 from logd.cli.main import app
-from logd.model.ignored_settings import IGNORED_SETTINGS
+from logd.model import levels
+from logd.model.group_config import GROUP_SETTINGS
 from logd.model.node_settings import ALIASES, NODE_SETTINGS, environment_name
-from logd.model.queue_config import QUEUE_SETTINGS
-from logd.model.topic_config import TOPIC_SETTINGS
+from logd.model.policies import POLICY_KEYS
+from logd.model.topic_config import ALL_TOPIC_SETTINGS
 
 #: Kind and name, such as `call logd_client.Producer.send` -> its parts.
 Surface = dict[str, list[str]]
@@ -146,10 +149,10 @@ def _settings() -> Entries:
         yield f"setting {each.name}", [environment_name(each.name), *each.choices]
     for alias, name in ALIASES.items():
         yield f"setting {name}", [alias]
-    for each in (*TOPIC_SETTINGS, *QUEUE_SETTINGS):
+    for each in ALL_TOPIC_SETTINGS:
         yield f"topic-setting {each.name}", each.choices
-    for name in IGNORED_SETTINGS:
-        yield f"topic-setting {name}", []
+    for each in GROUP_SETTINGS.values():
+        yield f"group-setting {each.name}", each.choices
 
 
 def _field(field: Any) -> str:
@@ -192,6 +195,19 @@ def current() -> Surface:
     return _joined([*_python(), *commands, *_settings(), *_protocol()])
 
 
+def stored() -> dict[str, Any]:
+    """The levels of the imported logd, and the settings and policy keys that it can read."""
+    settings = (*ALL_TOPIC_SETTINGS, *GROUP_SETTINGS.values())
+    return {
+        "levels": {name: value for name, value in vars(levels).items() if name.isupper()},
+        "policy_keys": sorted(POLICY_KEYS),
+        "settings": {
+            each.name: {"level": each.level, "bounds": [each.minimum, each.maximum]}
+            for each in settings
+        },
+    }
+
+
 def read(path: Path) -> Surface:
     lines = (line.partition(":") for line in path.read_text().splitlines())
     return {name: parts.split() for name, _, parts in lines}
@@ -211,6 +227,7 @@ def main(path: Path) -> None:
     surface = current()
     both = _joined([*(read(path) if path.exists() else {}).items(), *surface.items()])
     path.write_text("".join(" ".join([f"{name}:", *both[name]]) + "\n" for name in sorted(both)))
+    path.with_name("stored.json").write_text(json.dumps(stored(), indent=1) + "\n")
     for kind, count in Counter(name.split()[0] for name in surface).items():
         parts = sum(len(surface[name]) for name in surface if name.split()[0] == kind)
         print(f"{kind}: {count}, with {parts} parts")

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import pytest
-from logd_wire.errors import ErrorCode
+from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata import AlterTopic, CreateTopic, ReportVersion
+from logd.metadata.commands import Outcome
+from logd.metadata.levels import within_level
+from logd.metadata.records import LevelRaised, MemoryQueueDeclared, TopicConfigured, TopicCreated
 from logd.model.ids import NodeId
-from tests.unit.metadata.samples import create, machine_with_nodes, refused, run, topic_id
+from logd.model.levels import BASE_LEVEL
+from logd.model.topic_config import ALL_TOPIC_SETTINGS
+from tests.unit.metadata.samples import NOW_MS, create, machine_with_nodes, refused, run, topic_id
 
 
 def upgrade(machine):
@@ -67,3 +72,31 @@ def test_a_user_s_topic_with_two_underscores_raises_the_level():
 def test_no_topic_can_stand_in_the_way_of_the_groups_topic(name):
     error = refused(machine_with_nodes(1), CreateTopic(topic_id("a"), name))
     assert error.code is ErrorCode.INVALID_TOPIC_NAME
+
+
+def machine_that_reads(level):
+    machine = machine_with_nodes(1)
+    run(machine, ReportVersion(NodeId(1), machine.image.nodes[1].incarnation_id, level))
+    return machine
+
+
+def test_every_record_with_a_setting_waits_for_the_level_of_that_setting():
+    for each in (each for each in ALL_TOPIC_SETTINGS if each.level > BASE_LEVEL):
+        overrides = ((each.name, each.default),)
+        for record in (
+            TopicCreated(topic_id("t"), "t", (), overrides),
+            TopicConfigured(topic_id("t"), overrides),
+            MemoryQueueDeclared(topic_id("t"), "t", NodeId(1), overrides),
+        ):
+            outcome = Outcome((record,), None)
+            with pytest.raises(LogdError, match=f"needs cluster level {each.level}.*node 1 reads"):
+                within_level(machine_that_reads(each.level - 1).image, outcome)
+            raised = within_level(machine_that_reads(each.level).image, outcome)
+            assert raised.records == (LevelRaised(each.level), record)
+
+
+def test_a_name_and_a_setting_raise_the_level_once():
+    machine = machine_that_reads(18)
+    command = CreateTopic(topic_id("a"), "__a", config={"deletion.protection": "true"})
+    records = machine.handle(command, NOW_MS).records
+    assert [each for each in records if isinstance(each, LevelRaised)] == [LevelRaised(17)]
