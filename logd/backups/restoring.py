@@ -35,7 +35,7 @@ from logd.metadata.restore import RestoreStep, is_portable
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.access import Secret
 from logd.model.ids import TopicId
-from logd.model.levels import RESTORE_LEVEL
+from logd.model.levels import RESTORE_LEVEL, level_notice
 from logd.model.names import RESTORE_TOPIC
 from logd.model.topic_config import MIN_ISR
 from logd.reports.errors import UsageProblem
@@ -128,6 +128,8 @@ class Restoration:
         await self._step(RestoreStep.BEGIN, [])
         if is_needed:
             await self._calls.anywhere(methods.RAISE_LEVEL, request)
+        if target.level < (reached := max(level, RESTORE_LEVEL)):
+            self._progress.say(level_notice(target.level, reached))
 
     async def _step(self, step: RestoreStep, records: list[bytes]) -> None:
         backup_id, self._steps = self._backup.backup_id, self._steps + 1

@@ -28,7 +28,7 @@ from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
 from logd.metadata.restore import RestoreStep
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.ids import TopicId
-from logd.model.levels import TOPIC_RESTORE_LEVEL
+from logd.model.levels import TOPIC_RESTORE_LEVEL, level_notice
 from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
@@ -167,7 +167,7 @@ class _TopicRestoration:
             config[QUEUE_NAME] = name
         if target.level < (level := max(self._backup.image.level, TOPIC_RESTORE_LEVEL)):
             await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
-            self._progress.say(f"the cluster's level is raised to {level}")
+            self._progress.say(level_notice(target.level, level))
         creation = pb.RestoreTopicRequest(
             backup_id=self._backup.backup_id,
             topic_id=calls.new_id(),

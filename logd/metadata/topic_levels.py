@@ -15,6 +15,7 @@ from logd.model.group_config import GROUP_SETTINGS
 from logd.model.levels import (
     BASE_LEVEL,
     KAFKA_TOPICS_LEVEL,
+    QUEUE_LEVEL,
 )
 from logd.model.names import INTERNAL_PREFIX
 from logd.model.topic_config import ALL_TOPIC_SETTINGS, MIN_ISR, lags_contradict
@@ -33,6 +34,12 @@ _WAS_READ: Final[Mapping[int, Mapping[str, Callable[[str], object]]]] = {
 }
 _SETTING_LEVELS: Final = {
     setting.name: setting.level for setting in (*ALL_TOPIC_SETTINGS, *GROUP_SETTINGS.values())
+}
+#: How an older controller refuses a setting that this release has -> what that controller lacks.
+UNKNOWN_SETTINGS: Final = {
+    f"unknown {kind} setting {each.name!a}": "queues" if each.level == QUEUE_LEVEL else each.name
+    for kind, settings in (("topic", ALL_TOPIC_SETTINGS), ("group", GROUP_SETTINGS.values()))
+    for each in settings
 }
 
 

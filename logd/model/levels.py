@@ -80,3 +80,11 @@ TRAILER_LEVEL: Final = 18
 
 #: The highest level, which this release's nodes report when they register.
 METADATA_VERSION: Final = 18
+
+
+def level_notice(before: int, after: int) -> str:
+    """What a command says when the level has risen."""
+    return (
+        f"the cluster's level is raised to {after} from {before}: nodes cannot be rolled back to "
+        f"a release below level {after}"
+    )

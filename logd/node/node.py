@@ -194,6 +194,10 @@ class Node:
         watch = loop.create_task(self._cancel_if_failed(starting), name="start watch")
         try:
             await starting
+        except InvalidConfigError as error:
+            # The node's own settings are checked before, so this one is in the metadata.
+            error.hint = remedy_for(error)
+            raise
         except asyncio.CancelledError:
             if self.failure is None:
                 raise

@@ -19,7 +19,6 @@ from logd.model.access import Denial
 from logd.model.clocks import ClockReading
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.levels import METADATA_VERSION
-from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.queue_stats import QueueStats
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
 from logd.model.vitals import Vitals
@@ -30,8 +29,6 @@ R_co = TypeVar("R_co", bound=Reply, covariant=True)
 
 #: Every release refuses a command of a later one with these words: they are part of the protocol.
 UNKNOWN_COMMAND: Final = "a command of no kind that this version knows"
-#: A release without queues refuses each of their settings with these words.
-UNKNOWN_QUEUE_SETTINGS: Final = {f"unknown topic setting {each.name!a}" for each in QUEUE_SETTINGS}
 #: In one call about transactions. An addition may have 4 KiB, and a request 1 MiB.
 MARKERS_MAX: Final = 1_000
 ADDITIONS_MAX: Final = 200

@@ -32,7 +32,10 @@ def import_file(
         is_refused = strict and bool(plan.omitted)
         is_applied = not (dry_run or is_refused)
         if plan.changes and image.level < POLICY_LEVEL:
-            invocation.say(f"the import raises the cluster's level to {POLICY_LEVEL}")
+            invocation.say(
+                f"the import raises the cluster's level to {POLICY_LEVEL}, which rules out a "
+                "rollback to a release below that level"
+            )
             if is_applied:
                 admin.raise_level(POLICY_LEVEL)
         if is_applied:

@@ -108,12 +108,13 @@ def add(
     local: Local = None,
 ) -> None:
     from logd.cli.commands.acl_rules import rules_of
+    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
     allows = ctx.command.name != "deny"
     rules = rules_of(ctx.params, "ALLOW" if allows else "DENY")
     name = user.removeprefix("User:")
-    with admin_for(invocation, local) as admin:
+    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
         known = {"*", *(each.name for each in admin.list_users())}
         admin.create_acls(rules)
     emit_rules(invocation, rules)

@@ -107,6 +107,7 @@ def create(
     dry_run: DryRun = False,
 ) -> None:
     from logd.cli.connection.connect import open_admin
+    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
@@ -117,7 +118,7 @@ def create(
         for meant in topic_setting_names(f"queue.{key}"):
             raise UsageProblem(f"-c {key}: did you mean {meant}?")
     made = []
-    with open_admin(invocation) as admin:
+    with open_admin(invocation) as admin, watch_level(invocation, admin):
         for name in names:
             try:
                 info = admin.create_topic(

@@ -70,10 +70,17 @@ Unset = Annotated[bool, typer.Option("--unset", help="Use the registry's default
 
 
 @contextlib.contextmanager
-def _registry(invocation: Invocation, local: str | None) -> Iterator[SchemaRegistry]:
+def _registry(
+    invocation: Invocation, local: str | None, *, stores: bool = False
+) -> Iterator[SchemaRegistry]:
     from logd_client.schemas import SchemaRegistry
 
-    with admin_for(invocation, local) as admin:
+    from logd.cli.connection.level_watch import watch_level
+
+    with (
+        admin_for(invocation, local) as admin,
+        watch_level(invocation, admin) if stores else contextlib.nullcontext(),
+    ):
         yield SchemaRegistry(admin)
 
 
@@ -177,7 +184,7 @@ def add(
 
     invocation = invocation_of(ctx)
     schema = read_schema(file, kind)
-    with _registry(invocation, local) as registry:
+    with _registry(invocation, local, stores=True) as registry:
         schema = with_references(schema, references or [], registry)
         registry.register(subject, schema)
         found = registry.lookup(subject, schema)
@@ -308,7 +315,7 @@ def compatibility(
 ) -> None:
     invocation = invocation_of(ctx)
     is_change = _is_change(subject, level, unset=unset)
-    with _registry(invocation, local) as registry:
+    with _registry(invocation, local, stores=True) as registry:
         if is_change:
             registry.set_compatibility(level and level.upper(), subject)
         found = registry.compatibility(subject)
@@ -336,7 +343,7 @@ def mode(
 ) -> None:
     invocation = invocation_of(ctx)
     is_change = _is_change(subject, new, unset=unset)
-    with _registry(invocation, local) as registry:
+    with _registry(invocation, local, stores=True) as registry:
         if is_change:
             registry.set_mode(new and new.upper(), subject, force=True)
         found = registry.mode(subject)
@@ -394,7 +401,7 @@ def import_schemas(
     password = _source_password(username, password_file)
     source = SchemaRegistry(url, username=username, password=password, ca_file=ca_file)
     status = StatusLine(invocation, tells=True)
-    with _registry(invocation, local) as target:
+    with _registry(invocation, local, stores=True) as target:
         try:
             done = import_registry(source, target, status.write, drop_rules=drop_rules)
         finally:

@@ -26,7 +26,9 @@ _MEANINGS = {
 
 
 def _set_mode(invocation: Invocation, local: str | None, mode: str, *, force: bool = False) -> None:
-    with admin_for(invocation, local) as admin:
+    from logd.cli.connection.level_watch import watch_level
+
+    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
         admin.set_security_mode(mode, force=force)
     invocation.say(f"the mode is {mode}: {_MEANINGS[mode]}")
     emit_escaped(invocation, {"mode": mode}, [mode])

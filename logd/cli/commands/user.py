@@ -96,9 +96,15 @@ def add(
     ] = False,
     local: Local = None,
 ) -> None:
+    from logd.cli.connection.level_watch import watch_level
+
     invocation = invocation_of(ctx)
     password = None if certificate and password_file is None else _new_password(password_file)
-    with admin_for(invocation, local) as admin, _expecting(admin, name, exists=False):
+    with (
+        admin_for(invocation, local) as admin,
+        watch_level(invocation, admin),
+        _expecting(admin, name, exists=False),
+    ):
         admin.create_user(name, password, super_user=super_user, certificate=certificate)
     _tell(invocation, name, f"user {name} added", password if password_file is None else None)
 
@@ -206,10 +212,11 @@ def tag(
     tags: Annotated[list[str] | None, typer.Argument(metavar="TAG...", help="Its tags.")] = None,
     local: Local = None,
 ) -> None:
+    from logd.cli.connection.level_watch import watch_level
     from logd.model.vhost_access import IMPERSONATOR, MANAGING
 
     invocation, known = invocation_of(ctx), {IMPERSONATOR, *MANAGING}
-    with admin_for(invocation, local) as admin:
+    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
         existing_user(admin, name)
         admin.define_user(name, tags=tags or [])
         user = admin.describe_user(name)

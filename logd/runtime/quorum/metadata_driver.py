@@ -48,10 +48,10 @@ from logd.metadata import (
     replay,
 )
 from logd.metadata.levels import controller_too_old
+from logd.metadata.topic_levels import UNKNOWN_SETTINGS
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.model.protection import PROTECTION
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE
-from logd.runtime.peers import UNKNOWN_COMMAND, UNKNOWN_QUEUE_SETTINGS, Submitted
+from logd.runtime.peers import UNKNOWN_COMMAND, Submitted
 from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
@@ -289,13 +289,8 @@ class MetadataDriver:
         except InvalidRequestError as error:
             if UNKNOWN_COMMAND in error.message:
                 raise controller_too_old(self._image, self._consensus.leader_id) from error
-            if error.message == f"unknown topic setting {PROTECTION.name!a}":
-                leader_id = self._consensus.leader_id
-                raise controller_too_old(self._image, leader_id, PROTECTION.name) from error
-            if error.message in UNKNOWN_QUEUE_SETTINGS:
-                raise controller_too_old(
-                    self._image, self._consensus.leader_id, "queues"
-                ) from error
+            if lacks := UNKNOWN_SETTINGS.get(error.message):
+                raise controller_too_old(self._image, self._consensus.leader_id, lacks) from error
             raise
 
     async def decide(

@@ -7,12 +7,14 @@ from dataclasses import replace
 
 import pytest
 from logd_proto.v1 import peer_pb2, record_pb2
-from logd_wire.errors import LogdError
+from logd_wire.errors import ErrorCode, InvalidConfigError, LogdError
 
 from logd.metadata import AlterTopic, RaiseLevel
 from logd.metadata.records import TopicConfigured
 from logd.metadata.replay import _Draft
+from logd.model import topic_config
 from logd.model.levels import METADATA_VERSION
+from logd.node.node import remedy_for
 from logd.testing import MemoryCluster, run
 from tests.support.cluster_metadata import broker, formed, same_image
 from tests.support.loops import until
@@ -133,3 +135,29 @@ def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
         assert (broker(cluster, 1).quorum.end_index, broker(cluster, 1).image.level) == (end, 6)
 
     run(scenario, nodes=3, config={"listeners.kafka": "kafka:9092", "security.insecure": "true"})
+
+
+@pytest.mark.parametrize(
+    ("failure", "remedy"),
+    [
+        (OSError(5, "Input/output error"), "check the disk"),
+        (InvalidConfigError("unknown topic setting 'trial.ms'"), "upgrade logd"),
+        (LogdError("a record has version 99", code=ErrorCode.UNSUPPORTED_VERSION), "upgrade logd"),
+        (KeyError("a bug"), "traceback"),
+    ],
+)
+def test_only_a_storage_error_blames_the_disk(failure: Exception, remedy: str) -> None:
+    assert remedy in remedy_for(failure)
+    assert ("disk" in remedy_for(failure)) == isinstance(failure, OSError)
+
+
+def test_a_controller_that_lacks_a_setting_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        await formed(cluster, 1, 2, 3)
+        await cluster.create_topic("t")
+        leader = broker(cluster, 1).quorum.leader_id
+        monkeypatch.delitem(topic_config._BY_NAME, "preallocate")
+        with pytest.raises(LogdError, match=f"node {leader}, runs an older .* have preallocate"):
+            await broker(cluster, leader % 3 + 1).submit(AlterTopic("t", {"preallocate": "true"}))
+
+    run(scenario, nodes=3)
