@@ -15,10 +15,10 @@ for module, names in {
         delattr(module, name)
 sys.modules.update(dict.fromkeys(["termios", "tty", "resource", "pwd", "grp"]))
 
-import logd.cli, logd.console, logd.testing.pytest_plugin
+import logd.backups, logd.cli, logd.console, logd.definitions, logd.testing.pytest_plugin
 
 for_local_nodes = ("local", "benchmark", "console_process", "node_for_tests")
-for package in (logd.cli, logd.console):
+for package in (logd.backups, logd.cli, logd.console, logd.definitions):
     for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
         if found.name.split(".")[2] not in for_local_nodes:
             importlib.import_module(found.name)
