@@ -18,7 +18,8 @@ from logd_wire.errors import (
 from logd_wire.shield import shield, wake
 
 from logd_client import _fork, _threads
-from logd_client._core.sends import Claim, current_sends, is_stored, when_done
+from logd_client._core.claim import Claim
+from logd_client._core.sends import current_sends, is_stored, when_done
 from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
 

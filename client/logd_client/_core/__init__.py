@@ -4,6 +4,7 @@ producer    batches: where they wait, when they are sent, and what becomes of th
 consumer    positions, fetched records, and the membership of a group
 jobs        the format of a job, and a worker's sessions
 sends       what a handler has sent, and what has become of it
+claim       how a program takes charge of the result of a send
 metadata    what the client believes about the cluster
 candidates  which node to ask next, for calls that any node answers
 backoff     how long to wait before trying again

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
-from enum import Enum
 from itertools import chain, compress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import send_noter
 from logd_wire.errors import LogdError
+
+from logd_client._core.claim import Claim
 
 if TYPE_CHECKING:
     from logd_client._core.producer.batch import ProducerBatch
@@ -22,14 +23,6 @@ if TYPE_CHECKING:
 _PRUNE_ITEMS_MIN: Final = 3 * 2048
 #: Whoever has taken its item may prune. Other threads only append meanwhile.
 _PRUNING: Final = [None]
-
-
-class Claim(Enum):
-    """How a program has taken charge of a send's result. Its failure is not the handler's then."""
-
-    AWAITED = "awaited"
-    #: The handler has stopped waiting, and knows that the outcome is open. Nothing waits for it.
-    ABANDONED = "abandoned"
 
 
 class BulkSend(Protocol):

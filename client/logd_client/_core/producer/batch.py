@@ -12,9 +12,9 @@ from logd_wire.checksum import crc32c
 from logd_wire.errors import LogdError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX, PRODUCER_WINDOW_BATCHES
 
+from logd_client._core.claim import Claim
 from logd_client._core.ports import Lock, OwnedLock
 from logd_client._core.producer.linger import Linger
-from logd_client._core.sends import Claim
 from logd_client.values import RecordMetadata
 
 #: A compiled builder adds a record, or refuses it once it is closed, without letting go of the
