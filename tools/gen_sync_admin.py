@@ -18,6 +18,7 @@ PACKAGE = ROOT / "client/logd_client"
 MODULES = {
     "_consumer/calls.py": "The calls of a consumer that wait.",
     "_consumer/run_loop.py": "The loops of `run`.",
+    "_consumer/runnable.py": "What `run` needs of a consumer.",
     "_consumer/units.py": "Units of work around the batches of `run`.",
     "_transaction.py": "A producer's transactions.",
     "admin.py": "The synchronous admin client.",

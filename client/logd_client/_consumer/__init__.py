@@ -19,6 +19,7 @@ cancellations   a CancelledError of a handler or listener as its failure
 stop_timer      the `stop_timeout` of `run`
 calls           the calls that block; generated from `aio._consumer.calls`
 run_loop        the loops of `run`; generated likewise
+runnable        what those need of a consumer; generated likewise
 units           the units of work around the batches of `run`; generated likewise
 waiting         how a thread waits for records and handlers
 """

@@ -12,7 +12,8 @@ from logd_wire.errors import ConfigError
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.policies import checked_policies
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
-from logd_client._consumer.run_loop import RunLoop, RunnableConsumer
+from logd_client._consumer.run_loop import RunLoop
+from logd_client._consumer.runnable import RunnableConsumer
 from logd_client._consumer.state import (
     checked,
     idle_waits,

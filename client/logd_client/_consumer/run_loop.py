@@ -7,19 +7,18 @@ import contextlib
 import inspect
 import logging
 import math
-from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import deferred
 from logd_wire.errors import ClosedError, LogdError
 
-from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.dead_letter_check import check_dead_letter_topic
 from logd_client._consumer.ordered_run import REVIEW_SECONDS, OrderedRun
 from logd_client._consumer.policies import Policies
 from logd_client._consumer.run import SENDS_WAIT_SECONDS, BatchView, Run, Work
+from logd_client._consumer.runnable import RunnableConsumer
 from logd_client._consumer.stop_timer import RunAbandoned, StopTimer
 from logd_client._consumer.to_end import RunToEnd
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
@@ -48,26 +47,6 @@ logger = logging.getLogger("logd.client.consumer")
 RecordHandler = Callable[[Any], object]
 #: How long abandoned coroutines have to clean up.
 _CANCELLED_SECONDS: Final = 2.0
-
-
-class RunnableConsumer(BaseConsumer):
-    """A consumer as `RunLoop` uses it."""
-
-    @abstractmethod
-    def _reader(self) -> Fetcher:
-        """Begin to read, if that has not happened."""
-
-    @abstractmethod
-    def _tell(self) -> None:
-        """Call the rebalance listeners that are due."""
-
-    @abstractmethod
-    def _wait(self, fetcher: Fetcher, only: None, deadline: float | None) -> bool:
-        """Wait for news; False at the deadline, or after `wakeup`."""
-
-    @abstractmethod
-    def close(self) -> None:
-        """Commit what is finished, and leave the group."""
 
 
 class RunLoop:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import importlib
+import subprocess
 import sys
 from pathlib import Path
 
@@ -51,6 +52,23 @@ def test_what_stand_ins_are_given_is_what_their_modules_have():
                 assert ours is ... or ours() == theirs()
             else:
                 assert ours == theirs
+
+
+@pytest.mark.parametrize(
+    ("used", "unused"),
+    [
+        ("producer", {"_core.jobs"}),
+        ("consumer", {"_consumer.ordered_run", "_stopping"}),
+        ("app", {"_jobs.slots", "_health"}),
+    ],
+)
+def test_a_short_command_loads_no_code_that_runs_handlers(used, unused):
+    code = (
+        "import sys; from logd.cli.process import imports; imports.shorten();"
+        f"import logd_client.{used}; print(*sys.modules)"
+    )
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert not unused & {name.removeprefix("logd_client.") for name in loaded}
 
 
 def test_each_name_of_the_client_is_the_one_that_type_checkers_see():

@@ -26,7 +26,8 @@ from logd_client._engine.offsets import Spec
 from logd_client._runtime import until_done
 from logd_client._stopping.service import is_inside_run
 from logd_client._user_functions import check_result
-from logd_client.aio._consumer.run_loop import RunLoop, RunnableConsumer
+from logd_client.aio._consumer.run_loop import RunLoop
+from logd_client.aio._consumer.runnable import RunnableConsumer
 from logd_client.aio._consumer.waiting import _result, wait_for_news
 from logd_client.on_error import OnError, stop
 from logd_client.values import (

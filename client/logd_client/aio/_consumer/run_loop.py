@@ -6,7 +6,6 @@ import contextlib
 import inspect
 import logging
 import math
-from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
@@ -14,7 +13,6 @@ from typing import TYPE_CHECKING, Any, Final
 from logd_wire import deferred
 from logd_wire.errors import ClosedError, LogdError
 
-from logd_client._consumer.base import BaseConsumer
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.dead_letter_check import check_dead_letter_topic
 from logd_client._consumer.ordered_run import REVIEW_SECONDS, OrderedRun
@@ -31,9 +29,9 @@ from logd_client._health.probe import START_RETRY_SECONDS, probes
 from logd_client._stopping.registry import registry
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Stoppable
+from logd_client.aio._consumer.runnable import RunnableConsumer
 from logd_client.aio._consumer.stop_timer import StopTimer
 from logd_client.aio._consumer.waiting import Doorbell, Results, _result, is_pending
-from logd_client.aio._time_slices import SharesLoop
 from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
@@ -51,26 +49,6 @@ logger = logging.getLogger("logd.client.consumer")
 RecordHandler = Callable[[Any], object]
 #: How long abandoned coroutines have to clean up.
 _CANCELLED_SECONDS: Final = 2.0
-
-
-class RunnableConsumer(SharesLoop, BaseConsumer):
-    """A consumer as `RunLoop` uses it."""
-
-    @abstractmethod
-    async def _reader(self) -> Fetcher:
-        """Begin to read, if that has not happened."""
-
-    @abstractmethod
-    async def _tell(self) -> None:
-        """Call the rebalance listeners that are due."""
-
-    @abstractmethod
-    async def _wait(self, fetcher: Fetcher, only: None, deadline: float | None) -> bool:
-        """Wait for news; False at the deadline, or after `wakeup`."""
-
-    @abstractmethod
-    async def close(self) -> None:
-        """Commit what is finished, and leave the group."""
 
 
 class RunLoop:
