@@ -24,12 +24,16 @@ SELDOM_USED: dict[str, dict[str, object]] = {
     "google.protobuf.text_encoding": {},
     "hpack.huffman_table": {"decode_huffman": ...},
     "json": {},
-    # The client only calls these names, and mostly to run handlers.
+    # The client only calls these names, mostly to run handlers or to join a group.
     "logd_client._consumer.cancellations": {"CancellationGuard": ...},
     "logd_client._consumer.policies": {"checked_policies": ...},
     "logd_client._consumer.run_loop": {"RunLoop": ...},
     "logd_client._core.jobs.job_types": {"plain_value": ...},
     "logd_client._engine.admin.access_admin": {"AccessAdmin": ...},
+    "logd_client._engine.consumer.assignment_watch": {"AssignmentWatch": ...},
+    "logd_client._engine.consumer.group": {"GroupSession": ...},
+    "logd_client._engine.consumer.status": {"status_of": ...},
+    "logd_client._executors": {"track_sends": ...},
     "logd_client._jobs.runner": {"Runner": ...},
     "logd_client._jobs.schedule_keeper": {"ScheduleKeeper": ..., "code_of": ...},
     "logd_client._stopping.service": {"is_inside_run": ...},

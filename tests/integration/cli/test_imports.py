@@ -13,6 +13,7 @@ import pytest
 from logd_client._transport import methods
 
 from logd.cli.process import imports
+from tests.architecture.sources import product_files
 
 
 @pytest.fixture
@@ -52,6 +53,24 @@ def test_what_stand_ins_are_given_is_what_their_modules_have():
                 assert ours is ... or ours() == theirs()
             else:
                 assert ours == theirs
+
+
+def test_names_that_stand_ins_give_for_the_client_are_only_called():
+    """In a command they are functions, which can be no base class and have no attributes."""
+    for module, given in imports.SELDOM_USED.items():
+        if module.startswith("logd_client."):
+            for source in product_files():
+                if f"from {module} import" in source.text:
+                    assert not given.keys() & _used_as_values(source.tree), source.path
+
+
+def _used_as_values(tree):
+    nodes = set(ast.walk(tree))
+    for node in list(nodes):
+        nodes.discard(getattr(node, "func", None))
+        if annotation := getattr(node, "annotation", None) or getattr(node, "returns", None):
+            nodes.difference_update(ast.walk(annotation))
+    return {node.id for node in nodes if isinstance(node, ast.Name)}
 
 
 @pytest.mark.parametrize(
