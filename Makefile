@@ -15,6 +15,9 @@ VENV := .venv
 BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime
 DEV := $(VENV)/.dev
+DOCS := $(VENV)/.docs
+# The records of tools/unless_passed.sh. An installation discards them.
+PASSED := $(VENV)/.passed
 GENERATOR := .venv-proto
 NPM := $(BIN)/python -m tools.npm
 NODE_MODULES := bullmq-logd/node_modules/.package-lock.json
@@ -24,9 +27,13 @@ GENERATOR_PACKAGES := grpcio-tools==1.74.0 'setuptools<81'
 # paths, the long tests come first and the unit tests fill the end.
 PYTEST := tools/in_memory.sh $(BIN)/python -m pytest -q --dist loadfile --no-loadscope-reorder
 PIP := -m pip --disable-pip-version-check
-# More workers than cores: tests of real processes mostly wait.
+# `make UV= test` installs with pip although uv is there.
+UV ?= $(shell command -v uv)
+# More workers than cores: the slow tests mostly wait for real processes.
 WORKERS ?= 3
-# The quick tests never wait, and each worker collects them all.
+# The quick tests seldom wait, and each worker collects them all: one for each core, up to four.
+CORES = $(or $(filter 1 2 3,$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)),4)
+TEST_WORKERS ?= $(if $(filter file,$(origin WORKERS)),$(CORES),$(WORKERS))
 CHECK_WORKERS ?= $(if $(filter file,$(origin WORKERS)),2,$(WORKERS))
 QUICK := tests/unit tests/scenarios tests/architecture
 # What runs on Windows, and the parts of it that serve a local node.
@@ -35,6 +42,8 @@ ON_WINDOWS := client/logd_client client/logd_wire \
 NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_process node_for_tests) \
 	$(addprefix logd/platform/,boot children inner_sockets polling processes resources)
 COSTS := build/test-costs
+# Arguments of pytest that choose a part of the slow tier.
+PART :=
 DIST ?= dist
 SEEDS ?= 0:100
 BENCHMARKS := rates jobs flows bullmq amqp steady single crowd links transactions console schemas sizing steps
@@ -46,7 +55,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -61,11 +70,13 @@ check: lint types layers ## the inner loop: lint, types and the quick tests
 	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof and not whole_tree' \
 		--hypothesis-profile=quick $(QUICK)
 
-test: lint types layers bullmq ## every check, the cheap tests and the essential ones
-	$(PYTEST) -n $(WORKERS) -m 'not slow and not proof' --costs=$(COSTS)/test.jsonl
+test: lint types layers test-quick ## every check, the cheap tests and the essential ones
 
-test-slow: bullmq ## the other tests
-	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs=$(COSTS)/test-slow.jsonl
+test-quick: bullmq ## those tests, without the checks of the Python source
+	$(PYTEST) -n $(TEST_WORKERS) -m 'not slow and not proof' --costs=$(COSTS)/test.jsonl
+
+test-slow: bullmq $(DOCS) ## the other tests; PART=tests/sim runs one folder
+	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs=$(COSTS)/test-slow.jsonl $(PART)
 
 tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run
 	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)
@@ -89,7 +100,9 @@ format: $(DEV) ## let ruff mend what it can
 
 types: $(DEV) ## mypy --strict on the source, pyright on what users type
 	$(BIN)/mypy & status=0; \
-		PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
+		PATH="$(CURDIR)/$(BIN):$$PATH" \
+		tools/unless_passed.sh $(PASSED)/pyright client logd tests/typing pyproject.toml -- \
+		$(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
 		wait $$! && exit $$status
 
 types-platforms: $(DEV) ## mypy as macOS on the source, as Windows on the client and the commands
@@ -98,10 +111,12 @@ types-platforms: $(DEV) ## mypy as macOS on the source, as Windows on the client
 		$(foreach path,$(NOT_ON_WINDOWS),--exclude '^$(path)(/|\.py)') $(ON_WINDOWS)
 
 layers: $(DEV) ## who may import whom
-	$(BIN)/lint-imports --no-cache
+	tools/unless_passed.sh $(PASSED)/layers client logd pyproject.toml -- $(BIN)/lint-imports --no-cache
 
 bullmq: $(NODE_MODULES) ## build, lint and type-check the npm package bullmq-logd
-	$(NPM) run --silent check
+	@test -f bullmq-logd/dist/index.js || rm -f $(PASSED)/bullmq
+	tools/unless_passed.sh $(PASSED)/bullmq proto bullmq-logd/{*.json,examples,scripts,src,test} -- \
+		$(NPM) run --silent check
 
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
@@ -132,7 +147,7 @@ bench-full: $(DEV) ## the same with every setting and longer rounds, and what gr
 	$(BIN)/python -m bench.steps --rounds 3
 	$(BIN)/python -m bench.growth --only active
 
-docs: $(DEV) ## build the manual as a site with search, in build/site
+docs: $(DOCS) ## build the manual as a site with search, in build/site
 	$(BIN)/mkdocs build
 
 reference: $(DEV) ## generate the pages of docs/reference that come from the code
@@ -172,19 +187,31 @@ define CHECK_PYTHON
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "$(PYTHON) has no venv; on Debian: apt-get install python3-venv"; exit 1; }
 endef
 
-# One environment, two states: what a user installs, and with the tools on top.
+# uv is several times faster, but does not read pip's settings, such as a mirror: pip takes over if
+# it fails. It would not build logd again for a change in client/native alone.
+define INSTALL
+	@rm -rf $(PASSED)
+	$(if $(UV),"$(UV)" pip install --python $(BIN)/python --reinstall-package logd --quiet -c constraints.txt -e '$(1)' ||) \
+		$(BIN)/python $(PIP) install --quiet -c constraints.txt -e '$(1)'
+endef
+
+# One environment, three states: what a user installs, with the tools, and with the manual's theme.
 
 $(BIN)/python:
 	$(CHECK_PYTHON)
 	$(PYTHON) -m venv $(VENV)
 
 $(RUNTIME): $(INPUTS) | $(BIN)/python
-	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e .
+	$(call INSTALL,./)
 	@touch $@
 
 $(DEV): $(INPUTS) | $(BIN)/python
-	$(BIN)/python $(PIP) install --quiet -c constraints.txt -e '.[dev]'
+	$(call INSTALL,./[dev])
 	@touch $(RUNTIME) $@
+
+$(DOCS): $(DEV)
+	$(call INSTALL,./[docs])
+	@touch $@
 
 $(NODE_MODULES): bullmq-logd/package-lock.json | $(DEV)
 	$(NPM) ci --include=dev --ignore-scripts

@@ -12,16 +12,17 @@ from logd import __version__
 from logd.model.levels import METADATA_VERSION
 from logd.model.node_settings import SETTINGS_BY_NAME
 from tests.architecture import documents
+from tests.architecture.cache import findings
 from tests.architecture.sources import ROOT, Source, python_files, report, text_files
 
 
 def test_nothing_is_left_to_do() -> None:
-    found = [v for source in text_files() for v in documents.leftovers(source)]
+    found = findings(documents.leftovers, text_files())
     assert not found, report(found)
 
 
 def test_no_file_names_a_machine_or_a_registry() -> None:
-    found = [v for source in text_files() for v in documents.foreign_places(source)]
+    found = findings(documents.foreign_places, text_files())
     assert not found, report(found)
 
 
@@ -170,15 +171,19 @@ def test_the_paths_on_a_page_exist(page: str) -> None:
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
+def anchors_of(page: str) -> set[str]:
+    headings = re.findall(r"^#+ (.+)", page.lower(), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading).replace(" ", "-") for heading in headings}
+
+
 def dead_links(pages: dict[str, str]) -> list[str]:
     """The relative links in `pages` (path -> text) whose file or heading does not exist."""
+    anchors = {path: anchors_of(text) for path, text in pages.items()}
     dead = []
     for path, text in pages.items():
         for file, anchor in re.findall(r"\]\(([\w./-]*)(?:#([\w-]+))?\)", text):
             target = normpath(f"{path}/../{file}") if file else path
-            headings = re.findall(r"^#+ (.+)", pages.get(target, "").lower(), re.MULTILINE)
-            anchors = [re.sub(r"[^\w -]", "", heading).replace(" ", "-") for heading in headings]
-            if not (anchor in anchors if anchor else (ROOT / target).exists()):
+            if not (anchor in anchors.get(target, ()) if anchor else (ROOT / target).exists()):
                 dead.append(f"{path}: {file}#{anchor}")
     return dead
 

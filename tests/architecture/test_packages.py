@@ -6,6 +6,7 @@ from types import ModuleType
 import pytest
 
 from tests.architecture import packages
+from tests.architecture.cache import findings
 from tests.architecture.sources import Source, product_files, python_files, report
 
 #: What users import. `logd.testing` is for their tests as well as for ours.
@@ -27,8 +28,9 @@ ENTRIES += ["logd_wire.platform.keeper"]
 def test_every_module_is_used() -> None:
     entries = list(ENTRIES)
     # A double that a test uses is in use.
-    for source in (each for each in python_files("tests") if each.mentions("testing")):
-        entries += [name for name in packages.references(source) if name.startswith("logd.testing")]
+    tests = [each for each in python_files("tests") if each.mentions("testing")]
+    used = findings(packages.references, tests)
+    entries += [name for name in used if name.startswith("logd.testing")]
     found = packages.dead_modules(product_files(), entries)
     assert not found, report(found)
 

@@ -3,17 +3,15 @@ from __future__ import annotations
 import pytest
 
 from tests.architecture import purity
+from tests.architecture.cache import findings
 from tests.architecture.exceptions import OPENS_FILES
 from tests.architecture.sources import Source, product_files, python_files, report
 
 
 def test_the_runtime_touches_the_world_through_ports_only() -> None:
-    found = [
-        violation
-        for source in python_files("logd/runtime")
-        if source.path != "logd/runtime/adapters.py"
-        for violation in purity.runtime_impurity(source)
-    ]
+    adapters = "logd/runtime/adapters.py"
+    sources = [each for each in python_files("logd/runtime") if each.path != adapters]
+    found = findings(purity.runtime_impurity, sources)
     assert not found, report(found)
 
 
@@ -47,12 +45,12 @@ def test_what_is_pure_passes() -> None:
 
 
 def test_files_are_opened_in_one_place() -> None:
-    found = [
-        violation
+    sources = [
+        source
         for source in product_files()
         if source.path not in OPENS_FILES and not source.path.startswith("logd/cli/")
-        for violation in purity.opened_files(source)
     ]
+    found = findings(purity.opened_files, sources)
     assert not found, report(found)
 
 
@@ -73,7 +71,7 @@ def test_an_opened_file_is_seen(text: str) -> None:
 
 
 def test_unit_tests_neither_wait_nor_patch() -> None:
-    found = [v for source in python_files("tests/unit") for v in purity.waiting_tests(source)]
+    found = findings(purity.waiting_tests, python_files("tests/unit"))
     assert not found, report(found)
 
 
@@ -99,7 +97,7 @@ def test_yielding_to_other_tasks_is_no_waiting() -> None:
 
 def test_nothing_is_skipped_in_silence() -> None:
     sources = [each for each in python_files("tests") if each.path != "tests/support/needs.py"]
-    found = [violation for source in sources for violation in purity.silent_skips(source)]
+    found = findings(purity.silent_skips, sources)
     assert not found, report(found)
 
 

@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 
 from tests.architecture import shape
+from tests.architecture.cache import findings, results
 from tests.architecture.exceptions import (
     LONG_FILES,
     LONG_FUNCTIONS,
@@ -39,8 +40,8 @@ def test_every_python_file_is_seen() -> None:
 
 def test_functions_are_short() -> None:
     measured: dict[str, int] = {}
-    for source in python_files():
-        measured |= shape.long_functions(source)
+    for of_file in results(shape.long_functions, python_files()):
+        measured |= of_file
     found = shape.ratchet(measured, LONG_FUNCTIONS)
     assert not found, report(found)
 
@@ -95,7 +96,7 @@ def test_exceptions_only_shrink(
 
 
 def test_lines_are_short() -> None:
-    found = [violation for source in python_files() for violation in shape.long_lines(source)]
+    found = findings(shape.long_lines, python_files())
     assert not found, report(found)
 
 
@@ -127,12 +128,9 @@ def test_a_dumping_ground_is_seen(path: str) -> None:
 
 
 def test_imports_are_at_the_top_or_have_a_reason() -> None:
-    found = [
-        violation
-        for source in python_files()
-        if not source.path.startswith(("logd/cli/", "logd/__main__.py"))
-        for violation in shape.late_imports(source, OPTIONAL_DISTRIBUTIONS)
-    ]
+    commands = ("logd/cli/", "logd/__main__.py")
+    sources = [each for each in python_files() if not each.path.startswith(commands)]
+    found = findings(shape.late_imports, sources, OPTIONAL_DISTRIBUTIONS)
     assert not found, report(found)
 
 
