@@ -14,18 +14,48 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # This job and the next are the steps of .ci/run.
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - name: Install micromamba, which brings the linters and the newest Python
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: make --keep-going lint types types-platforms layers
+      - run: .ci/lint
+        if: ${{ !cancelled() }}
+      - run: .ci/newest-python
+        if: ${{ !cancelled() }}
+
   test:
-    name: Python ${{ matrix.python }}, ${{ matrix.codec }} codec
+    name: ${{ matrix.part.name }}, Python ${{ matrix.build.python }}, ${{ matrix.build.codec }} codec
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
-        codec: [compiled]
-        include:
-          - python: "3.11"
-            codec: pure
+        build:
+          - { python: "3.11", codec: pure }
+          - { python: "3.11", codec: compiled }
+          - { python: "3.12", codec: compiled }
+          - { python: "3.13", codec: compiled }
+          - { python: "3.14", codec: compiled }
+        part:
+          - { name: Quick tests, target: test-quick, tests: "" }
+          - { name: Acceptance, target: test-slow, tests: tests/acceptance }
+          - { name: Integration, target: test-slow, tests: tests/integration }
+          - name: Other slow tests
+            target: test-slow
+            tests: --ignore=tests/acceptance --ignore=tests/integration
     steps:
       - uses: actions/checkout@v5
         with:
@@ -34,14 +64,21 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version: ${{ matrix.build.python }}
+      - name: Install micromamba, which brings the servers of buckets
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Let root read the runner's clone
         run: sudo git config --system --add safe.directory '*'
+      - run: sudo env PATH="$PATH" .ci/install
       - name: Run the tests as root
-        run: sudo env PATH="$PATH" LOGD_CODEC="$CODEC" .ci/run
+        run: sudo env PATH="$PATH" CI=true LOGD_CODEC="$CODEC" make "$TARGET" PART="$PART"
         env:
+          TARGET: ${{ matrix.part.target }}
+          PART: ${{ matrix.part.tests }}
           # Empty is the default: compiled where it is built.
-          CODEC: ${{ matrix.codec == 'pure' && 'pure' || '' }}
+          CODEC: ${{ matrix.build.codec == 'pure' && 'pure' || '' }}
 
   wheels:
     name: Wheels on ${{ matrix.os }}, Python ${{ matrix.python }}

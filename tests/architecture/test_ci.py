@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import replace
 
 import pytest
+import yaml
 
 from tests.architecture.sources import ROOT
 from tests.support.needs import need_linux
@@ -25,6 +26,14 @@ def test_the_nightly_jobs_run_each_proof_once(capsys):
     assert chosen == list(PROOFS)
     assert len(jobs) <= JOBS_MAX
     assert max(each.limit_s for each in PROOFS) <= 6 * HOUR_S
+
+
+def test_the_parts_of_the_workflow_run_each_test_once():
+    jobs = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())["jobs"]
+    quick, *folders, others = jobs["test"]["strategy"]["matrix"]["part"]
+    assert (quick["target"], quick["tests"]) == ("test-quick", "")
+    assert {part["target"] for part in [*folders, others]} == {"test-slow"}
+    assert others["tests"].split() == [f"--ignore={part['tests']}" for part in folders]
 
 
 def test_a_job_is_filled_by_recorded_times_and_else_by_limits():

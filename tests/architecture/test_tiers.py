@@ -68,5 +68,6 @@ def test_a_run_records_costs_and_counts_what_it_leaves_out(tmp_path):
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     # The case `flows` is a proof, and so in neither tier.
     assert "`make test-slow` has 1 more tests." in done.stdout
+    assert " s  tests/architecture/test_tiers.py\n" in done.stdout.partition("costliest files")[2]
     [line] = (tmp_path / "costs.jsonl").read_text().splitlines()
     assert Cost(*json.loads(line)).test.endswith("test_users_share_the_set_up_of_a_fixture")

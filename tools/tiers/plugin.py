@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import time
+from collections import defaultdict
 from collections.abc import Generator
 from pathlib import Path
 from typing import Any, Final
@@ -15,6 +16,7 @@ from tools.tiers.lists import Tiers
 
 #: A test of `make test` that takes this long is named at the end, unless it is essential.
 _COSTLY_SECONDS: Final = 3.0
+_FILES_SHOWN: Final = 20
 _LEFT_OUT: Final = "slow tests left out"
 
 
@@ -105,10 +107,26 @@ class Recording:
                 costs.write(json.dumps(Cost(item.nodeid, seconds, shared)) + "\n")
 
 
+class Ranking:
+    """The plugin that prints the costliest files of a run."""
+
+    def __init__(self) -> None:
+        self._seconds: defaultdict[str, float] = defaultdict(float)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self._seconds[report.fspath] += report.duration
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        terminalreporter.section("costliest files")
+        for file, seconds in sorted(self._seconds.items(), key=lambda row: -row[1])[:_FILES_SHOWN]:
+            terminalreporter.write_line(f"{seconds:6.1f} s  {file}")
+
+
 def register(config: pytest.Config) -> None:
     config.pluginmanager.register(Marking())
     if path := config.getoption("costs"):
         if not hasattr(config, "workerinput"):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"")
+            config.pluginmanager.register(Ranking())
         config.pluginmanager.register(Recording(path.resolve()))
