@@ -55,7 +55,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full bench-compare proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -146,6 +146,10 @@ bench-full: $(DEV) ## the same with every setting and longer rounds, and what gr
 	$(BIN)/python -m bench.sizing --rounds 3
 	$(BIN)/python -m bench.steps --rounds 3
 	$(BIN)/python -m bench.growth --only active
+
+bench-compare: $(DEV) ## the working tree's CPU time beside that of BASE=COMMIT, in minutes
+	@test -n "$(BASE)" || { echo "name a commit: make bench-compare BASE=HEAD"; exit 2; }
+	tools/in_memory.sh $(BIN)/python -m bench.compare "$(BASE)" $(if $(ONLY),--only $(ONLY))
 
 docs: $(DOCS) ## build the manual as a site with search, in build/site
 	$(BIN)/mkdocs build

@@ -29,6 +29,9 @@ from bench.interpreters import ROOT
 from bench.runner import Runner, at_least, new_document, parser_of
 from tools.interrupts import run_interruptibly
 
+#: Counted turns are slow, and differ little.
+_COUNTED_TURNS = 4
+
 
 def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     """With `base` resolved, and built in `baseline`."""
@@ -55,6 +58,7 @@ def run_round(runner: Runner, arguments: argparse.Namespace, number: int, nodes:
     if number % 2:
         checkouts.reverse()
     start = partial(rig.started, nodes=nodes, data_dir=arguments.data_dir, counts_calls=not number)
+    turns = arguments.turns if number else min(arguments.turns, _COUNTED_TURNS)
     with runner.attempt("start"), ExitStack() as stack:
         sides = {name: stack.enter_context(start(folder)) for name, folder in checkouts}
         for side in sides.values():
@@ -63,7 +67,7 @@ def run_round(runner: Runner, arguments: argparse.Namespace, number: int, nodes:
         for name, workload in WORKLOADS.items():
             if name in arguments.only and workload.nodes == nodes and not runner.failed:
                 run = f"{name} {'cpu' if number else 'calls'}"
-                runner.measure(run, partial(rig.measure, sides, workload, arguments.turns))
+                runner.measure(run, partial(rig.measure, sides, workload, turns))
 
 
 def main() -> None:
