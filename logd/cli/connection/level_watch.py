@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from logd_client._transport import methods
-from logd_proto.v1 import access_pb2, admin_pb2
 from logd_wire.errors import AuthenticationError, LogdError
 
 from logd.cli.options import Invocation
@@ -16,7 +13,6 @@ from logd.model.levels import METADATA_VERSION, level_notice
 
 if TYPE_CHECKING:
     from logd_client import Admin
-    from logd_client._engine.admin.engine import AdminEngine
 
 _ASK_MS: Final = 2_000
 
@@ -44,23 +40,9 @@ def watch_level(invocation: Invocation, admin: Admin) -> Iterator[None]:
 def _level(admin: Admin) -> int:
     """0: not known. The command's own calls wait for the cluster, and report what is wrong."""
     try:
-        return admin._life.run(_ask_level(admin._life.use()), "level")
+        return admin._life.run(admin._life.use().visible_level(_ASK_MS), "level")
     except AuthenticationError:
         # Going on would count as a second failed login.
         raise
     except LogdError:
         return 0
-
-
-async def _ask_level(engine: AdminEngine) -> int:
-    """Unlike `describe_cluster`, this does not retry, and does not wait for the controller."""
-    ask = partial(engine.cluster.ask, timeout_ms=_ASK_MS)
-    me = await ask(methods.WHO_AM_I, access_pb2.WhoAmIRequest())
-    if me.mode != "open" and not me.super_user:
-        # A call without the right would appear in `logd security denied`.
-        right = access_pb2.CheckAccessRequest(
-            principal=me.principal, operation="DESCRIBE", resource="CLUSTER"
-        )
-        if me.principal == "User:ANONYMOUS" or not (await ask(methods.CHECK_ACCESS, right)).allowed:
-            return 0
-    return int((await ask(methods.DESCRIBE_CLUSTER, admin_pb2.DescribeClusterRequest())).level)

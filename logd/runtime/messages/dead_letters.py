@@ -32,8 +32,8 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE, ROLE_HEADERS
-from logd.runtime.quorum.levels import require_level
-from logd.runtime.records.large_level import Metadata, admit_messages
+from logd.runtime.quorum.levels import Metadata, require_level
+from logd.runtime.records.large_level import admit_messages
 from logd.runtime.relay_frames import Append
 
 _logger = logging.getLogger("logd.jobs")
