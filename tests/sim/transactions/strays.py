@@ -16,7 +16,7 @@ from logd_client._transport import methods
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError, NetworkError
 
-from logd.rpc.peers.transaction_codec import ADD_TO_TRANSACTION, WRITE_MARKERS
+from logd.rpc.peers.codec import PEER_SERVICE
 from logd.testing.network import SimChannel, SimConnection, SimNetwork, SimTransport
 from tests.sim.coverage import Sometimes
 
@@ -26,8 +26,8 @@ KINDS = {
     methods.END_TRANSACTION: "late_ends",
     methods.COMMIT_OFFSETS: "late_offsets",
     methods.PRODUCE: "late_batches",
-    WRITE_MARKERS: "late_markers",
-    ADD_TO_TRANSACTION: "late_additions",
+    f"/{PEER_SERVICE}/WriteMarkers": "late_markers",
+    f"/{PEER_SERVICE}/AddToTransaction": "late_additions",
 }
 STRAY_FAULTS = tuple(dict.fromkeys(KINDS.values()))
 STRAY = "stray"
