@@ -63,7 +63,7 @@ def run_round(runner: Runner, arguments: argparse.Namespace, number: int, nodes:
         sides = {name: stack.enter_context(start(folder)) for name, folder in checkouts}
         for side in sides.values():
             side.client.line()
-            side.pin(max(os.sched_getaffinity(0)))
+            side.pin()
         for name, workload in WORKLOADS.items():
             if name in arguments.only and workload.nodes == nodes and not runner.failed:
                 run = f"{name} {'cpu' if number else 'calls'}"
