@@ -30,6 +30,7 @@ RELEASE: tuple[str, ...] = (
     "trials-kill",
     "cuts",
     "sick-trials-1",
+    "time-bounds",
     # Jobs, transactions, and the clients of Kafka and RabbitMQ
     "queue-kills",
     "transaction-failover",
