@@ -192,10 +192,10 @@ define CHECK_PYTHON
 endef
 
 # uv is several times faster, but does not read pip's settings, such as a mirror: pip takes over if
-# it fails. It would not build logd again for a change in client/native alone.
+# it fails.
 define INSTALL
 	@rm -rf $(PASSED)
-	$(if $(UV),"$(UV)" pip install --python $(BIN)/python --reinstall-package logd --quiet -c constraints.txt -e '$(1)' ||) \
+	$(if $(UV),"$(UV)" pip install --python $(BIN)/python --quiet -c constraints.txt -e '$(1)' ||) \
 		$(BIN)/python $(PIP) install --quiet -c constraints.txt -e '$(1)'
 endef
 
