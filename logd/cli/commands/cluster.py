@@ -132,13 +132,15 @@ def level(
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_admin
+    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views.cluster_view import emit_level
 
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
         if raise_to is not None:
             confirm(invocation, f"Raise the level to {raise_to}? Older releases can never rejoin.")
-            reached = admin.raise_level(raise_to)
+            with watch_level(invocation, admin):
+                reached = admin.raise_level(raise_to)
             if reached > raise_to:
                 raise UsageProblem(f"--raise-to: the level is {reached} and cannot be lowered")
         found = admin.describe_cluster()

@@ -62,6 +62,7 @@ def test_each_rise_is_announced_once(shell, upgraded):
         ("topic create zipped -c compression.type=lz4", 11),
         ("queue schedule jobs hourly task --every 1h", 12),
         ("produce plain --transactional-id one", 13),
+        ("cluster level --raise-to 14", 14),
         ("queue add jobs task --dedup one", 15),
         ("topic alter plain -c deletion.protection=true --dry-run", 15),
         ("topic alter plain -c deletion.protection=true", 17),
