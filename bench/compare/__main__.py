@@ -36,6 +36,8 @@ _COUNTED_TURNS = 4
 def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     """With `base` resolved, and built in `baseline`."""
     parser = parser_of("bench.compare", __doc__, rounds=8)
+    # argparse would show COMMIT last, where --only takes it for a workload.
+    parser.usage = "%(prog)s COMMIT [options]"
     add = parser.add_argument
     add("base", metavar="COMMIT", help="such as HEAD, a branch or a hash")
     add("--only", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="these workloads")

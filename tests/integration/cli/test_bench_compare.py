@@ -66,3 +66,4 @@ def test_an_unknown_commit_is_refused(tmp_path):
     done = compare(tmp_path, "no-such-commit")
     assert done.returncode == 2
     assert "'no-such-commit' is no commit of this clone" in done.stderr
+    assert "bench.compare COMMIT [options]" in done.stderr
