@@ -44,6 +44,7 @@
 # _executors    follows a handler's sends into `run_in_executor`
 # _fork         what a forked child does about the clients that it inherits
 # _process_end  the ends of a process that run no `atexit` functions
+# _inside_run   whether the caller is part of a run
 # _log_relay    keeps logging handlers off the I/O thread; `_log_text` escapes what is logged
 # _warnings     logs a warning once
 # _engine       the asyncio drivers on the I/O thread

@@ -19,8 +19,8 @@ from logd.backups.bucket_errors import error_code, explain, summary
 from logd.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
 from logd.backups.store import Entry
 from logd.backups.threads import on_thread
+from logd.platform.system_files import is_system_file
 from logd.reports.errors import UsageProblem
-from logd.storage.system_files import is_system_file
 
 if TYPE_CHECKING:
     from obstore import PutMode

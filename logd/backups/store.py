@@ -15,7 +15,7 @@ from logd_wire.limits import MIB
 
 from logd.platform.files import sync
 from logd.platform.folders import LOCK_FILE, NO_FOLLOW, forget_pages, locked, sync_names
-from logd.storage.system_files import is_system_file
+from logd.platform.system_files import is_system_file
 
 #: A file is named `partial.NAME.tmp` until it is durable. Earlier releases leave a `partial`.
 _PARTIAL: Final = "partial"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidRequestError
 
 from logd.model.name_patterns import NamePattern, compile_name_pattern

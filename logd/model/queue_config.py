@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from logd_wire import deferred
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
 from logd.model.levels import CONSUMER_TIMEOUT_LEVEL, DELAY_LEVEL, FAIRNESS_LEVEL, QUEUE_LEVEL
@@ -70,7 +71,7 @@ KEEP_DONE: Final = Keep(jobs=1000)
 KEEP_ALL: Final = Keep()
 
 
-@dataclass(frozen=True, slots=True)
+@deferred.dataclass(frozen=True, slots=True)
 class QueueConfig:
     """The `queue.*` values in force; -1 is no limit."""
 

@@ -11,10 +11,10 @@ import difflib
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from decimal import Decimal
 from enum import Enum
 from typing import Final, assert_never
 
+from logd_wire import deferred
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
 from logd.model.addresses import PeerAddresses, parse_address, parse_peers
@@ -29,10 +29,9 @@ from logd.model.units import (
 )
 
 #: A double as Java reads it: decimal or hexadecimal, perhaps with the suffix of a type.
-_DOUBLE: Final = re.compile(
+_DOUBLE: Final = (
     r"(?P<decimal>[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)(e[+-]?[0-9]+)?)[df]?"
-    r"|(?P<hex>[+-]?0x([0-9a-f]+(\.[0-9a-f]*)?|\.[0-9a-f]+)p[+-]?[0-9]+)[df]?",
-    re.ASCII | re.IGNORECASE,
+    r"|(?P<hex>[+-]?0x([0-9a-f]+(\.[0-9a-f]*)?|\.[0-9a-f]+)p[+-]?[0-9]+)[df]?"
 )
 _TEXT_CHARACTERS_MAX: Final = 4096
 _INTERVAL_PREFIX: Final = "interval:"
@@ -76,7 +75,7 @@ class FlushMode(Enum):
     INTERVAL = "interval"
 
 
-@dataclass(frozen=True, slots=True)
+@deferred.dataclass(frozen=True, slots=True)
 class FlushPolicy:
     """A topic's `flush`. `interval_ms` is 0 unless the mode is INTERVAL."""
 
@@ -165,6 +164,9 @@ def format_value(value: Value) -> str:
         case int():
             return str(value)
         case float():
+            # Most commands show no float, and start sooner without this module.
+            from decimal import Decimal
+
             # Every digit and no exponent.
             return f"{Decimal(repr(value)):f}".removesuffix(".0")
         case str():
@@ -222,7 +224,7 @@ def _parse_ratio(text: str) -> float:
     if stripped in {"NaN", "+NaN", "-NaN"}:
         # Kafka takes it.
         return float("nan")
-    if match := _DOUBLE.fullmatch(stripped):
+    if match := re.fullmatch(_DOUBLE, stripped, re.ASCII | re.IGNORECASE):
         with contextlib.suppress(OverflowError):
             value = float(match["decimal"]) if match["decimal"] else float.fromhex(match["hex"])
             if 0 <= value <= 1:

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
+from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidConfigError
 from logd_wire.limits import BATCH_BYTES_MAX, KIB
 from logd_wire.words import counted

@@ -22,5 +22,6 @@ name alone.
 * `resources`: the limit of open files, and the C library's heaps.
 * `streams`: encodings, terminals and closed pipes.
 * `system`: whether this is Linux, and facts of its sockets.
+* `system_files`: the files that a system puts into any folder.
 * `write_thread`: writes and syncs without the GIL.
 """

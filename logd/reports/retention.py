@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from logd_wire.deferred import dataclass
 from logd_wire.words import counted
 
 from logd.model.queue_config import is_queue

@@ -14,7 +14,7 @@ bad bytes       `damage`, `holes`, `scrubbing`, `rebuilding`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`,
                 `pinned_offsets`
 small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`, `columns`
-the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`, `probe`, `system_files`
+the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`, `probe`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it
 offline tools   `dump`, `inspect`, `restored_files`
 """

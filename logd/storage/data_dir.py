@@ -36,6 +36,7 @@ from enum import StrEnum
 from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
 
+from logd.platform.system_files import is_system_file
 from logd.storage.files import (
     Files,
     Lock,
@@ -46,7 +47,6 @@ from logd.storage.files import (
     write_atomic,
 )
 from logd.storage.ledger import LogKey, partition_label
-from logd.storage.system_files import is_system_file
 
 FORMAT_VERSION = 2
 PARTITIONS = "partitions"

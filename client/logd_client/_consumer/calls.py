@@ -27,8 +27,8 @@ from logd_client._consumer.waiting import wait_for_news
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
+from logd_client._inside_run import is_inside_run
 from logd_client._io_thread import wait_for
-from logd_client._stopping.service import is_inside_run
 from logd_client._user_functions import check_result
 from logd_client.on_error import OnError, stop
 from logd_client.values import (

@@ -7,11 +7,9 @@ import contextlib
 import logging
 import math
 import time
-from contextvars import ContextVar
 from typing import Final
 
-from logd_wire.platform.forks import register_at_fork
-
+from logd_client._inside_run import inside_run
 from logd_client._stopping.main_thread import main_thread
 from logd_client._stopping.registry import registry
 from logd_client._stopping.shutdown import POLL_S, Role, Shutdown, Stoppable
@@ -23,15 +21,6 @@ _WAKE_S: Final = 0.25
 #: How long the loop of process 1 may go on after its runs have returned.
 _PROCESS_ONE_S: Final = 5.0
 
-#: True in handlers, hooks and listeners. A run in there is part of what the outer run must finish.
-_is_inside_run: ContextVar[bool] = ContextVar("logd_inside_run", default=False)
-register_at_fork(after_in_child=lambda: _is_inside_run.set(False))
-
-
-def is_inside_run() -> bool:
-    """Whether the caller is part of a run, and so must not wait for one."""
-    return _is_inside_run.get()
-
 
 class Service:
     """A `with` or `async with` block in which signals stop `run`.
@@ -42,7 +31,7 @@ class Service:
 
     def __init__(self, run: Stoppable, *, is_real: bool = True) -> None:
         self._run = run
-        self._was_inside_run = _is_inside_run.get()
+        self._was_inside_run = inside_run.get()
         self._is_watched = is_real and not self._was_inside_run
         self._undo = contextlib.ExitStack()
         self._waking: asyncio.TimerHandle | None = None
@@ -54,7 +43,7 @@ class Service:
             self._undo.callback(registry.remove, run)
             if run.is_in_main_thread and run.timeout_s < math.inf:
                 self._undo.enter_context(main_thread.overheard(registry.overhear_sigterm))
-        _is_inside_run.set(True)
+        inside_run.set(True)
 
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         if (shutdown := self._leave(error)) is None:
@@ -92,7 +81,7 @@ class Service:
 
     def _leave(self, error: BaseException | None) -> Shutdown | None:
         """The shutdown to wait for; None: there is none, or the caller unwinds anyway."""
-        _is_inside_run.set(self._was_inside_run)
+        inside_run.set(self._was_inside_run)
         self._undo.close()
         if (shutdown := self._run.shutdown) is None:
             return None

@@ -19,7 +19,7 @@ _DIAGNOSIS_SECONDS: Final = 1.0 + REFUSAL_SECONDS
 #: What a call says of a connection on which nothing ever came.
 SILENT: Final = "timed out before receiving SETTINGS"
 #: What it says when it reached nobody: whoever listens there was not asked.
-_UNREACHED: Final = re.compile("resolving|DNS resolution|Connection refused|No route|unreachable")
+_UNREACHED: Final = "resolving|DNS resolution|Connection refused|No route|unreachable"
 
 
 async def try_to_connect(address: str, timeout_s: float) -> None:
@@ -70,7 +70,7 @@ async def diagnose(address: str, fallback: LogdError, tls: Certificates | None =
             hint="the node may be overloaded or frozen, or that is not a logd port",
             broker=address,
         )
-    if "connection lost" in fallback.message and not _UNREACHED.search(fallback.message):
+    if "connection lost" in fallback.message and not re.search(_UNREACHED, fallback.message):
         if problem := await _tls_problem(address, tls):
             return TlsError(problem, broker=address)
         return NetworkError(

@@ -32,7 +32,7 @@ _LATER_SERVICES: Final = {
 #: How grpcio, and so an earlier release, words UNIMPLEMENTED. Proxies use that code for "no route".
 _NO_SUCH_METHOD: Final = "Method not found"
 #: RESOURCE_EXHAUSTED for the size of a call. Proxies use that code for rate limits.
-_TOO_LARGE: Final = re.compile("larger than max|metadata")
+_TOO_LARGE: Final = "larger than max|metadata"
 _PROXY_HINTS: Final = {
     Code.UNAUTHENTICATED: "a proxy wants a login of its own: check its access rules",
     Code.PERMISSION_DENIED: "a proxy refuses this client: check its access rules",
@@ -67,7 +67,7 @@ def translate(status: Status, address: str, method: str) -> LogdError:
             retriable=False,
         )
     if status.code is Code.RESOURCE_EXHAUSTED:
-        may_pass = not _TOO_LARGE.search(details)
+        may_pass = not re.search(_TOO_LARGE, details)
         return NetworkError(f"{method}: {details}", broker=address, retriable=may_pass)
     return NetworkError(f"connection lost in {method}: {details}", broker=address)
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from logd_wire.errors import LogdError
 
 from logd.cli.exits import UsageProblem
-from logd.reports.commands import command_on
 from logd.reports.places import NAMED, START
 
 if TYPE_CHECKING:
@@ -46,6 +45,8 @@ def replay_hint(
     topics = sorted({each.topic for each, start in starts.items() if committed[each] > start})
     if not topics:
         return None
+    from logd.reports.commands import command_on
+
     options = [word for topic in topics for word in ("--topic", topic)]
     seek = command_on(("group", "seek"), group, "--to", "start", *options, "-y")
     return (

@@ -17,12 +17,13 @@ from logd_wire.security_names import DOTTED
 
 from logd.cli.connection.settings import ClientSettings, client_settings, option_name, setting_name
 from logd.cli.exits import TimeLimitPassed, report
-from logd.cli.input.profile_file import Scalar
 from logd.cli.options import Invocation
 from logd.platform.alarms import ALARM, is_alarm_set, set_alarm
 
 if TYPE_CHECKING:
     from logd_client import Admin, App, Consumer, Producer, aio
+
+    from logd.cli.input.profile_file import Scalar
 
 _CLIENT_ID = "logd-cli"
 _CLIENTS = ("Producer", "Consumer", "Admin")

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 from logd_wire.security_names import DOTTED, KEYWORDS, VARIABLES
 
-from logd.cli.input.profile_file import Scalar, config_path, load_profiles
 from logd.cli.options import Invocation
 from logd.platform.node_support import RUNS_NODES
+
+if TYPE_CHECKING:
+    from logd.cli.input.profile_file import Scalar
 
 DEFAULT_BOOTSTRAP = "localhost:7171"
 _BOOTSTRAP_NAMES = ("bootstrap", "bootstrap_servers")
@@ -76,6 +79,8 @@ def _empty_addresses(settings: Mapping[str, Scalar]) -> list[str]:
 
 
 def _chosen_profile(invocation: Invocation) -> tuple[str | None, dict[str, Scalar]]:
+    from logd.cli.input.profile_file import config_path, load_profiles
+
     profiles = load_profiles(config_path(invocation.environ))
     if invocation.profile:
         name, where = invocation.profile, "--profile"

@@ -36,7 +36,6 @@ SELDOM_USED: dict[str, dict[str, object]] = {
     "logd_client._executors": {"track_sends": ...},
     "logd_client._jobs.runner": {"Runner": ...},
     "logd_client._jobs.schedule_keeper": {"ScheduleKeeper": ..., "code_of": ...},
-    "logd_client._stopping.service": {"is_inside_run": ...},
     "platform": {"system": lambda: _SYSTEMS.get(sys.platform, sys.platform)},
     "shellingham": {},
     "shlex": {},

@@ -10,7 +10,6 @@ from logd_wire import exact_json
 from logd_wire.errors import LogdError
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.template import compile_output
 from logd.reports.records import CREATE_TIME, envelope, timestamp_type
 
 if TYPE_CHECKING:
@@ -26,6 +25,8 @@ def raw(record: Any) -> bytes:
 
 def by_template(text: str) -> Render:
     """What `-f` makes of a record. Raises UsageProblem."""
+    from logd.cli.input.template import compile_output
+
     try:
         render = compile_output(text)
     except ValueError as error:

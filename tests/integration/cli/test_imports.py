@@ -90,6 +90,12 @@ def test_a_short_command_loads_no_code_that_runs_handlers(used, unused):
     assert not unused & {name.removeprefix("logd_client.") for name in loaded}
 
 
+def test_reading_a_backup_folder_loads_no_storage_engine():
+    code = "import sys, logd.backups.folder; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert "logd.storage" not in loaded
+
+
 def test_each_name_of_the_client_is_the_one_that_type_checkers_see():
     tree = ast.parse(Path(logd_client.__file__).read_text())
     [checked] = [node for node in tree.body if isinstance(node, ast.If)]

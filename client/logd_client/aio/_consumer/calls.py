@@ -23,8 +23,8 @@ from logd_client._consumer.time_search import TimeSearch, sought_ms, time_range
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
+from logd_client._inside_run import is_inside_run
 from logd_client._runtime import until_done
-from logd_client._stopping.service import is_inside_run
 from logd_client._user_functions import check_result
 from logd_client.aio._consumer.run_loop import RunLoop
 from logd_client.aio._consumer.runnable import RunnableConsumer
