@@ -26,6 +26,7 @@ RELEASE: tuple[str, ...] = (
     "one-node",
     "chaos",
     "backups",
+    "checkers",
     # Failover
     "trials-kill",
     "cuts",
