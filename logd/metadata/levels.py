@@ -31,9 +31,15 @@ _WITH_SETTINGS: Final = (TopicCreated, TopicConfigured, MemoryQueueDeclared, Gro
 
 
 def raise_level(image: ClusterImage, command: RaiseLevel) -> Outcome[ClusterLevel]:
-    """Ask for a level; `within_level` checks the nodes."""
+    """Ask for a level that some node knows; `within_level` checks that all do."""
     if command.level <= image.level:
         return Outcome((), ClusterLevel(image.level))
+    highest = max([METADATA_VERSION, *(node.reads for node in image.nodes.values())])
+    if command.level > highest:
+        raise _unsupported(
+            f"no release in this cluster has level {command.level}: the highest is {highest}",
+            "check the number; `logd cluster level` shows the level that each node supports",
+        )
     return Outcome((LevelRaised(command.level),), ClusterLevel(command.level))
 
 

@@ -10,7 +10,7 @@ import typer
 from logd.cli.commands.cluster_balance import BALANCE_HELP, balance
 from logd.cli.connection.node_socket import BARE, Local, LocalCommand, admin_for
 from logd.cli.exits import UsageProblem
-from logd.cli.options import Command, Format, confirm, group, invocation_of
+from logd.cli.options import Command, Format, confirm, group, invocation_of, will_ask
 from logd.cli.terminal.completion import (
     node_ids,
     partition_names,
@@ -138,11 +138,13 @@ def level(
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
         if raise_to is not None:
-            confirm(invocation, f"Raise the level to {raise_to}? Older releases can never rejoin.")
+            if will_ask(invocation) and (admin.describe_cluster().level or 0) < raise_to:
+                question = f"Raise the level to {raise_to}? Older releases can never rejoin."
+                confirm(invocation, question)
             with watch_level(invocation, admin):
                 reached = admin.raise_level(raise_to)
             if reached > raise_to:
-                raise UsageProblem(f"--raise-to: the level is {reached} and cannot be lowered")
+                invocation.say(f"the level is already {reached}, and cannot be lowered")
         found = admin.describe_cluster()
     emit_level(invocation, found)
 

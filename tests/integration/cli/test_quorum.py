@@ -124,7 +124,9 @@ def test_cluster_level(cluster: Cluster, logd: Shell) -> None:
     cluster.do(lambda: cluster.controller.register(3, "127.0.0.1:9"))
     upgrade(3)
     assert document(logd, "cluster", "level", "--raise-to", "7")["level"] == 7
-    assert "cannot be lowered" in said(logd.run("cluster", "level", "--raise-to", "6"))
+    lower = logd.run("cluster", "level", "--raise-to", "6")
+    assert lower.returncode == 0 and "already 7, and cannot be lowered" in said(lower)
+    assert document(logd, "cluster", "level", "--raise-to", "1")["level"] == 7
 
 
 def test_cluster_nodes(cluster: Cluster, logd: Shell) -> None:

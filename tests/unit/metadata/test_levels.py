@@ -87,6 +87,13 @@ def test_a_refusal_names_every_node_that_lacks_the_version() -> None:
     )
 
 
+def test_a_level_that_no_release_has_is_blamed_on_no_node() -> None:
+    error = refused(reading(7, METADATA_VERSION), RaiseLevel(999))
+    assert (error.code, error.retriable) == (ErrorCode.UNSUPPORTED_VERSION, False)
+    assert error.message.endswith(f"has level 999: the highest is {METADATA_VERSION}")
+    assert error.hint.startswith("check the number")
+
+
 def test_a_node_that_goes_back_holds_the_level_down_from_its_stop_on() -> None:
     machine = reading(7, 7)
     fence(machine, 2)
