@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
 
 from logd_wire.errors import DataLossError, UnknownTopicError
 
+from logd.backups import loss_marks
 from logd.backups.folder import Backup, Folder
+from logd.backups.losses import Loss, LossKind, has_gone_back
 from logd.metadata import ClusterImage, TopicImage
-from logd.reports.errors import NotFound
+from logd.reports.errors import NotFound, UsageProblem
 from logd.reports.times import format_time
+
+#: A restore names at most this many losses.
+_NOTES_MAX: Final = 5
+#: The restore of a topic looks for its name in this many of the latest losses.
+_SEARCHED_MAX: Final = 100
 
 
 class Choice(NamedTuple):
@@ -19,6 +26,8 @@ class Choice(NamedTuple):
 
     number: int | None = None
     at_ms: int | None = None
+    #: `at_ms` counts from now, so a repeated command would mean a later time.
+    is_relative: bool = False
 
     @property
     def is_given(self) -> bool:
@@ -62,6 +71,50 @@ def find_topic(image: ClusterImage, name: str) -> TopicImage | None:
     with contextlib.suppress(UnknownTopicError):
         return image.topic_named(image.stored_name(name))
     return None
+
+
+def check_newest(folder: Folder, newest: Backup, say: Callable[[str], None]) -> None:
+    """Before a whole restore without a choice: name losses, and refuse after an accident."""
+    numbers = set(folder.numbers()) - {newest.number}
+    marks = [mark for mark in loss_marks.marks(folder) if mark.number in numbers]
+    if accidents := [mark for mark in marks if mark.kind.is_accident]:
+        raise _must_choose(loss_marks.load(folder, accidents[-_NOTES_MAX:]), newest)
+    if not _topics_of(newest):
+        # Earlier releases leave no marks.
+        last = next(filter(_topics_of, newest_first(folder, below=newest.number)), None)
+        if last and has_gone_back(last.image, newest.image):
+            loss = Loss(last.number, newest.began_ms, LossKind.REWOUND, _topics_of(last))
+            raise _must_choose([loss], newest)
+    for loss in loss_marks.load(folder, marks[-_NOTES_MAX:]):
+        say(f"{loss}; this restore takes backup {newest.number}: see `logd backup list`")
+
+
+def for_topic(folder: Folder, choice: Choice, name: str, say: Callable[[str], None]) -> Backup:
+    """The chosen backup, or else the last one that has a topic of this name."""
+    backup = choice.load(folder)
+    if choice.is_given:
+        return backup
+    if not find_topic(backup.image, name):
+        earlier = newest_first(folder, below=backup.number)
+        backup = next((each for each in earlier if find_topic(each.image, name)), backup)
+    marks = [mark for mark in loss_marks.marks(folder) if mark.number < backup.number]
+    for loss in loss_marks.load(folder, marks[-_SEARCHED_MAX:])[::-1]:
+        # `with_predecessor` finds a deleted topic of the same name.
+        if backup.image.shown_name(name) in loss.topics and loss.kind is not LossKind.DELETED:
+            say(f"{loss}; --number {loss.number} restores that one")
+            break
+    return backup
+
+
+def _topics_of(backup: Backup) -> tuple[str, ...]:
+    return tuple(topic.name for topic in backup.image.topics_by_name() if not topic.internal)
+
+
+def _must_choose(losses: list[Loss], newest: Backup) -> UsageProblem:
+    return UsageProblem(
+        f"{'; '.join(map(str, losses))}: choose --number {losses[-1].number} for what was lost, or "
+        f"--number {newest.number} for the newest backup"
+    )
 
 
 def saved_topic(folder: Folder, backup: Backup, name: str) -> TopicImage:

@@ -1,0 +1,112 @@
+"""Decides what counts as a loss: data that left the cluster by other means than its settings."""
+
+from __future__ import annotations
+
+import math
+from enum import StrEnum
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from logd.metadata.image import REQUESTS_KEPT
+
+if TYPE_CHECKING:
+    from logd.metadata import ClusterImage
+    from logd.model.topic_config import TopicConfig
+
+_NAMES_SHOWN: Final = 3
+
+
+class LossKind(StrEnum):
+    """What a backup has found since the one before it."""
+
+    DELETED = "deleted"
+    TRIMMED = "trimmed"
+    PURGED = "purged"
+    SHORTENED = "shortened"
+    #: The saved logs do not tell whether data was removed on request.
+    UNCERTAIN = "uncertain"
+    UNAVAILABLE = "unavailable"
+    DAMAGED = "damaged"
+    REWOUND = "rewound"
+
+    @property
+    def is_accident(self) -> bool:
+        """Whether the cluster has lost data although nobody asked for that."""
+        return self in {LossKind.DAMAGED, LossKind.REWOUND}
+
+
+_EVENTS: Final = {
+    LossKind.DELETED: "the deletion of",
+    LossKind.TRIMMED: "a trim of",
+    LossKind.PURGED: "the removal of jobs from",
+    LossKind.SHORTENED: "a shorter retention or compaction of",
+    LossKind.UNCERTAIN: "a possible removal of jobs or records from",
+    LossKind.UNAVAILABLE: "an outage of",
+    LossKind.DAMAGED: "damage to",
+    LossKind.REWOUND: "the cluster went back in time, and lost records of",
+}
+
+
+class Mark(NamedTuple):
+    """The fact that backup `number` is the last before a loss."""
+
+    number: int
+    #: When the backup began that found the loss.
+    noticed_ms: int
+    kind: LossKind
+
+
+class Loss(NamedTuple):
+    """A `Mark`, with the names of the topics and queues that it concerns."""
+
+    number: int
+    noticed_ms: int
+    kind: LossKind
+    topics: tuple[str, ...]
+
+    @property
+    def names(self) -> str:
+        shown, more = ", ".join(self.topics[:_NAMES_SHOWN]), len(self.topics) - _NAMES_SHOWN
+        return f"{shown} and {more} more" if more > 0 else shown or "some topics"
+
+    def __str__(self) -> str:
+        return f"backup {self.number} is the last before {_EVENTS[self.kind]} {self.names}"
+
+
+def has_gone_back(before: ClusterImage, after: ClusterImage) -> bool:
+    """Whether the metadata lacks changes that it had, as after a recovery or on empty disks."""
+    known = {node.directory_id for node in after.nodes.values()} | after.removed.keys()
+    if known.isdisjoint(node.directory_id for node in before.nodes.values()):
+        return True
+    if not before.requests or list(before.requests)[-1] in after.requests:
+        return False
+    # Requests are forgotten oldest first, and only to make room.
+    is_full = len(after.requests) >= REQUESTS_KEPT
+    return not (is_full and after.requests.keys().isdisjoint(before.requests))
+
+
+def keeps_less(before: TopicConfig, after: TopicConfig) -> bool:
+    """Whether the new settings may remove records or jobs that the old ones keep."""
+    old = _limits(before)
+    return any(limit < old.get(name, math.inf) for name, limit in _limits(after).items())
+
+
+def _limits(config: TopicConfig) -> dict[str, int]:
+    """The limits that apply. With each, a lower value removes more."""
+    limits = {"compaction": config.min_compaction_lag_ms} if config.compacts else {}
+    if config.deletes:
+        limits |= {
+            "age": config.retention_ms,
+            "bytes": config.retention_bytes,
+            "records": config.retention_records,
+        }
+    if queue := config.queue:
+        limits |= {
+            "ttl": queue.ttl_ms,
+            "length": queue.max_length,
+            "length in bytes": queue.max_length_bytes,
+            "done jobs": queue.keep_done.jobs,
+            "age of done jobs": queue.keep_done.age_ms,
+            "failed jobs": queue.keep_failed.jobs,
+            "age of failed jobs": queue.keep_failed.age_ms,
+        }
+    return {name: limit for name, limit in limits.items() if limit >= 0}
