@@ -15,6 +15,9 @@ calls                         the calls, each sent to the node that can answer i
 folder                        the manifests and chunks in a store
 earlier, pruning              what a new backup builds on, and what is deleted after it
 merging, thinning, sweeping   the rules for small chunks, old backups and unused chunks
+continuity                    whether a cluster and its logs continue what was saved
+omissions                     what a backup lacks
+defaults                      the settings that keep a restored topic's records as long as before
 targets                       which store a path or URL names
 store, bucket                 objects in a directory, and in a bucket
 lease, bucket_errors          a bucket's one writer, and what its errors mean

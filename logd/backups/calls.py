@@ -9,14 +9,15 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 
 from logd_client._administering import transactions_of
 from logd_client._transport import methods
+from logd_proto.v1 import admin_pb2, group_pb2
 from logd_proto.v1 import backup_pb2 as pb
-from logd_proto.v1 import group_pb2
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
 from logd.backups.threads import on_thread
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId
+from logd.model.node_settings import TOPIC_DEFAULTS_PREFIX
 from logd.reports.times import format_bytes
 from logd.runtime.quorum.image_codec import decode_image
 
@@ -33,6 +34,7 @@ Ts = TypeVarTuple("Ts")
 PARTITIONS_AT_ONCE: Final = 4
 _SHOWN_BYTES: Final = 256 * KIB
 _PAUSE_MS_MAX: Final = 1_000
+_DESCRIBE_MS_MAX: Final = 5_000
 #: Every call is safe to repeat, also when its outcome is unknown.
 _UNANSWERED: Final = (ErrorCode.OUTCOME_UNKNOWN, ErrorCode.TIMEOUT)
 
@@ -41,12 +43,25 @@ class TopicGoneError(UnknownTopicError):
     """The topic is missing from the newest metadata, and not just on one node."""
 
 
-class Progress:
-    """Counts the bytes of one phase after the other. `show` takes the line, `say` a note."""
+class UnavailableError(LogdError):
+    """A partition cannot be reached, although the cluster answers."""
 
-    def __init__(self, show: Callable[[str], None], say: Callable[[str], None]) -> None:
+
+class Progress:
+    """Counts the bytes of one phase after the other.
+
+    `show` takes the line, `say` a note, and `warn` what must be read even with `-q`.
+    """
+
+    def __init__(
+        self,
+        show: Callable[[str], None],
+        say: Callable[[str], None],
+        warn: Callable[[str], None] | None = None,
+    ) -> None:
         self.show = show
         self.say = say
+        self.warn = warn or say
         self._phase = ""
         self.done = self._total = self._shown = 0
 
@@ -93,6 +108,31 @@ class Calls:
     async def open_transactions(self) -> list[TransactionInfo]:
         return await transactions_of(self._engine).listing(only_open=True)
 
+    async def topic_defaults(self) -> tuple[dict[str, str], ...]:
+        """The `topic_defaults` of the nodes that answer, each variant once."""
+        cluster, timeout_ms = self._cluster, min(self.timeout_ms, _DESCRIBE_MS_MAX)
+        call = methods.DESCRIBE_CONFIG, admin_pb2.DescribeConfigRequest()
+        answers = []
+
+        async def ask(node_id: int) -> None:
+            try:
+                answers.append(await cluster.ask_node(node_id, *call, timeout_ms=timeout_ms))
+            except LogdError as error:
+                if not may_pass(error):
+                    raise
+
+        if len(self.image.nodes) > 1:
+            await in_parallel(ask, filter(cluster.address_of, sorted(self.image.nodes_in_service)))
+        variants = {
+            tuple(
+                (each.name.removeprefix(TOPIC_DEFAULTS_PREFIX), each.value)
+                for each in answer.entries
+                if each.name.startswith(TOPIC_DEFAULTS_PREFIX) and each.source != "default"
+            )
+            for answer in answers or [await self.anywhere(*call)]
+        }
+        return tuple(map(dict, sorted(variants)))
+
     async def anywhere(self, method: str, request: Message) -> Any:
         return await self._patiently(
             lambda _: self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
@@ -101,12 +141,16 @@ class Calls:
     async def at_leader(
         self, method: str, request: pb.ReadLogRequest | pb.RestoreLogRequest
     ) -> Any:
-        """Raises TopicGoneError once the topic is deleted."""
+        """Raises TopicGoneError once the topic is deleted. A read may raise UnavailableError."""
+        cluster_answers = False
 
         async def call(is_repeated: bool) -> Any:
+            nonlocal cluster_answers
             if is_repeated:
+                cluster_answers = False
                 await self._cluster.refresh(())
                 await self.read_image()
+                cluster_answers = True
             topic = self.image.topics.get(TopicId(request.topic_id))
             if topic is None:
                 raise TopicGoneError("the topic has been deleted", retriable=False)
@@ -122,7 +166,12 @@ class Calls:
                 leader_id, method, request, timeout_ms=self.timeout_ms / 2
             )
 
-        return await self._patiently(call)
+        try:
+            return await self._patiently(call)
+        except LogdError as error:
+            if cluster_answers and may_pass(error) and method == methods.READ_LOG:
+                raise UnavailableError(error.message, hint=error.hint, retriable=True) from error
+            raise
 
     async def restore_offsets(self, request: pb.RestoreOffsetsRequest) -> None:
         """Send them to the group's coordinator."""

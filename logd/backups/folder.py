@@ -1,4 +1,4 @@
-"""The backups in a store: immutable chunks of logs, and a manifest for each complete backup."""
+"""The backups in a store: immutable chunks of logs, and a manifest for each backup."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import io
 import json
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -24,6 +24,10 @@ from logd.runtime.quorum.image_codec import decode_image, encode_image
 FORMAT: Final = 1
 _IDENTITY: Final = "logd-backup.json"
 _UNFINISHED: Final = "unfinished"
+_CONTENT: Final = "content"
+#: Replaces `_CONTENT` in the manifest of an incomplete backup. Releases that would take it for a
+#: complete one find it unreadable, and continue from the backup before it.
+_INCOMPLETE: Final = "incomplete"
 #: The folder of empty objects, each of which asks the next backup to check a chunk.
 DAMAGED: Final = "damaged"
 #: The folder of the object by which a reader that may outlast the grace holds sweeps off.
@@ -81,7 +85,7 @@ class SavedLog(NamedTuple):
 
 
 class Backup(NamedTuple):
-    """A complete backup: the content of one manifest."""
+    """The content of one manifest."""
 
     number: int
     backup_id: bytes
@@ -89,6 +93,18 @@ class Backup(NamedTuple):
     image: ClusterImage
     #: By `log_name`.
     logs: dict[str, SavedLog]
+    #: The `topic_defaults` of the nodes, each variant once. Empty in backups of earlier releases.
+    topic_defaults: tuple[Mapping[str, str], ...] = ()
+    #: The logs that were unavailable, which make the backup incomplete. Each has its earlier copy
+    #: in `logs`, and here the time up to which that has all records, or 0.
+    lacking: Mapping[str, int] = {}
+    #: By log: start and end of the ranges that were damaged in the cluster before they were copied.
+    holes: Mapping[str, tuple[tuple[int, int], ...]] = {}
+
+    @property
+    def complete_ms(self) -> int:
+        """The time up to which it has the records of every partition, or 0."""
+        return min(self.lacking.values(), default=self.began_ms)
 
     @property
     def size(self) -> int:
@@ -223,16 +239,20 @@ class Folder:
             found["began_ms"],
             decode_image(base64.b64decode(found["image"])),
             {name: SavedLog.from_json(log) for name, log in found["logs"].items()},
+            tuple(found.get("topic_defaults", ())),
+            found.get("lacking", {}),
+            {name: tuple(map(tuple, some)) for name, some in found.get("holes", {}).items()},
         )
 
     def commit(self, backup: Backup) -> None:
-        """Make the backup complete."""
+        """Write the manifest, from which moment the backup exists."""
         content = backup._asdict() | {
             "backup_id": backup.backup_id.hex(),
             "image": base64.b64encode(encode_image(backup.image)).decode(),
             "logs": {name: log.to_json() for name, log in backup.logs.items()},
         }
-        if not self.store.put_if_absent(manifest_key(backup.number), _seal(content)):
+        sealed = _seal(content, _INCOMPLETE if backup.lacking else _CONTENT)
+        if not self.store.put_if_absent(manifest_key(backup.number), sealed):
             raise LogdError(
                 f"{self.where} has got a backup {backup.number} from another run",
                 hint="a retry uses the next free number",
@@ -301,8 +321,9 @@ class Folder:
             return None
         try:
             sealed = json.loads(data)
-            if _checksum(sealed["content"]) == sealed["sha256"]:
-                return sealed["content"]
+            content = sealed[_INCOMPLETE if _INCOMPLETE in sealed else _CONTENT]
+            if _checksum(content) == sealed["sha256"]:
+                return content
         except (ValueError, KeyError, TypeError, RecursionError):
             raise self.damaged(key, "cannot be parsed") from None
         raise self.damaged(key, "does not match its checksum")
@@ -312,5 +333,5 @@ def _checksum(content: Any) -> str:
     return hashlib.sha256(json.dumps(content).encode()).hexdigest()
 
 
-def _seal(content: Any) -> bytes:
-    return json.dumps({"sha256": _checksum(content), "content": content}).encode()
+def _seal(content: Any, field: str = _CONTENT) -> bytes:
+    return json.dumps({"sha256": _checksum(content), field: content}).encode()

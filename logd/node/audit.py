@@ -105,9 +105,13 @@ class Audit:
     def changed(self, caller: Caller, what: str, *, routine: str = "") -> None:
         """`routine` names a kind of change and its object, if programs make it all the time."""
         if what and routine:
-            what = self._thinned((caller.principal, caller.peer, routine), what)
+            what = self._thinned((caller.principal, caller.peer, routine), what, ROUTINE_LINES)
         if what:
             _logger.info("%s at %s %s", caller.principal, caller.peer, _one_line(what))
+
+    def read(self, caller: Caller, what: str) -> None:
+        """Log a read of secrets. Its repetitions tell nothing new, and get a line a minute."""
+        self.changed(caller, self._thinned((caller.principal, caller.peer, what), what, 1))
 
     @contextmanager
     def changing(self, caller: Caller, what: str, *, routine: str = "") -> Iterator[Change]:
@@ -123,7 +127,7 @@ class Audit:
             raise
         self.changed(caller, change.what, routine=routine)
 
-    def _thinned(self, key: tuple[str, str, str], what: str) -> str:
+    def _thinned(self, key: tuple[str, str, str], what: str, in_a_row: int) -> str:
         now_ms = self._clock.monotonic_ms()
         count = self._routines.pop(key, None)
         if count is None or now_ms - count.last_ms >= _MINUTE_MS:
@@ -132,7 +136,7 @@ class Audit:
         if len(self._routines) > _ROUTINES_MAX:
             del self._routines[next(iter(self._routines))]
         count.times, count.last_ms = count.times + 1, now_ms
-        if count.times < ROUTINE_LINES:
+        if count.times < in_a_row:
             return what
         if now_ms < count.quiet_until_ms:
             return ""

@@ -100,6 +100,9 @@ class _Cluster:
     async def connect(self):
         return self.image
 
+    async def topic_defaults(self):
+        return ({},)
+
     async def blocking(self, function, *arguments):
         return function(*arguments)
 

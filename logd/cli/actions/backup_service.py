@@ -50,7 +50,7 @@ def serve(
     ):
         logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")
         logger.setLevel(logging.WARNING if invocation.quiet else logging.INFO)
-        progress = Progress(lambda _: None, logger.info)
+        progress = Progress(lambda _: None, logger.info, logger.warning)
 
         def run_once() -> Created:
             try:

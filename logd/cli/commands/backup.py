@@ -11,7 +11,7 @@ from logd_wire.errors import DataLossError
 from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.outbox import Schema
-from logd.cli.exits import UsageProblem
+from logd.cli.exits import ExitCode, UsageProblem, complain
 from logd.cli.options import Command, Invocation, group, invocation_of
 
 if TYPE_CHECKING:
@@ -59,7 +59,8 @@ CREATE_HELP = """Add a backup of the cluster to TARGET. It needs a super user.
 
 The backup has everything that was acknowledged before the command began: topics, group offsets,
 jobs with their states, exchanges, users and rules. Only what TARGET lacks is copied, so the same
-command also continues after an interruption.
+command also continues after an interruption. If a partition is unavailable, the others are saved,
+the backup is marked as incomplete, and the exit code is 1.
 
 With --every it runs until Ctrl-C or SIGTERM, and waits for a cluster or a bucket that is down. It
 exits on an error that a retry cannot fix, such as a wrong access key.
@@ -126,6 +127,8 @@ def create(
     ):
         created = series.add(admin, progress)
     show_backup(invocation, created.backup, copied_bytes=created.copied_bytes)
+    if created.backup.lacking:
+        raise typer.Exit(ExitCode.FAILED)
 
 
 RESTORE_HELP = """Restore a whole cluster, or one topic, from TARGET. It needs a super user.
@@ -252,11 +255,12 @@ def verify(
     with folder.locked(), _progress(invocation) as progress:
         backup = restoring.chosen(folder, _choice(number, at), progress)
         restoring.verify(folder, backup, progress)
-        progress.say(f"backup {backup.number} is intact")
+        but = ", but incomplete" if backup.lacking else ""
+        progress.say(f"backup {backup.number} is intact{but}")
     show_backup(invocation, backup)
 
 
-LIST_HELP = """List the complete backups in TARGET. It needs no cluster.
+LIST_HELP = """List the backups in TARGET. It needs no cluster.
 
 \b
 Examples:
@@ -343,8 +347,12 @@ def _progress(invocation: Invocation) -> Iterator[Progress]:
         line.clear()
         invocation.say(text)
 
+    def warn(text: str) -> None:
+        line.clear()
+        complain(text)
+
     try:
-        yield Progress(line.write, say)
+        yield Progress(line.write, say, warn)
     finally:
         line.clear()
 

@@ -6,6 +6,8 @@ import shlex
 from typing import TYPE_CHECKING, Any
 
 from logd.backups.folder import Backup, log_name
+from logd.backups.omissions import omissions_of, warnings_of
+from logd.cli.exits import complain
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
 from logd.model.queue_config import is_queue
@@ -32,19 +34,27 @@ def summary_of(backup: Backup) -> dict[str, Any]:
         "exchanges": len(image.topology.exchanges.keys() - BUILT_IN.keys()),
         "users": len(image.access.users),
         "rules": len(image.access.rules),
+        "complete": not backup.lacking,
+        "lacks": [each._asdict() for each in omissions_of(backup)],
     }
 
 
 def show_backup(invocation: Invocation, backup: Backup, **more: int) -> None:
+    _warn(backup)
     summary = summary_of(backup) | more
     _emit(invocation, summary, [summary])
 
 
 def show_summaries(invocation: Invocation, summaries: list[dict[str, Any]]) -> None:
+    for each in summaries:
+        if topics := dict.fromkeys(omission["topic"] for omission in each["lacks"]):
+            incomplete = "" if each["complete"] else "is incomplete, and "
+            complain(f"backup {each['number']} {incomplete}lacks records of {', '.join(topics)}")
     _emit(invocation, summaries, summaries)
 
 
 def show_partitions(invocation: Invocation, backup: Backup) -> None:
+    _warn(backup)
     queues = backup.image.topology.queues_by_id
     rows = []
     for topic in backup.image.topics_by_name():
@@ -64,6 +74,7 @@ def show_partitions(invocation: Invocation, backup: Backup) -> None:
 
 
 def show_restored_topic(invocation: Invocation, done: RestoredTopic) -> None:
+    _warn(done.backup)
     paused = f" and paused: `logd queue resume {shlex.quote(done.name)}` starts it"
     invocation.say(f"{done.name} is restored" + paused * done.paused)
     header = ("TOPIC", "BACKUP", "PARTITIONS", "SIZE", "GROUPS")
@@ -71,6 +82,11 @@ def show_restored_topic(invocation: Invocation, done: RestoredTopic) -> None:
     row = (done.name, done.backup.number, done.partitions, size, len(done.groups))
     document = done._asdict() | {"backup": summary_of(done.backup)}
     emit(invocation, document=document, tables=[("", header, [row])], names=[done.name])
+
+
+def _warn(backup: Backup) -> None:
+    for line in warnings_of(backup):
+        complain(line)
 
 
 def _emit(invocation: Invocation, document: object, summaries: list[dict[str, Any]]) -> None:

@@ -1,0 +1,72 @@
+"""Decides whether a cluster and its logs continue what a backup has saved. See decision 149."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from hashlib import blake2b
+
+from logd_proto.v1 import backup_pb2 as pb
+from logd_wire import BatchHeader
+
+from logd.backups.folder import SavedLog
+from logd.metadata import ClusterImage
+
+
+class Continuity(Enum):
+    """How a log relates to its saved copy."""
+
+    #: The copy is a prefix of the log's history.
+    CONTINUES = auto()
+    #: Retention or the cleaner has removed what would show that, or nothing is saved.
+    UNKNOWN = auto()
+    #: The log has lost records of the copy, and may have others at their offsets.
+    REWOUND = auto()
+
+
+def batch_mark(header: BatchHeader) -> str:
+    """The value of `SavedLog.last_batch`."""
+    return f"{header.leader_epoch}-{header.crc:08x}"
+
+
+def last_epoch(saved: SavedLog) -> int:
+    return int(saved.last_batch.rpartition("-")[0] or 0)
+
+
+def continuity_of(
+    saved: SavedLog, log: pb.ReadLogResponse, last: BatchHeader | None, *, is_suspect: bool
+) -> Continuity:
+    """`last` is the log's batch at the copy's last offset; None if it is trimmed or damaged.
+
+    `is_suspect`: the metadata says that the log may have lost records since the copy was made.
+    """
+    if log.end_offset < saved.end_offset:
+        return Continuity.REWOUND
+    if saved.start_offset == saved.end_offset:
+        return Continuity.UNKNOWN
+    if last is not None and batch_mark(last) == saved.last_batch:
+        return Continuity.CONTINUES
+    if is_suspect:
+        return Continuity.REWOUND
+    if log.start_offset >= saved.end_offset:
+        return Continuity.UNKNOWN
+    if last is not None and log.cleaned_end:
+        # The cleaner changes checksums, but a record stays in its leader epoch.
+        is_replaced = last.records_count > 0 and last.leader_epoch != last_epoch(saved)
+        return Continuity.REWOUND if is_replaced else Continuity.UNKNOWN
+    # Where the log is damaged, or the damage was given up, the copy is the only good one.
+    return Continuity.REWOUND if last and last.records_count else Continuity.CONTINUES
+
+
+def is_founded_anew(saved: ClusterImage, image: ClusterImage) -> bool:
+    """Whether a cluster shares a fixed `cluster.id` with the saved one, but no data directory."""
+    return saved.cluster_id == image.cluster_id and not _directories(saved) & _directories(image)
+
+
+def source_id(saved: ClusterImage, target: ClusterImage) -> bytes:
+    """The saved cluster's id in a restore. A target refuses its own, so a namesake gets another."""
+    own = saved.cluster_id or b""
+    return blake2b(own, digest_size=16).digest() if is_founded_anew(saved, target) else own
+
+
+def _directories(image: ClusterImage) -> set[bytes]:
+    return {*image.removed, *(node.directory_id for node in image.nodes.values())}
