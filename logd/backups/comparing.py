@@ -106,13 +106,17 @@ class _Comparison:
         if not logs or queue is None:
             return bool(logs)
         try:
-            if queue.owner or queue.config.auto_delete or queue.config.expires_ms >= 0:
-                number = self._first_since(self._after.began_ms - _SHORT_LIVED_MS)
-                if number and self._outline(number).end_offsets.keys().isdisjoint(logs):
-                    return False
+            deletes_itself = queue.owner or queue.config.auto_delete or queue.config.expires_ms >= 0
+            if deletes_itself and self._is_short_lived(logs):
+                return False
             return not all(self._is_drained(name, log, queue.config) for name, log in logs.items())
         except DataLossError:
             return True
+
+    def _is_short_lived(self, logs: Mapping[str, SavedLog]) -> bool:
+        """Whether the last backup from `_SHORT_LIVED_MS` before, or else the oldest, lacks them."""
+        index = max(self._count_before(self._before.began_ms - _SHORT_LIVED_MS) - 1, 0)
+        return self._outline(self._numbers[index]).end_offsets.keys().isdisjoint(logs)
 
     def _is_drained(self, name: str, log: SavedLog, config: QueueConfig) -> bool:
         if config.keep_done.jobs or log.size > _SEARCHED_BYTES:
@@ -167,8 +171,11 @@ class _Comparison:
         """The number of the oldest backup that began at this time or later."""
         if time_ms > self._before.began_ms:
             return None
-        index = bisect_left(self._numbers, time_ms, key=lambda each: self._outline(each).began_ms)
+        index = self._count_before(time_ms)
         return self._numbers[index] if index < len(self._numbers) else None
+
+    def _count_before(self, time_ms: int) -> int:
+        return bisect_left(self._numbers, time_ms, key=lambda each: self._outline(each).began_ms)
 
     @cached_property
     def _numbers(self) -> list[int]:

@@ -9,10 +9,10 @@ from typing import Final
 
 from logd_wire.errors import DataLossError
 
-from logd.backups import sweeping
+from logd.backups import loss_marks, sweeping
 from logd.backups.folder import READING, Backup, Folder, chunk_key, manifest_key
 from logd.backups.sweeping import GRACE_MS, Unused
-from logd.backups.thinning import Keep, kept
+from logd.backups.thinning import Keep, kept, kept_for_losses
 
 _STATE: Final = "pruning.json"
 _UNUSED: Final = "unused.json"
@@ -66,18 +66,22 @@ def _thin(
     folder: Folder, state: _State, numbers: list[int], newest: Backup, keep: Keep
 ) -> set[int]:
     """Delete the manifests that are not kept, and return the numbers of the others."""
-    began_ms = {}
+    began_ms = {newest.number: newest.began_ms}
     if keep.days is not None:
-        began_ms = dict(state.times) | {newest.number: newest.began_ms}
+        began_ms = dict(state.times) | began_ms
         for number in set(numbers) - began_ms.keys():
             with contextlib.suppress(DataLossError):
                 began_ms[number] = folder.load(number).began_ms
     staying = kept(numbers, began_ms, keep)
+    marks = loss_marks.marks(folder) if len(staying) < len(numbers) else []
+    marked = kept_for_losses(marks, began_ms, keep, is_partial=bool(newest.lacking))
+    staying |= marked.intersection(numbers)
     state.times = [each for each in began_ms.items() if each[0] in staying]
     state.deleted += len(numbers) - len(staying)
     state.may_have_unused |= state.deleted > 0
     folder.save(_STATE, vars(state))
     folder.store.delete(manifest_key(each) for each in numbers if each not in staying)
+    loss_marks.delete(folder, (mark for mark in marks if mark.number not in staying))
     return staying
 
 
