@@ -11,6 +11,7 @@ from logd_wire import BatchHeader, iter_headers, iter_records, job_headers
 from logd_wire.errors import OffsetOutOfRangeError
 from logd_wire.limits import KIB, MIB
 
+from logd.model.id_gaps import is_id_gap
 from logd.queues.events import QUEUE, Event, EventCursor, events_in
 from logd.queues.steps import Turn
 from logd.runtime.queues.clock import QueueClock
@@ -24,6 +25,7 @@ from logd.storage import LogView
 SCAN_BYTES: Final = 16 * MIB
 #: A batch counts at least as this, because small ones take long to decode.
 _BATCH_BYTES_MIN: Final = 4 * KIB
+_GAP_BATCH_BYTES: Final = 256
 _FIRST_READ_BYTES: Final = 16 * KIB
 _EVENT_BYTES: Final = 128
 
@@ -95,8 +97,13 @@ class EventScan:
         while offset < self._end:
             data, offset = self._view.read(offset, bytes_max=size, limit_offset=self._end)
             for position, header in iter_headers(data):
-                yield header, decode_turn(data, position) if header.is_control else None
-                if (left := left - max(header.size, _BATCH_BYTES_MIN)) <= 0:
+                if is_id_gap(header):
+                    yield header, None
+                    left -= _GAP_BATCH_BYTES
+                else:
+                    yield header, decode_turn(data, position) if header.is_control else None
+                    left -= max(header.size, _BATCH_BYTES_MIN)
+                if left <= 0:
                     return
             size = min(4 * size, CHUNK_BYTES)
 
@@ -104,8 +111,7 @@ class EventScan:
         found: list[FoundEvent] = []
         for header, turn in self._batches(cursor.offset):
             self.headers[header.last_offset] = header
-            if cursor.turn and not header.records_count:
-                # The cleaner has removed batches here.
+            if cursor.turn and _is_cleaned(header):
                 if found:
                     break
                 raise passed_by_retention(cursor.offset)
@@ -135,11 +141,16 @@ class EventScan:
     def _is_continued(self, offset: int, turn: Turn) -> bool | None:
         """Whether later turns build on this one, so that it is not void; None: none tells."""
         for header, later in self._batches(offset + 1):
-            if not header.records_count or (later and later.number <= turn.number):
+            if _is_cleaned(header) or (later and later.number <= turn.number):
                 return False
             if later and later.seen_end > offset:
                 return True
         return None
+
+
+def _is_cleaned(header: BatchHeader) -> bool:
+    """Whether the cleaner has removed batches here."""
+    return not (header.records_count or is_id_gap(header))
 
 
 def _labelled(

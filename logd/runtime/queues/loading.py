@@ -48,7 +48,7 @@ def last_turn(view: LogView, end_offset: int) -> Turn | None:
         found = None
         for data, position, header in _batches(view, start, end_offset):
             end_offset = min(end_offset, header.base_offset)
-            if header.is_control:
+            if header.is_control and header.records_count:
                 found = decode_turn(data, position) or found
         if found is not None:
             return found
@@ -128,7 +128,7 @@ def read_turns(
     turns = (
         (header.base_offset, turn)
         for position, header in iter_headers(data)
-        if header.is_control and (turn := decode_turn(data, position))
+        if header.is_control and header.records_count and (turn := decode_turn(data, position))
     )
     return turns, offset
 

@@ -53,7 +53,6 @@ class PartitionContext(ReplicaContext):
     """What all partitions of a node share."""
 
     driver: DiskDriver
-    wall_ms: Callable[[], int]
     #: No clock of this node is ahead of it: the bound of record times.
     latest_ms: Callable[[], int]
     #: Called when this node has begun to lead a partition.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader, iter_headers
+from logd_wire import BatchHeader, iter_headers, read_header
 from logd_wire.limits import KIB, MIB
 
 from logd.storage import LogView, ReadResult
@@ -18,6 +18,8 @@ SKIPPED_BYTES_MAX: Final = 16 * MIB
 COUNTED_BYTES_MAX: Final = 256 * KIB
 #: The search for the last job goes back by this many offsets, then by twice as many, and so on.
 _FIRST_STEP: Final = 16
+#: Beyond what is counted, one batch in so many offsets is read. Every id gap is longer.
+_PROBE_OFFSETS: Final = 20_000_000
 
 
 class Tail(NamedTuple):
@@ -72,9 +74,41 @@ def count_unread(view: LogView, offset: int, jobs_end: int) -> Unread:
         batches += _job_batches(read)
         counted_end = read.next_offset
         room -= len(read.records)
+    rest = max(jobs_end - counted_end, 0) - _in_long_gaps(view, counted_end, jobs_end)
     jobs = sum(min(each.records_count, each.next_offset - offset) for each in batches)
     first_offset = max(batches[0].base_offset, offset) if batches else counted_end
-    return Unread(first_offset, jobs + max(jobs_end - counted_end, 0))
+    return Unread(first_offset, jobs + rest)
+
+
+def _in_long_gaps(view: LogView, start: int, end: int) -> int:
+    """Count the offsets in long runs of empty batches, such as the id gap after a restore."""
+    count, probe = 0, start
+    while probe < end:
+        gap_end = _gap_end(view, probe, end)
+        if gap_end > probe:
+            count += gap_end - _gap_start(view, probe, start, end)
+        probe = gap_end + _PROBE_OFFSETS
+    return count
+
+
+def _gap_start(view: LogView, offset: int, start: int, end: int) -> int:
+    while offset > start:
+        header = read_header(view.read(offset - 1, bytes_max=1, limit_offset=end).records)
+        if header.records_count:
+            break
+        offset = header.base_offset
+    return max(offset, start)
+
+
+def _gap_end(view: LogView, offset: int, end: int) -> int:
+    size = 1
+    while offset < end:
+        for _, header in iter_headers(view.read(offset, bytes_max=size, limit_offset=end).records):
+            if header.records_count:
+                return offset
+            offset = header.next_offset
+        size = COUNTED_BYTES_MAX
+    return end
 
 
 def _job_batches(read: ReadResult) -> list[BatchHeader]:

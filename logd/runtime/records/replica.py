@@ -22,6 +22,7 @@ from typing import Final, Protocol
 from logd_wire.errors import NotEnoughReplicasError, NotLeaderError
 
 from logd.metadata import PartitionImage
+from logd.model.id_gaps import end_after_loss, id_gap
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.topic_config import TopicConfig
 from logd.replication import (
@@ -44,7 +45,7 @@ from logd.runtime.records.refusals import (
     not_led_here,
     too_few_in_sync,
 )
-from logd.storage import Damage, LogView, PartitionLog
+from logd.storage import Damage, LogView, PartitionLog, append_copied
 
 #: How long readers wait for the repair of a leader, before another replica is asked to lead.
 HAND_OVER_MS: Final = 2_000
@@ -66,6 +67,7 @@ class ReplicaContext:
 
     own_id: NodeId
     monotonic_ms: Callable[[], int]
+    wall_ms: Callable[[], int]
     lag_ms_max: int
     #: Takes a proposal to the controller; answered by `proposal_answered`, some time.
     propose: Callable[[Replica, ProposeIsr], None]
@@ -266,14 +268,24 @@ class Replica(ABC):
             self._context.report_damage(self)
         if self._must_begin:
             return
-        leader_epoch = self.leader_epoch
-        began = self._on_writer(lambda: self._begin(leader_epoch))
+        leader_epoch, loss_epoch = self.leader_epoch, self.state.loss_epoch
+        now_ms = self._context.wall_ms()
+        began = self._on_writer(lambda: self._begin(leader_epoch, loss_epoch, now_ms))
         began.add_done_callback(lambda done: self._lead(leader_epoch, done))
 
-    def _begin(self, leader_epoch: int) -> int:
+    def _begin(self, leader_epoch: int, loss_epoch: int, now_ms: int) -> int:
         """On the writer: everything after this is of the new epoch. Returns where it begins."""
         self.log.begin_epoch(leader_epoch)
+        if loss_epoch and self.config.queue:
+            self._skip_lost_job_ids(loss_epoch, now_ms)
         return self.log.view.written_end_offset
+
+    def _skip_lost_job_ids(self, loss_epoch: int, now_ms: int) -> None:
+        """Write the id gap, or the rest of one that an earlier leader has begun."""
+        log = self.log
+        _, kept_end = log.end_offset_for_epoch(loss_epoch - 1)
+        gap = id_gap(log.written_end, end_after_loss(kept_end, loss_epoch), log.leader_epoch)
+        append_copied(log, b"".join(batch for batch, _ in gap), append_ms=now_ms)
 
     def _lead(self, leader_epoch: int, began: asyncio.Future[int]) -> None:
         if began.cancelled():

@@ -1,0 +1,71 @@
+"""Finds the offsets at which restored queues continue, so that no job id is given out twice."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from typing import NamedTuple
+
+from logd_wire.errors import DataLossError
+
+from logd.backups.folder import Backup, Folder, log_name
+from logd.model.id_gaps import end_after_restore
+from logd.model.queue_config import is_queue
+from logd.reports.errors import NotFound
+
+
+class _Reached(NamedTuple):
+    """The end of a log in one backup."""
+
+    end_offset: int
+    at_ms: int
+
+
+class QueueEnds:
+    """The ends of the queues' logs in a backup and in those after it."""
+
+    def __init__(self, folder: Folder, backup: Backup) -> None:
+        self._folder = folder
+        self._number = backup.number
+        self._saved = _queue_ends(backup)
+        self._later: list[int] | None = None
+        self._by_number: dict[int, dict[str, _Reached] | None] = {}
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._saved
+
+    def first_unused(self, name: str, now_ms: int) -> int:
+        """The offset for the next job of a saved log. It blocks.
+
+        It counts from the last backup of the log, whichever is restored. Restores of different
+        backups thus get rising offsets too.
+        """
+        saved = self._saved[name]
+        last = self._last(name) or saved
+        return end_after_restore(max(saved.end_offset, last.end_offset), now_ms - last.at_ms)
+
+    def _last(self, name: str) -> _Reached | None:
+        """A deleted topic never returns under its id, so a binary search finds its last backup."""
+        if self._later is None:
+            self._later = [each for each in self._folder.numbers() if each > self._number]
+        later = self._later
+
+        def reached(index: int) -> _Reached | None:
+            """An unreadable backup counts as the one before it."""
+            found = (self._read(later[at]) for at in range(index, -1, -1))
+            return next((ends for ends in found if ends is not None), self._saved).get(name)
+
+        return reached(bisect_left(range(len(later)), True, key=lambda at: not reached(at)) - 1)
+
+    def _read(self, number: int) -> dict[str, _Reached] | None:
+        if number not in self._by_number:
+            try:
+                self._by_number[number] = _queue_ends(self._folder.load(number))
+            except (NotFound, DataLossError):
+                self._by_number[number] = None
+        return self._by_number[number]
+
+
+def _queue_ends(backup: Backup) -> dict[str, _Reached]:
+    queues = (topic for topic in backup.image.topics.values() if is_queue(topic.config))
+    names = (log_name(it.topic_id, each.partition) for it in queues for each in it.partitions)
+    return {name: _Reached(backup.logs[name].end_offset, backup.began_ms) for name in names}
