@@ -73,7 +73,11 @@ def failure_of(queue: str, job_id: str, job: queue_pb2.JobDescription) -> JobFai
         what = f"is done, but its result was not stored: {job.error}"
         hint = "return what arrives from JSON as it is"
     else:
-        what, hint = "is gone", "it was discarded, or ended too long ago: see keep_done"
+        what = "is gone"
+        hint = (
+            "it was discarded, or ended too long ago: see keep_done. If a restore or a recovery "
+            "has lost it, send it again"
+        )
     error = JobFailedError(
         printable(f"job {job_id} of queue {queue!r} {what}"), hint=printable(hint)
     )

@@ -22,6 +22,7 @@ from logd.metadata.records import (
 from logd.metadata.replay import replay
 from logd.metadata.schema_records import SchemaIdsReserved
 from logd.model.ids import NO_NODE, LeaderEpoch, NodeId
+from logd.model.levels import SCHEMA_LEVEL
 
 # The lost nodes may have given out numbers that the survivor has not heard of, and that clients
 # still hold. A recovery skips this many of each kind.
@@ -39,8 +40,11 @@ def recovered(image: ClusterImage, survivor: NodeImage) -> ClusterImage:
         NodeFenced(node_id, survivor.incarnation_id),
         ProducerIdsAllocated(NO_NODE, image.next_producer_id, _PRODUCER_IDS_SKIPPED),
     ]
-    if 0 < image.schemas.last_id < _SCHEMA_ID_MAX - _SCHEMA_IDS_SKIPPED:
-        records.append(SchemaIdsReserved(image.schemas.last_id + _SCHEMA_IDS_SKIPPED))
+    last_id = image.schemas.last_id
+    # Other nodes may have registered the cluster's first schema.
+    if last_id or (image.level >= SCHEMA_LEVEL and len(image.nodes) > 1):
+        skipped = min(_SCHEMA_IDS_SKIPPED, (_SCHEMA_ID_MAX - last_id) // 2)
+        records.append(SchemaIdsReserved(last_id + skipped))
     records += (
         NodeRemoved(node.node_id, node.directory_id, node.node_epoch)
         for node in image.nodes.values()

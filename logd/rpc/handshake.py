@@ -171,5 +171,5 @@ def _check_cluster(expected: str, actual: bytes) -> None:
             f"this node belongs to cluster {format_id(actual)}, the client expects"
             f" {format_id(parse_id(expected))}",
             code=ErrorCode.CLUSTER_ID_MISMATCH,
-            hint="check the address",
+            hint="check the address; after a restore into a new cluster, restart this client",
         )

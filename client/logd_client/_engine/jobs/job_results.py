@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Coroutine, Iterable
 from itertools import islice
 from typing import Any, Final
 
 from logd_proto.v1 import queue_pb2
-from logd_wire.errors import ClosedError, LogdError, TimeoutError, UnknownTopicError
+from logd_wire.errors import ClosedError, ErrorCode, LogdError, TimeoutError, UnknownTopicError
 
 from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
@@ -106,7 +105,11 @@ class JobResults:
         state = cluster.metadata.topic(name)
         leader = cluster.metadata.leader(name, self._partition)
         if cluster.is_missing(name) or (leader is not None and leader.topic_id != self._topic_id):
-            raise UnknownTopicError(f"queue {name!r} was deleted, with its jobs", retriable=False)
+            raise UnknownTopicError(
+                f"queue {name!r} was deleted, with its jobs",
+                hint="if it is restored, look the job up by its id with `queue.get`",
+                retriable=False,
+            )
         if state is not None and state.error is not None and is_refusal(state.error):
             raise state.error
         if leader is not None:
@@ -121,8 +124,11 @@ class JobResults:
                 if not (error.retriable or isinstance(error, TimeoutError)):
                     raise
         await cluster.pace_refresh()
-        with contextlib.suppress(LogdError):
+        try:
             await cluster.refresh([name])
+        except LogdError as error:
+            if error.code is ErrorCode.CLUSTER_ID_MISMATCH:
+                raise
         return []
 
     def _fail(self, offsets: list[int], error: LogdError) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import ErrorCode, LogdError
 
 from logd_client._core.jobs.job_types import Codec
 from logd_client._core.jobs.work_agenda import Agenda
@@ -423,6 +423,8 @@ class Worker:
                 await self.cluster.refresh(self._queues)
             except LogdError as error:
                 logger.debug("metadata could not be refreshed: %s", error)
+                if error.code is ErrorCode.CLUSTER_ID_MISMATCH:
+                    self._stop_for(error)
             if self._done.is_set():
                 # A call that ends in the same instant can swallow the cancellation.
                 return
@@ -433,6 +435,13 @@ class Worker:
             age_s = _METADATA_AGE_S if all(self._linked.values()) else _MISSING_AGE_S
             await wait_until_set(self._look_up, age_s * 1000)
             await self.cluster.pace_refresh()
+
+    def _stop_for(self, error: LogdError) -> None:
+        """Another cluster has all the addresses, as after a restore. It takes no answer."""
+        self._refusal, self.stopping = error, True
+        for session in self._links:
+            session.leave()
+            session.end()
 
     async def _link(self, name: str) -> None:
         state = self.cluster.metadata.topic(name)
