@@ -14,7 +14,7 @@ from tests.support.s3 import minio
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("commit", [RELEASES[13], RELEASES[16]])
+@pytest.mark.parametrize("commit", [RELEASES[13], RELEASES[16], RELEASES[18]])
 def test_a_backup_of_a_release_is_restored_and_continued(commit, tmp_path):
     python, directory = install_release(commit, tmp_path), tmp_path / "backup"
     first, second = b"first\n" * 1_000, b"second\n"
