@@ -7,6 +7,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -15,7 +16,7 @@ from logd_wire.errors import LogdError
 from obstore.exceptions import AlreadyExistsError, BaseError, PreconditionError
 from obstore.store import S3Store
 
-from logd.backups.bucket_errors import error_code, explain, summary
+from logd.backups.bucket_errors import error_code, error_status, explain, summary
 from logd.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
 from logd.backups.store import Entry
 from logd.backups.threads import on_thread
@@ -35,6 +36,8 @@ _RETRY_TIME: Final = timedelta(seconds=5)
 _PAUSE_S: Final = 0.1
 #: The most keys that S3 lists or deletes in one request.
 _PAGE: Final = 1_000
+#: By default, Amazon archives no smaller object.
+_ARCHIVED_BYTES_MIN: Final = 128 * 1024
 
 
 class BucketStore:
@@ -47,19 +50,22 @@ class BucketStore:
         self._lease_s = lease_s
         #: Stays after `writing` has ended, and then stops the calls that were left behind.
         self._lease: Lease | None = None
+        self._has_worked = False
         options: ClientConfig = {
             "timeout": os.environ.get("AWS_TIMEOUT", _TIMEOUT),
             "allow_http": allow_http,
         }
         if authorities := os.environ.get("AWS_CA_BUNDLE"):
             options["root_certificate"] = Path(authorities).read_bytes()
+        self._new_client = partial(
+            S3Store,
+            bucket,
+            prefix=prefix or None,
+            client_options=options,
+            retry_config={"retry_timeout": _RETRY_TIME},
+        )
         try:
-            self._client = S3Store(
-                bucket,
-                prefix=prefix or None,
-                client_options=options,
-                retry_config={"retry_timeout": _RETRY_TIME},
-            )
+            self._client = self._new_client()
         except (BaseError, ValueError) as error:
             if "No CA certificates" in str(error):
                 raise UsageProblem(
@@ -73,6 +79,8 @@ class BucketStore:
         lease = Lease(self, self._lease_s)
         with lease.held():
             self._lease = lease
+            # Without the right to delete, each run would fail only after adding its manifest.
+            self._call(lambda: self._delete((f"{LEASE_FOLDER}/absent",)))
             yield
 
     def reading(self) -> contextlib.AbstractContextManager[None]:
@@ -84,8 +92,21 @@ class BucketStore:
     def put(self, key: str, data: bytes) -> None:
         if self._lease:
             self._lease.check()
-        # A killed upload in parts would leave them behind, unlisted and billed.
-        self._call(lambda: self._client.put(key, data, use_multipart=False))
+        self._call(lambda: self._put(key, data, "overwrite"))
+
+    def _put(self, key: str, data: bytes, mode: PutMode) -> str | None:
+        def request() -> str | None:
+            # A killed upload in parts would leave them behind, unlisted and billed.
+            return self._client.put(key, data, mode=mode, use_multipart=False)["e_tag"]
+
+        try:
+            return request()
+        except BaseError as error:
+            if error_status(str(error)) != 400 or "x-amz-checksum-" not in str(error):
+                raise
+        # Amazon's Object Lock demands this header, which not every other server supports.
+        self._client = self._new_client(checksum_algorithm="SHA256")
+        return request()
 
     def put_if_absent(self, key: str, data: bytes) -> bool:
         if self._lease:
@@ -95,10 +116,14 @@ class BucketStore:
 
     def swap(self, key: str, data: bytes, tag: str | None) -> str | None:
         def request() -> str | None:
-            mode: PutMode = "create" if tag is None else {"e_tag": tag}
             try:
-                return self._client.put(key, data, mode=mode, use_multipart=False)["e_tag"]
-            except (AlreadyExistsError, PreconditionError):
+                return self._put(key, data, "create" if tag is None else {"e_tag": tag})
+            except (AlreadyExistsError, PreconditionError) as error:
+                # obstore also takes a passing conflict and a proxy's 404 for a false condition.
+                if error_status(str(error)) in (404, 409):
+                    found = self._read(key)
+                    if _unquoted(found.tag if found else None) == _unquoted(tag):
+                        raise
                 return None
 
         # obstore does not repeat a conditional put whose connection broke, and MinIO closes the
@@ -116,17 +141,32 @@ class BucketStore:
         return found.data if (found := self.read(key)) else None
 
     def read(self, key: str) -> Version | None:
-        def request() -> Version | None:
-            try:
-                answer = self._client.get(key)
-            except FileNotFoundError as error:
-                if error_code(str(error)) != "NoSuchKey":
-                    raise
-                return None
-            tag, modified = answer.meta["e_tag"], answer.meta["last_modified"]
-            return Version(bytes(answer.bytes()), tag or "", modified.timestamp())
+        return self._call(lambda: self._read(key))
 
-        return self._call(request)
+    def _read(self, key: str) -> Version | None:
+        try:
+            answer = self._client.get(key)
+        except FileNotFoundError as error:
+            if error_code(str(error)) != "NoSuchKey":
+                raise
+            return None
+        tag, modified = answer.meta["e_tag"], answer.meta["last_modified"]
+        return Version(bytes(answer.bytes()), tag or "", modified.timestamp())
+
+    def refuse_archived(self, entries: Iterable[Entry]) -> None:
+        """obstore lists no storage class, so this tries the objects that a rule reaches first."""
+        by_age = sorted((each for each in entries if each.size), key=lambda each: each.modified_ms)
+        large = [each for each in by_age if each.size >= _ARCHIVED_BYTES_MIN]
+        for entry in {*by_age[:1], *large[:1]}:
+            self._call(partial(self._read_first_byte, entry.key))
+
+    def _read_first_byte(self, key: str) -> None:
+        try:
+            self._client.get_range(key, start=0, length=1)
+        except BaseError as error:
+            # A server that ignores ranges offers the whole object, which proves as much.
+            if "NotPartial" not in str(error):
+                raise
 
     def names(self) -> set[str]:
         found = self._call(self._client.list_with_delimiter)
@@ -148,11 +188,24 @@ class BucketStore:
         while page := tuple(islice(waiting, _PAGE)):
             if self._lease:
                 self._lease.confirm()
-            self._call(lambda: self._client.delete(page))
+            self._call(lambda: self._delete(page))
+
+    def _delete(self, keys: tuple[str, ...]) -> None:
+        try:
+            self._client.delete(keys)
+        except (BaseError, FileNotFoundError) as error:
+            # obstore reports only the first key that failed, which may hide others.
+            if len(keys) > 1 or error_code(str(error)) != "NoSuchKey":
+                raise
 
     def _call(self, request: Callable[[], T]) -> T:
         """Make the request on a thread of its own, because no signal interrupts obstore."""
         outcome = on_thread(request)
         if error := outcome.exception():
-            raise explain(str(error), self.where, os.environ)
+            raise explain(str(error), self.where, os.environ, has_worked=self._has_worked)
+        self._has_worked = True
         return outcome.result()
+
+
+def _unquoted(tag: str | None) -> str | None:
+    return tag and tag.strip('"')

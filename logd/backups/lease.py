@@ -18,6 +18,7 @@ from typing import Final, NamedTuple, Protocol
 
 from logd_wire.errors import LogdError
 
+from logd.backups.bucket_errors import CONDITIONS_HINT
 from logd.backups.store import BusyError
 
 LEASE_FOLDER: Final = "lease"
@@ -61,6 +62,8 @@ class Lease:
         self._lease_s = lease_s
         self._name = f"process {os.getpid()} on {socket.gethostname()}, run {os.urandom(6).hex()}"
         self._tag: str | None = None
+        #: Some versions of Ceph quote their tags, but match only a tag without the quotes.
+        self._strips_quotes = False
         self._confirmed_s = 0.0
         self._renewing = threading.Lock()
         self._ended = threading.Event()
@@ -97,17 +100,37 @@ class Lease:
     def _probe(self) -> float:
         """Refuse a server that ignores either condition. Returns the server's time."""
         bucket = self._bucket
-        before = bucket.read(_PROBE)
-        bucket.swap(_PROBE, os.urandom(16), before.tag if before else None)
+        self._rewrite_probe()
         found = bucket.read(_PROBE)
         wrong_tags = (None, f'"{"0" * 32}"')
-        if found is None or any(bucket.swap(_PROBE, os.urandom(16), tag) for tag in wrong_tags):
+        if found is None or any(self._swap(_PROBE, os.urandom(16), tag) for tag in wrong_tags):
             raise LogdError(
                 f"the server of {bucket.where} ignores conditional puts, so two writers could "
                 "overwrite each other's backups",
-                hint="use a server that obeys If-None-Match and If-Match, or a directory",
+                hint=CONDITIONS_HINT,
             )
         return found.modified_s
+
+    def _rewrite_probe(self) -> None:
+        """Find the form in which the server accepts a right tag, or refuse the server."""
+        if (found := self._bucket.read(_PROBE)) is None:
+            self._swap(_PROBE, os.urandom(16), None)
+            found = self._bucket.read(_PROBE)
+        while found and not self._swap(_PROBE, os.urandom(16), found.tag):
+            before, found = found, self._bucket.read(_PROBE)
+            if found is None or found.data != before.data:
+                # Another command probes too, so the tag was not right any more.
+                continue
+            if self._strips_quotes:
+                raise LogdError(
+                    f"the server of {self._bucket.where} refuses conditional puts even if "
+                    "If-Match has the object's own ETag",
+                    hint=f"check that no proxy caches objects or changes ETags; {CONDITIONS_HINT}",
+                )
+            self._strips_quotes = True
+
+    def _swap(self, key: str, data: bytes, tag: str | None) -> str | None:
+        return self._bucket.swap(key, data, tag.strip('"') if tag and self._strips_quotes else tag)
 
     def confirm(self) -> None:
         """Renew the lease. Raises LeaseLostError if anybody else has held it since it was taken."""
@@ -137,7 +160,7 @@ class Lease:
         while True:
             began_s = time.time()
             data = json.dumps({"holder": holder, "nonce": os.urandom(8).hex()}).encode()
-            if tag := self._bucket.swap(_WRITER, data, self._tag):
+            if tag := self._swap(_WRITER, data, self._tag):
                 self._tag, self._confirmed_s = tag, began_s if holder else 0
                 return True
             found = self._bucket.read(_WRITER)

@@ -56,6 +56,9 @@ class Store(Protocol):
     def get(self, key: str) -> bytes | None:
         """The content, or None if there is no such object."""
 
+    def refuse_archived(self, entries: Iterable[Entry]) -> None:
+        """Raise LogdError if a sample of these objects has one that is listed, but offline."""
+
     def names(self) -> set[str]:
         """The first parts of all keys, without those that the store keeps for itself."""
 
@@ -145,6 +148,9 @@ class DirectoryStore:
             return (self._path / key).read_bytes()
         except (FileNotFoundError, NotADirectoryError):
             return None
+
+    def refuse_archived(self, entries: Iterable[Entry]) -> None:
+        """A directory has no storage classes."""
 
     def names(self) -> set[str]:
         names = {each.name for each in _children(self._path)} - {LOCK_FILE, _PARTIAL}

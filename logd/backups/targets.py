@@ -19,6 +19,7 @@ _ENDPOINTS: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
 _IN_HEADERS: Final = (*_KEYS, "AWS_SESSION_TOKEN", "AWS_TOKEN")
 #: A scheme of one letter is a drive of Windows.
 _URL: Final = re.compile(r"([a-z][a-z0-9+.-]+)://(.*)", re.IGNORECASE | re.DOTALL)
+_MISTYPED_URL: Final = re.compile(r"\s*(s3:|[a-z][a-z0-9+.-]+:/)", re.IGNORECASE)
 _ENDPOINT: Final = re.compile(
     r"https?://([\w.-]+|\[[0-9a-fA-F:]+\])(?::(\d{1,5}))?(/[\w./-]*)?", re.A
 )
@@ -51,6 +52,11 @@ def open_store(target: str, *, machine_role: bool = False) -> Store:
 def parse_target(target: str) -> Location | None:
     """None for a directory. No refusal repeats the URL, which may contain a password."""
     if (url := _URL.fullmatch(target)) is None:
+        if _MISTYPED_URL.match(target):
+            raise UsageProblem(
+                "write a bucket as s3://BUCKET/PREFIX, with two slashes; for a local directory "
+                "with a colon in its name, begin with ./"
+            )
         return None
     if url[1].lower() != "s3":
         raise UsageProblem(f"{url[1]}:// is not supported: name a directory or s3://BUCKET/PREFIX")

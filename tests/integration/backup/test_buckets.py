@@ -1,11 +1,9 @@
 """Stores and commands against real S3 servers, in a network with only loopback."""
 
-import contextlib
 import http.server
 import json
 import signal
 import socket
-import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from struct import pack
@@ -17,6 +15,7 @@ from logd.backups.lease import Lease, LeaseLostError
 from logd.backups.store import DirectoryStore
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support import s3
+from tests.support.mock_bucket import mocked
 from tests.support.nodes import RealNode
 
 # Whatever they cost, so that `make test` needs no S3 server.
@@ -174,16 +173,6 @@ def answering(status, body):
             self.wfile.write(body(self.headers).encode())
 
     return mocked(Handler)
-
-
-@contextlib.contextmanager
-def mocked(handler):
-    with http.server.HTTPServer(("127.0.0.1", 0), handler) as mock:
-        threading.Thread(target=mock.serve_forever, args=[0.01]).start()
-        try:
-            yield s3.variables(mock.server_port)
-        finally:
-            mock.shutdown()
 
 
 @pytest.mark.parametrize(

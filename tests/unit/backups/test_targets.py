@@ -16,6 +16,8 @@ KEYS = {"AWS_ACCESS_KEY_ID": "hush-id", "AWS_SECRET_ACCESS_KEY": "hush"}
         ("/backups", None),
         ("C://backups", None),
         ("./s3://b", None),
+        ("./s3:/b", None),
+        ("monday-12:00/b", None),
     ],
 )
 def test_a_target_is_a_prefix_or_a_directory(target, location):
@@ -28,6 +30,10 @@ def test_a_target_is_a_prefix_or_a_directory(target, location):
         "gs://b/hush",
         "https://id:hush@b",
         "s3://",
+        "s3:/b/hush",
+        "S3:b/hush",
+        " s3://b/hush",
+        "gs:/b/hush",
         "s3://id:hush@b/p",
         "s3://id:hush/more@b/p",
         "s3://b/p?key=hush",
