@@ -92,6 +92,8 @@ add up all clusters that a Prometheus scrapes. The annotation `runbook` names th
 | --- | --- | --- | --- |
 | `LogdBackupIsOld` | critical | the newest backup is older than two intervals and 5 minutes | 5m |
 | `LogdBackupIsDown` | warning | a target of the job `backup-logd` does not answer | 5m |
+| `LogdBackupIsIncomplete` | warning | the newest backup lacks an unavailable partition | 5m |
+| `LogdClusterLostSavedRecords` | critical | a backup of the last day missed saved records | |
 
 [cluster-alerts.yml](../../cluster/cluster-alerts.yml):
 

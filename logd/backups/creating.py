@@ -8,6 +8,7 @@ with transactions adds.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Final, NamedTuple
 
 from logd_client._transport import methods
@@ -17,15 +18,32 @@ from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
-from logd.backups.calls import Calls, Progress, TopicGoneError, in_parallel
+from logd.backups.calls import (
+    PARTITIONS_AT_ONCE,
+    Calls,
+    Progress,
+    TopicGoneError,
+    UnavailableError,
+    in_parallel,
+)
+from logd.backups.comparing import record_losses
+from logd.backups.continuity import (
+    Continuity,
+    batch_mark,
+    continuity_of,
+    is_founded_anew,
+    source_id,
+)
 from logd.backups.earlier import Earlier
 from logd.backups.folder import Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
+from logd.backups.losses import LossKind
 from logd.backups.merging import next_merge
 from logd.backups.pruning import note_unused_chunks
 from logd.backups.transactions import CopiedMarkers, wait_for_commits
-from logd.metadata import TopicImage, replay
+from logd.metadata import ClusterImage, PartitionImage, TopicImage, replay
 from logd.metadata.records import TopicDeleted
 from logd.metadata.restore import is_restoring
+from logd.model.ids import NO_NODE
 from logd.model.names import TRANSACTION_TOPIC_ID
 from logd.model.queue_config import is_queue
 
@@ -36,6 +54,10 @@ CHUNK_BYTES: Final = 16 * MIB
 OUTGROWN_BYTES: Final = 16 * MIB
 _RESTARTS_MAX: Final = 10
 _ENDS_AT_ONCE: Final = 32
+
+
+class FoundedAnewError(LogdError):
+    """The cluster has lost all its data, and kept only its fixed id."""
 
 
 class Created(NamedTuple):
@@ -66,15 +88,28 @@ class _LogCopy:
         self.saved = SavedLog(0, 0)
         #: The chunks of the earlier copy that `check` reads.
         self.suspects: list[Chunk] = []
-        self.restarts = 0
-        #: Stays false if the topic is deleted meanwhile.
-        self.is_complete = False
+        self._restarts = 0
+        #: Whether the topic was deleted meanwhile.
+        self.is_gone = False
+        #: Why the partition is unavailable, if it is.
+        self.outage = ""
+        self.was_unavailable = earlier.lacks(self.name)
+        #: What the manifest then has: the earlier copy, unless that is damaged.
+        self._fallback = earlier.committed(self.name)
+        #: Set if the earlier backup has records that the log has lost by accident.
+        self.loss: LossKind | None = None
+        self._holes = list(earlier.holes(self.name))
+        self._has_new_holes = self._has_written = False
         #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
         self._is_later = False
         self._writer: ChunkWriter | None = None
         self._end_offset = 0
         #: The log at the first cut.
         self._first: pb.ReadLogResponse | None = None
+
+    def _newest_state(self) -> PartitionImage | None:
+        topic = self._calls.image.topics.get(self.topic.topic_id)
+        return topic.partition(self._partition) if topic else None
 
     async def _read(self, offset: int, bytes_max: int) -> pb.ReadLogResponse:
         request = pb.ReadLogRequest(
@@ -84,6 +119,10 @@ class _LogCopy:
             bytes_max=bytes_max,
         )
         answer: pb.ReadLogResponse = await self._calls.at_leader(methods.READ_LOG, request)
+        state = self._newest_state()
+        if state and state.loss_epoch != self.topic.partition(self._partition).loss_epoch:
+            # Reading on would join two histories. The next run compares them.
+            raise UnavailableError(f"{self.topic.name}-{self._partition} may have lost records")
         return answer
 
     async def _read_next(self, progress: Progress) -> pb.ReadLogResponse:
@@ -95,6 +134,7 @@ class _LogCopy:
             if error.next_offset <= offset:
                 raise
             end = min(error.next_offset, offset + BATCH_RECORDS_MAX)
+        self._add_hole(offset, end)
         progress.say(
             f"{self.topic.name}-{self._partition}: offsets {offset} to {end - 1} are damaged on "
             f"every replica, and are left out; see `logd topic repair {self.topic.name}`"
@@ -102,6 +142,44 @@ class _LogCopy:
         part = await self._read(offset, 0)
         part.batches, part.cleaned_end = empty_batch(offset, end, 0), 0
         return part
+
+    def _add_hole(self, start: int, end: int) -> None:
+        self._holes.append((start, end))
+        self._has_new_holes = True
+        was_missing = (start, end) in self._earlier.holes(self.name)
+        if start < self._earlier.committed(self.name).end_offset and not was_missing:
+            self.loss = self.loss or LossKind.DAMAGED
+
+    @property
+    def holes(self) -> tuple[tuple[int, int], ...]:
+        """The ranges of the result for which empty batches stand."""
+        log = self.result()
+        holes = self._earlier.holes(self.name) if self.outage else self._holes
+        return tuple(each for each in holes if log.start_offset < each[1] <= log.end_offset)
+
+    @property
+    def leaves_chunks(self) -> bool:
+        """Whether it may have written chunks that the result does not name."""
+        return bool(self._restarts or self.is_gone or (self.outage and self._has_written))
+
+    def _begin_anew(self, start: int) -> None:
+        self.saved, self._holes = SavedLog(start, start), []
+
+    def give_up_if_leaderless(self) -> None:
+        """Take the partition for unavailable without waiting, if it has no leader."""
+        if (state := self._newest_state()) and state.leader_id == NO_NODE:
+            self.outage = f"{self.topic.name}-{self._partition} has no leader"
+
+    @contextlib.contextmanager
+    def _reading(self) -> Iterator[None]:
+        try:
+            yield
+        except TopicGoneError:
+            self.is_gone = True
+        except UnavailableError as error:
+            self.outage = error.message
+        finally:
+            self._drop_chunk()
 
     async def load(self) -> None:
         self.saved, self.suspects = await self._calls.blocking(self._earlier.log, self.name)
@@ -116,7 +194,8 @@ class _LogCopy:
 
     def _discard(self, damage: DataLossError, progress: Progress) -> None:
         progress.say(f"{damage.message}; that partition of {self.topic.name} is copied again")
-        self.saved = SavedLog(self.saved.start_offset, self.saved.start_offset)
+        self._begin_anew(self.saved.start_offset)
+        self._fallback = self.saved
 
     async def _merge(self, progress: Progress) -> None:
         """Make at most one merge. A chunk that retention has reached is left to expire."""
@@ -126,6 +205,7 @@ class _LogCopy:
             return
         first, end = trimmed + found.start, trimmed + found.stop
         try:
+            self._has_written = True
             merged = await self._calls.blocking(self._folder.merge, self.name, chunks[first:end])
             self.saved = self.saved._replace(chunks=(*chunks[:first], merged, *chunks[end:]))
         except DataLossError as error:
@@ -139,11 +219,9 @@ class _LogCopy:
         last cuts of all logs, so the backup holds them. A later decision has no such guarantee, so
         a restore blanks it and the job runs again. `transactions` explains the markers.
         """
-        try:
+        with self._reading():
             found = await self._read(0, 0)
             self._first, self._end_offset = self._first or found, found.end_offset
-        except TopicGoneError:
-            self._first = None
 
     @property
     def missing_bytes(self) -> int:
@@ -155,14 +233,9 @@ class _LogCopy:
         return self._first.size_bytes * missing // max(end - start, 1)
 
     async def copy(self, progress: Progress) -> None:
-        if self._first is None:
-            return
-        try:
-            with contextlib.suppress(TopicGoneError):
-                await self._copy(self._first, progress)
-                self.is_complete = True
-        finally:
-            self._drop_chunk()
+        assert self._first is not None, "a log is copied after its cut"
+        with self._reading():
+            await self._copy(self._first, progress)
 
     async def _copy(self, first: pb.ReadLogResponse, progress: Progress) -> None:
         before, start = self.saved, first.start_offset
@@ -171,15 +244,15 @@ class _LogCopy:
             self.saved = before._replace(start_offset=start, chunks=kept)
             await self._merge(progress)
         else:
-            self.saved = SavedLog(start, start)
+            self._begin_anew(start)
         decided_end = first.end_offset
         while self.saved.end_offset < self._end_offset:
             part = await self._read_next(progress)
             # Retention or the cleaner has overtaken the copy, which starts again from the start.
             is_passed = not part.batches or self._may_miss_deletes(part)
             if is_passed:
-                self.restarts += 1
-                if self.restarts > _RESTARTS_MAX:
+                self._restarts += 1
+                if self._restarts > _RESTARTS_MAX:
                     raise LogdError(
                         f"{self.topic.name}-{self._partition} loses records faster than they are "
                         "copied",
@@ -187,7 +260,7 @@ class _LogCopy:
                         retriable=True,
                     )
                 self._drop_chunk()
-                self.saved = SavedLog(part.start_offset, part.start_offset)
+                self._begin_anew(part.start_offset)
             else:
                 progress.add(len(part.batches))
             # The cleaner removes a record when a later one replaces it. If that one may lie beyond
@@ -202,6 +275,8 @@ class _LogCopy:
 
     def result(self) -> SavedLog:
         """What the manifest says, once all logs are copied."""
+        if self.outage:
+            return self._fallback
         # In a log whose cut has moved, every marker counts. The cleaner may have removed a record
         # because a late transaction replaced it, and dropping that transaction would lose the key.
         late = () if self._is_later else self._markers.late(self.name)
@@ -209,17 +284,29 @@ class _LogCopy:
 
     async def _can_continue(self, found: pb.ReadLogResponse) -> bool:
         """Whether the earlier copy is a prefix of today's log, and has not outgrown it."""
-        saved = self.saved
-        if not saved.start_offset <= found.start_offset < saved.end_offset <= found.end_offset:
-            return False
+        saved, committed = self.saved, self._earlier.committed(self.name)
+        continuity = await self._compare(committed, found)
+        if continuity is Continuity.REWOUND:
+            self.loss, self._holes = LossKind.REWOUND, []
+        # The note of an interrupted run may be of the new history, and must not hide the loss.
+        if saved != committed:
+            continuity = await self._compare(saved, found)
         needed = sum(each.size for each in saved.chunks if each.base_offset >= found.start_offset)
-        if needed > 2 * found.size_bytes + OUTGROWN_BYTES:
-            return False
-        try:
-            last = (await self._read(saved.end_offset - 1, 1)).batches
-        except DataLossError:
-            return False
-        return bool(last) and _mark(read_header(last)) == saved.last_batch
+        return (
+            continuity is Continuity.CONTINUES
+            and saved.start_offset <= found.start_offset < saved.end_offset
+            and needed <= 2 * found.size_bytes + OUTGROWN_BYTES
+        )
+
+    async def _compare(self, saved: SavedLog, found: pb.ReadLogResponse) -> Continuity:
+        last = None
+        if max(saved.start_offset, found.start_offset) < saved.end_offset <= found.end_offset:
+            with contextlib.suppress(DataLossError):
+                found = await self._read(saved.end_offset - 1, 1)
+                last = read_header(found.batches) if found.batches else None
+        state = self.topic.partition(self._partition)
+        is_suspect = self._earlier.may_have_lost(self.topic.topic_id, state)
+        return continuity_of(saved, found, last, is_suspect=is_suspect)
 
     def _may_miss_deletes(self, part: pb.ReadLogResponse) -> bool:
         """Whether a tombstone may be gone that deletes a key which has been copied."""
@@ -253,7 +340,7 @@ class _LogCopy:
         self._writer = self._writer or self._folder.new_chunk(self.name, base_offset)
         self._writer.write(batches)
         self.saved = self.saved._replace(
-            end_offset=end, forgotten_end=part.forgotten_end, last_batch=_mark(header)
+            end_offset=end, forgotten_end=part.forgotten_end, last_batch=batch_mark(header)
         )
         return is_cleaned
 
@@ -270,9 +357,10 @@ class _LogCopy:
         writer, self._writer = self._writer, None
         chunk = await self._calls.blocking(writer.finish, self.saved.end_offset)
         writer.close()
+        self._has_written = True
         self.saved = self.saved._replace(chunks=(*self.saved.chunks, chunk))
-        # A small chunk is cheaper to copy again than to note.
-        if chunk.size >= CHUNK_BYTES // 4:
+        # A small chunk is cheaper to copy again than to note, and a note cannot name holes.
+        if chunk.size >= CHUNK_BYTES // 4 and not self._has_new_holes:
             await self._calls.blocking(self._earlier.note, self.name, self.saved)
 
     def _drop_chunk(self) -> None:
@@ -281,8 +369,77 @@ class _LogCopy:
             self._writer = None
 
 
-def _mark(header: BatchHeader) -> str:
-    return f"{header.leader_epoch}-{header.crc:08x}"
+class _Copying:
+    """Cuts and copies all logs in their order, and goes on without those that are unavailable."""
+
+    def __init__(self, calls: Calls, copies: list[_LogCopy], *, has_transactions: bool) -> None:
+        self._calls = calls
+        self._copies = copies
+        self._awaits_commits = has_transactions
+        #: Once one partition has been waited for in vain, no other leader is waited for.
+        self._has_waited = False
+
+    async def run(self, progress: Progress) -> int:
+        """Returns the bytes that were copied."""
+        copies = self._copies
+        groups = [each for each in copies if each.topic.internal]
+        others = [each for each in copies if not each.topic.internal]
+        await self._wait_for_commits()
+        await in_parallel(_LogCopy.load, copies)
+        suspect_bytes = sum(chunk.size for each in copies for chunk in each.suspects)
+        progress.begin("verifying the earlier", suspect_bytes)
+        await in_parallel(lambda each: each.check(progress), copies)
+        await self._for_available(_LogCopy.cut, groups, _ENDS_AT_ONCE)
+        of_groups = Progress(lambda _: None, progress.say)
+        await self._for_available(lambda each: each.copy(of_groups), groups, PARTITIONS_AT_ONCE)
+        queues = [each for each in others if is_queue(each.topic.config)]
+        await self._for_available(_LogCopy.cut, queues, _ENDS_AT_ONCE)
+        # The queues have had their first cut, so this one is their second. With transactions every
+        # log is cut twice, each time after the commits under way have reached all their partitions.
+        for _ in range(2 if self._awaits_commits else 1):
+            await self._wait_for_commits()
+            await self._for_available(_LogCopy.cut, others, _ENDS_AT_ONCE)
+        progress.begin("copying", sum(each.missing_bytes for each in others))
+        await self._for_available(lambda each: each.copy(progress), others, PARTITIONS_AT_ONCE)
+        return of_groups.done + progress.done
+
+    async def _for_available(
+        self, work: Callable[[_LogCopy], Awaitable[None]], copies: list[_LogCopy], at_once: int
+    ) -> None:
+        async def attempt(copy: _LogCopy) -> None:
+            if self._has_waited or copy.was_unavailable:
+                copy.give_up_if_leaderless()
+            if not (copy.outage or copy.is_gone):
+                await work(copy)
+                self._has_waited |= bool(copy.outage)
+
+        await in_parallel(attempt, copies, at_once)
+
+    async def _wait_for_commits(self) -> None:
+        """A commit cannot reach a partition without a leader, and must not stop the others."""
+        if not self._awaits_commits:
+            return
+        try:
+            await wait_for_commits(self._calls)
+        except UnavailableError:
+            for copy in self._copies:
+                copy.give_up_if_leaderless()
+            if not any(each.outage for each in self._copies):
+                raise
+            self._awaits_commits = False
+
+
+def _check_same_cluster(folder: Folder, earlier: Backup | None, image: ClusterImage) -> None:
+    """An empty namesake of a lost cluster must not supply the backup that a restore takes."""
+    if earlier is None or not is_founded_anew(earlier.image, image):
+        return
+    if not image.deletion(source_id(earlier.image, image)):
+        raise FoundedAnewError(
+            f"this cluster has the cluster.id of backup {earlier.number}, but was started on empty "
+            "data directories; no backup is added or deleted",
+            hint=f"fill it with `logd backup restore {folder.where}`, or name another target",
+            retriable=True,
+        )
 
 
 async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool = False) -> Created:
@@ -297,49 +454,47 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         )
     assert image.cluster_id is not None, "a cluster that answers is formed"
     earlier = await calls.blocking(Earlier, folder, image.cluster_id.hex(), began_ms, verify)
+    _check_same_cluster(folder, earlier.backup, image)
+    defaults = await calls.topic_defaults()
     for topic in [each for each in image.topics.values() if each.restore_source]:
         progress.say(f"{topic.name} is being restored, and is left out")
         image = replay(image, [TopicDeleted(topic.topic_id)])
     markers, has_transactions = CopiedMarkers(), TRANSACTION_TOPIC_ID in image.topics
     if has_transactions:
         image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])
-        await wait_for_commits(calls)
     copies = [
         _LogCopy(calls, folder, earlier, markers, topic=topic, partition=state.partition)
         for topic in image.topics_by_name()
         for state in topic.partitions
     ]
-    groups = [each for each in copies if each.topic.internal]
-    others = [each for each in copies if not each.topic.internal]
-    await in_parallel(_LogCopy.load, copies)
-    progress.begin("verifying the earlier", sum(x.size for each in copies for x in each.suspects))
-    await in_parallel(lambda each: each.check(progress), copies)
-    await in_parallel(_LogCopy.cut, groups, _ENDS_AT_ONCE)
-    of_groups = Progress(lambda _: None, progress.say)
-    await in_parallel(lambda each: each.copy(of_groups), groups)
-    queues = [each for each in others if is_queue(each.topic.config)]
-    await in_parallel(_LogCopy.cut, queues, _ENDS_AT_ONCE)
-    # The queues have had their first cut, so this one is their second. With transactions every log
-    # is cut twice here, each time after the commits under way have reached all their partitions.
-    for _ in range(2 if has_transactions else 1):
-        if has_transactions:
-            await wait_for_commits(calls)
-        await in_parallel(_LogCopy.cut, others, _ENDS_AT_ONCE)
-    progress.begin("copying", sum(each.missing_bytes for each in others))
-    await in_parallel(lambda each: each.copy(progress), others)
-    copied_bytes = of_groups.done + progress.done
-    is_first_use = not has_transactions and any(each.saved.has_transactions for each in others)
+    copied_bytes = await _Copying(calls, copies, has_transactions=has_transactions).run(progress)
+    is_first_use = not has_transactions and any(each.saved.has_transactions for each in copies)
     if is_first_use and TRANSACTION_TOPIC_ID in (await calls.read_image()).topics:
         progress.say("the cluster has begun to use transactions, so the ends are noted again")
-        backup, more_bytes = await create(calls, folder, progress)
-        return Created(backup, copied_bytes + more_bytes)
-    for topic_id in {each.topic.topic_id for each in copies if not each.is_complete}:
+        again = await create(calls, folder, progress)
+        return again._replace(copied_bytes=copied_bytes + again.copied_bytes)
+    if earlier.was_interrupted or any(each.leaves_chunks for each in copies):
+        await calls.blocking(note_unused_chunks, folder)
+    for topic_id in {each.topic.topic_id for each in copies if each.is_gone}:
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
-    logs = {each.name: each.result() for each in copies if each.topic.topic_id in image.topics}
-    backup = Backup(earlier.next_number, calls.new_id(), began_ms, image, logs)
-    if earlier.was_interrupted or any(each.restarts or not each.is_complete for each in copies):
-        await calls.blocking(note_unused_chunks, folder)
+    copies = [each for each in copies if each.topic.topic_id in image.topics]
+    if outage := next((each.outage for each in copies if each.outage), ""):
+        progress.warn(f"{outage}; see `logd cluster health`")
+    backup = Backup(
+        earlier.next_number,
+        calls.new_id(),
+        began_ms,
+        image,
+        logs={each.name: each.result() for each in copies},
+        topic_defaults=defaults,
+        lacking={each.name: earlier.read_ms(each.name) for each in copies if each.outage},
+        holes={each.name: holes for each in copies if (holes := each.holes)},
+    )
+    found = {each.name: each.loss for each in copies if each.loss and not each.outage}
+    losses = await calls.blocking(record_losses, folder, earlier.backup, backup, found)
+    for loss in losses:
+        (progress.warn if loss.kind.is_accident else progress.say)(str(loss))
     await calls.blocking(folder.commit, backup)
     await calls.blocking(earlier.finish)
     return Created(backup, copied_bytes)

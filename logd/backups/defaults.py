@@ -35,7 +35,7 @@ def kept_settings(
     """The settings that a restored topic needs besides its own and those `given` with `-c`."""
     if topic.internal or not backup.topic_defaults:
         return {}
-    config = {**topic.config, **given}
+    config = {**dict(topic.overrides + topic.from_policy), **given}
     before, after = _in_force(config, backup.topic_defaults), _in_force(config, here)
     kept = {}
     for name in _LIMITS:

@@ -7,8 +7,20 @@ from typing import Final
 
 from logd_wire.errors import DataLossError
 
-from logd.backups.folder import DAMAGED, Chunk, Folder, SavedLog, chunk_key, report_key
+from logd.backups.continuity import last_epoch
+from logd.backups.folder import (
+    DAMAGED,
+    Backup,
+    Chunk,
+    Folder,
+    SavedLog,
+    chunk_key,
+    log_name,
+    report_key,
+)
 from logd.backups.sweeping import is_due
+from logd.metadata import PartitionImage
+from logd.model.ids import TopicId
 
 #: Every run lists the chunks while that takes one request, and after that only now and then.
 LISTED_MAX: Final = 1_000
@@ -27,28 +39,51 @@ class Earlier:
         folder.begin(cluster_id)
         numbers = folder.numbers()
         self.next_number = max(numbers, default=0) + 1
-        self._logs = self._newest_logs(numbers)
+        self.backup = self._newest(numbers)
         self._reports = {each.key for each in folder.store.list(DAMAGED)}
         self._sizes = self._list_sizes()
         #: The logs that have a note.
         self._noted: set[str] = set()
 
-    def _newest_logs(self, numbers: list[int]) -> dict[str, SavedLog]:
+    def _newest(self, numbers: list[int]) -> Backup | None:
         for number in reversed(numbers):
             with contextlib.suppress(DataLossError):
-                return self._folder.load(number).logs
+                return self._folder.load(number)
             # An older manifest may name damaged chunks whose reports have been cleared.
             self._suspects_all = True
-        return {}
+        return None
 
     def _list_sizes(self) -> dict[str, int] | None:
         if not is_due(self._folder.recall(_LISTED).get("at_ms"), self._now_ms):
             return None
         return {each.key: each.size for each in self._folder.store.list("logs")}
 
+    def committed(self, name: str) -> SavedLog:
+        """The copy of a log in the newest manifest."""
+        return (self.backup and self.backup.logs.get(name)) or SavedLog(0, 0)
+
+    def holes(self, name: str) -> tuple[tuple[int, int], ...]:
+        return self.backup.holes.get(name, ()) if self.backup else ()
+
+    def lacks(self, name: str) -> bool:
+        return self.backup is not None and name in self.backup.lacking
+
+    def read_ms(self, name: str) -> int:
+        """The time up to which that copy has all records, or 0."""
+        return self.backup.lacking.get(name, self.backup.began_ms) if self.backup else 0
+
+    def may_have_lost(self, topic_id: TopicId, state: PartitionImage) -> bool:
+        """Whether a recovery, an unclean election or a cold copy has followed that copy."""
+        topic = self.backup.image.topics.get(topic_id) if self.backup else None
+        if topic is None or state.partition >= len(topic.partitions):
+            return False
+        name, before = log_name(topic_id, state.partition), topic.partition(state.partition)
+        epoch = last_epoch(self.committed(name)) if self.lacks(name) else before.loss_epoch
+        return state.loss_epoch > epoch or state.leader_epoch < before.leader_epoch
+
     def log(self, name: str) -> tuple[SavedLog, list[Chunk]]:
         """The copy of a log, and those of its chunks that must be read before it is trusted."""
-        saved = self._logs.get(name, SavedLog(0, 0))
+        saved = self.committed(name)
         if self.was_interrupted and (note := self._folder.recall(_note_key(name))):
             self._noted.add(name)
             saved = SavedLog.from_json(note)

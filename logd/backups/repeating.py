@@ -10,10 +10,13 @@ from collections.abc import Callable
 from typing import Final
 
 from logd_wire.errors import BootstrapError, DataLossError, LogdError
+from logd_wire.platform.clock import wall_ms
 
 from logd.backups.calls import may_pass
-from logd.backups.creating import Created
+from logd.backups.creating import Created, FoundedAnewError
 from logd.backups.folder import Backup, Folder
+from logd.backups.loss_marks import marks
+from logd.backups.omissions import warnings_of
 
 logger = logging.getLogger("logd.backup")
 
@@ -40,10 +43,12 @@ class ContinuousBackup:
         self._back_up = back_up
         self._describe = describe
         self.every_seconds = every_seconds
-        #: The target's newest complete backup, which an earlier process may have made.
+        #: The target's newest backup, which an earlier process may have made.
         self.newest: Backup | None = None
         self.completed = self.failed = self.copied_bytes = 0
         self.is_failing = False
+        #: When a run last found that the cluster had lost saved records, or 0.
+        self.loss_ms = 0
         #: How long the last complete run took.
         self.run_seconds = 0.0
 
@@ -73,14 +78,28 @@ class ContinuousBackup:
                     pause, retry = max(self.every_seconds - self.run_seconds, 0), 0.5
 
     def _run_once(self) -> None:
+        if self.newest is None or self.is_failing:
+            # An earlier process may have found a loss, or a run that failed afterwards.
+            self._note_losses()
         if self.newest is None:
             # The age must be right after a restart, also while the cluster is down.
             with contextlib.suppress(DataLossError):
                 self.newest = self.folder.load()
-        created = self._back_up()
+        try:
+            created = self._back_up()
+        except FoundedAnewError:
+            self.loss_ms = round(wall_ms())
+            raise
+        self._note_losses()
+        for line in warnings_of(created.backup):
+            logger.warning("%s", line)
         self.newest, self.is_failing = created.backup, False
         self.copied_bytes += created.copied_bytes
         self.completed += 1
+
+    def _note_losses(self) -> None:
+        noticed = (each.noticed_ms for each in marks(self.folder) if each.kind.is_accident)
+        self.loss_ms = max([self.loss_ms, *noticed])
 
     def _is_outage(self, error: LogdError | OSError) -> bool:
         if not isinstance(error, LogdError):

@@ -23,15 +23,14 @@ class BackupSeries:
 
     def add(self, admin: Admin, progress: Progress) -> Created:
         """Take the next backup. The caller has locked the folder for writing."""
-        backup, copied = run_with(
-            admin, lambda calls: create(calls, self._folder, progress, self._verify)
-        )
-        self._verify = False
+        created = run_with(admin, lambda calls: create(calls, self._folder, progress, self._verify))
+        backup, self._verify = created.backup, False
         try:
             prune(self._folder, backup, self._keep)
         except DataLossError as error:
             progress.say(
                 f"no records are deleted, as an earlier manifest is unreadable: {error.message}"
             )
-        progress.say(f"backup {backup.number} is complete: {format_bytes(copied)} new")
-        return Created(backup, copied)
+        state = "incomplete" if backup.lacking else "saved" if backup.holes else "complete"
+        progress.say(f"backup {backup.number} is {state}: {format_bytes(created.copied_bytes)} new")
+        return created

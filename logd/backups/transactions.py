@@ -17,9 +17,8 @@ from typing import Final
 
 from logd_wire import BatchHeader, empty_batch
 from logd_wire.control import is_marker, read_marker, without_transaction
-from logd_wire.errors import LogdError
 
-from logd.backups.calls import Calls
+from logd.backups.calls import Calls, UnavailableError
 from logd.model.names import TRANSACTION_TOPIC_ID
 
 _PAUSE_MS_MAX: Final = 1_000
@@ -35,7 +34,7 @@ async def wait_for_commits(calls: Calls) -> None:
             if not awaited:
                 return
         if calls.clock.monotonic_ms() >= deadline_ms:
-            raise LogdError(
+            raise UnavailableError(
                 f"the commit of {min(awaited)[0]!a} has not reached all of its partitions"
                 if awaited
                 else "a coordinator of transactions is missing",

@@ -5,12 +5,16 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator
+from typing import Final
 
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from logd.backups.repeating import ContinuousBackup
 from logd.cli.actions.admin_port import CommandEndpoints
 from logd.http.exposition import process_metrics
+
+#: The command is not ready for this long after it has found a loss.
+_LOSS_SECONDS: Final = 3_600
 
 
 class BackupEndpoints(CommandEndpoints):
@@ -22,21 +26,29 @@ class BackupEndpoints(CommandEndpoints):
 
     def problems(self) -> dict[str, str]:
         # The port has no login, so the error itself stays in the log.
-        if self._backups.is_failing:
-            return {"backup_failed": "the last run failed; the log says why"}
-        if not self._backups.completed:
-            return {"starting": "the first run is not complete"}
-        return {}
+        backups, found = self._backups, {}
+        if backups.is_failing:
+            found["backup_failed"] = "the last run failed; the log says why"
+        elif not backups.completed:
+            found["starting"] = "the first run is not complete"
+        if backups.newest and backups.newest.lacking:
+            found["backup_incomplete"] = "a partition was unavailable; the log names it"
+        if time.time() - backups.loss_ms / 1000 < _LOSS_SECONDS:
+            found["records_lost"] = "the cluster has lost saved records; see `logd backup list`"
+        return found
 
     def collect(self) -> Iterator[Metric]:
         backups, newest = self._backups, self._backups.newest
-        began = newest.began_ms / 1000 if newest else 0
-        age = max(time.time() - began, 0) if newest else math.inf
+        began = newest.complete_ms / 1000 if newest else 0
+        age = max(time.time() - began, 0) if began else math.inf
+        lacking = len(newest.lacking) if newest else 0
         for name, value, meaning in (
             ("up", int(not self.problems()), "1 while it is ready."),
             ("age_seconds", age, "The time since the newest complete backup began."),
             ("newest_timestamp_seconds", began, "When that backup began; 0 without one."),
-            ("size_bytes", newest.size if newest else 0, "The size of that backup."),
+            ("size_bytes", newest.size if newest else 0, "The size of the newest backup."),
+            ("unavailable_partitions", lacking, "Partitions that the newest backup lacks."),
+            ("loss_timestamp_seconds", backups.loss_ms / 1000, "When saved records were missed."),
             ("interval_seconds", backups.every_seconds, "The value of --every."),
             ("run_seconds", backups.run_seconds, "How long the last complete run took."),
             ("completed_runs_total", backups.completed, "Runs that added a backup."),

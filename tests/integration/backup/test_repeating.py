@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, DataLossError, NetworkError, TimeoutErro
 
 from logd.backups.bucket_errors import explain
 from logd.backups.creating import Created
-from logd.backups.folder import Folder
+from logd.backups.folder import Backup, Folder
 from logd.backups.repeating import ContinuousBackup
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
@@ -32,7 +32,7 @@ def pauses_after(path, every_s, *runs):
         if isinstance(run := waiting.pop(0), Exception):
             raise run
         spent.append(run)
-        return Created(None, 0)
+        return Created(Backup(1, b"", 0, None, {}), 0)
 
     def wait(seconds):
         pauses.append(seconds)

@@ -54,6 +54,20 @@ FAULTS = [
     ("LogdBackupIsOld", _of_backup("0+60x10 0x20", "60x30"), 23, _TARGET, ""),
     ("LogdBackupIsOld", _of_backup("0x140", "3600x140"), 131, _TARGET, ""),
     (
+        "LogdBackupIsIncomplete",
+        {'logd_backup_unavailable_partitions{target="s3://b/p"}': "0 1x2 0x6 2x9"},
+        16,
+        _TARGET,
+        "",
+    ),
+    (
+        "LogdClusterLostSavedRecords",
+        {'logd_backup_loss_timestamp_seconds{target="s3://b/p"}': "0x10 650x9"},
+        11,
+        _TARGET,
+        "",
+    ),
+    (
         "LogdBackupIsDown",
         {'up{job="backup-logd",instance="b"}': "0x9", f"up{{{_TWO}}}": "0x9"},
         5,
