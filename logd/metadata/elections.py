@@ -13,6 +13,8 @@
                                    known leader before others; else nobody leads
     a member is evicted            it leaves the ISR unless that would be too small then, and leads
                                    only where no admitted member can
+    the leader's links are blocked nobody can catch up with it, so an admitted member of the ELR
+                                   leads and is the ISR, if the ISR has no admitted member
     the ISR is large enough        the ELR and the last known leader are forgotten
     a log is found damaged         its replica leaves both sets until it is in sync again
     a log may have lost its end    likewise (`logd.metadata.ends`); when nobody is in either set any
@@ -36,6 +38,7 @@ from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.records import LogEnd, PartitionChanged, PartitionImage
 from logd.metadata.settings import MetadataSettings
 from logd.model.ids import NO_NODE, LeaderEpoch, NodeId, TopicId, TopicPartitionId
+from logd.model.vitals import Sickness
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +48,8 @@ class Situation:
     in_service: frozenset[NodeId]
     min_isr: int
     evicted: frozenset[NodeId] = frozenset()
+    #: The evicted nodes whose links carry no records.
+    blocked: frozenset[NodeId] = frozenset()
     #: In service and not evicted.
     admitted: frozenset[NodeId] = field(init=False)
 
@@ -64,6 +69,10 @@ def settled(state: PartitionImage, situation: Situation) -> PartitionImage:
     if situation.evicted.isdisjoint(after.isr):
         return after
     admitted = [node for node in state.preference if node in {*after.isr} - situation.evicted]
+    if not admitted and after.leader_id in situation.blocked:
+        successor = _eligible_leader(after, situation.admitted)
+        if successor != NO_NODE:
+            return with_isr(state, (successor,), successor, situation)
     leader_id = admitted[0] if admitted and after.leader_id not in admitted else after.leader_id
     by_need = sorted(after.isr, key=lambda node: (node not in admitted, node != leader_id))
     kept = by_need[: max(len(admitted), situation.min_isr)]
@@ -258,8 +267,11 @@ def changes(
 ) -> Iterator[PartitionChanged]:
     """Yield what becomes of the partitions of all topics, each at its next partition epoch."""
     in_service, evicted = image.nodes_in_service, image.evicted_nodes
+    blocked = frozenset(
+        node for node in evicted if image.nodes[node].evicted_for == Sickness.LINK_BLOCKED
+    )
     for topic in image.topics_by_name():
-        situation = Situation(in_service, settings.min_insync_replicas(topic), evicted)
+        situation = Situation(in_service, settings.min_insync_replicas(topic), evicted, blocked)
         for before in topic.partitions:
             after = change(before, situation)
             # Most partitions stay as they are, and comparing their fields would take longest.

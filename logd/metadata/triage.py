@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from logd.metadata.commands import EvictNode
 from logd.metadata.image import ClusterImage, NodeImage
 from logd.model.ids import NodeId
-from logd.model.vitals import HUNG_MS, WITNESSES, Sickness, Vitals
+from logd.model.vitals import BLOCKED_MS, HUNG_MS, WITNESSES, Sickness, Vitals
 
 #: A sick node takes this many times as long as its peers.
 SLOWER: Final = 4
@@ -67,7 +67,9 @@ def diagnose(
     between = [link.delay.high_ms for it in others for link in it.links if link.node_id in peers]
     # A round trip takes several iterations of the loops at both ends.
     normal_ms = max(median_high(between or [0]), 2 * (own.loop.high_ms + loop_ms))
-    return Sickness.LINK_SLOW if bar.is_over(link_ms, normal_ms) else None
+    if not bar.is_over(link_ms, normal_ms):
+        return None
+    return Sickness.LINK_BLOCKED if link_ms >= BLOCKED_MS else Sickness.LINK_SLOW
 
 
 def _disk_ms(nodes: Iterable[Vitals]) -> int:
@@ -81,10 +83,26 @@ def _is_hung(own: Vitals, others: Iterable[Vitals]) -> bool:
 def _link_ms(node_id: NodeId, own: Vitals, peers: Mapping[NodeId, Vitals]) -> int:
     """The delay that all calls from the node have, or all calls to it. A single slow link could be
     the fault of either end."""
-    outward = [link for link in own.links if link.node_id in peers]
-    inward = [link for it in peers.values() for link in it.links if link.node_id == node_id]
-    ways = (links for links in (outward, inward) if len(links) >= WITNESSES)
-    return max((min(link.delay.usual_ms for link in links) for links in ways), default=0)
+    outward = {link.node_id: link.delay for link in own.links if link.node_id in peers}
+    links = [(peer, link) for peer, it in peers.items() for link in it.links]
+    inward = {peer: link.delay for peer, link in links if link.node_id == node_id}
+    blocked = [
+        (peer, link.node_id)
+        for peer, link in links
+        if link.node_id in peers and link.delay.high_ms >= BLOCKED_MS
+    ]
+    # Witnesses prove nothing if all of them have the same trouble with other nodes.
+    ways = ((outward, {to for _, to in blocked}), (inward, {peer for peer, _ in blocked}))
+    # One peer is too few to evict a node, but its word keeps an evicted node out.
+    needed = min(WITNESSES, len(peers))
+    return max(
+        (
+            min(delay.usual_ms for delay in delays.values())
+            for delays, troubled in ways
+            if len(delays) >= needed and not troubled.issuperset(delays)
+        ),
+        default=0,
+    )
 
 
 class _Reports:

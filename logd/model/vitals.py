@@ -16,6 +16,10 @@ SAMPLES: Final = 20
 HUNG_MS: Final = 3_000
 #: It takes two other nodes to tell a sick node from a sick observer.
 WITNESSES: Final = 2
+#: No probe of a link waits longer. A link that drops large packets is reported with this delay.
+BLOCKED_MS: Final = 5_000
+#: A link is blocked once it has lost this many large probes in a row.
+LOSSES: Final = 3
 
 
 class Sickness(StrEnum):
@@ -25,6 +29,7 @@ class Sickness(StrEnum):
     DISK_HUNG = "disk_hung"
     DISK_SLOW = "disk_slow"
     CPU_STARVED = "cpu_starved"
+    LINK_BLOCKED = "link_blocked"
     LINK_SLOW = "link_slow"
 
 
@@ -33,6 +38,7 @@ _WORDS: Final[dict[str, str]] = {
     Sickness.DISK_HUNG: "its disk does not answer",
     Sickness.DISK_SLOW: "its disk is much slower than the other nodes' disks",
     Sickness.CPU_STARVED: "it gets almost no CPU time",
+    Sickness.LINK_BLOCKED: "its network link to the other nodes drops large packets",
     Sickness.LINK_SLOW: "its network link to the other nodes is slow or loses packets",
 }
 
@@ -96,3 +102,27 @@ class DelayWindow:
         self._samples.extend([took_ms] * min(1 + took_ms // PROBE_MS, self._weight_max))
         longest = sorted(self._samples, reverse=True)
         self.longest_ms, self.delay = longest[0], Delay(longest[4], longest[2])
+
+
+class LinkWindow:
+    """The last probes of one link: the durations of small ones, and which large ones were lost."""
+
+    def __init__(self, node_id: NodeId) -> None:
+        self.node_id = node_id
+        self.small = DelayWindow()
+        self._lost = deque([False] * LOSSES, maxlen=LOSSES)
+
+    def add_large(self, *, is_lost: bool) -> None:
+        self._lost.append(is_lost)
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether losses have begun, but are too few for a verdict."""
+        return self._lost[-1] and not all(self._lost)
+
+    @property
+    def link(self) -> Link:
+        """Losses show earlier and longer in `high_ms`, for the reason that `Delay` gives."""
+        usual_ms = BLOCKED_MS if all(self._lost) else self.small.delay.usual_ms
+        high_ms = BLOCKED_MS if any(self._lost) else self.small.delay.high_ms
+        return Link(self.node_id, Delay(usual_ms, high_ms))

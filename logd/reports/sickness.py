@@ -16,6 +16,7 @@ _CURES: Final[dict[str, str]] = {
     Sickness.DISK_HUNG: "check the device or its mount, or replace the node",
     Sickness.DISK_SLOW: "check the device, its I/O limits and what else uses it",
     Sickness.CPU_STARVED: "check its CPU limit, swapping and what else runs on its machine",
+    Sickness.LINK_BLOCKED: "check the MTU of its interface, and of the switches and tunnels to it",
     Sickness.LINK_SLOW: "check its network, or raise node.slow_ms if it is far away on purpose",
 }
 _REPORTED: Final = {

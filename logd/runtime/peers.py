@@ -87,6 +87,9 @@ class Identified(PeerAnswer):
 class Identify(Call[Identified]):
     """Who are you, and who leads? Strangers get an answer too."""
 
+    #: Makes the call large; the receiver ignores it.
+    padding: bytes = b""
+
 
 @dataclass(frozen=True, slots=True)
 class Submitted(PeerAnswer, Generic[R_co]):
@@ -336,6 +339,10 @@ class PeerTransport(Protocol):
 
         Raises the LogdError that it answered with, NetworkError, TimeoutError.
         """
+        ...
+
+    async def ping_large(self, address: str, *, timeout_ms: int) -> None:
+        """Make a call that fills a packet, and whose loss delays no other. Raises as `call`."""
         ...
 
     async def is_gone(self, address: str, *, timeout_ms: int) -> bool:

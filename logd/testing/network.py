@@ -28,6 +28,8 @@ from logd.testing.trace import Trace
 
 #: How often `shut_down` looks whether all calls have ended; virtual seconds.
 SHUT_DOWN_POLL_S = 0.005
+#: How long a connection outlives a message that is dropped; virtual seconds.
+KEEPALIVE_S = 4.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +167,10 @@ class SimConnection:
             return
         arrow = ">" if to_server else "<"
         network.trace(f"net {self.peer} {arrow} {method} {len(data)} {zlib.crc32(data):08x}")
+        if network.drops is not None and network.drops(self, to_server, len(data)):
+            # Nothing overtakes the lost message, so the keepalive ends the connection.
+            (self._to_server if to_server else self._to_client).block_until(FOREVER)
+            self.loop.call_later(KEEPALIVE_S, self.reset, "no answer", context=network.context)
         self.send_control(to_server, lambda: deliver(data))
 
     def stall(self, seconds: float) -> None:
@@ -312,6 +318,8 @@ class SimNetwork:
         self.interceptor: Interceptor | None = None
         #: The seconds that a bad link adds to the next message of a connection.
         self.extra_delay: Callable[[SimConnection], float] | None = None
+        #: (connection, towards the node?, bytes) -> is the message too large for its path?
+        self.drops: Callable[[SimConnection, bool, int], bool] | None = None
         self.failures: list[str] = []
         self._rng = rng
         self._cut: Cut | None = None

@@ -76,7 +76,7 @@ SAMPLE = {
     "raft": range(130),
     "readers": (*range(4), 100_011),
     "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
-    "sick": range(9),
+    "sick": range(10),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
     "year": range(2),
 }

@@ -188,10 +188,12 @@ class RaftTimeoutNow(_message.Message):
     def __init__(self, term: _Optional[int] = ...) -> None: ...
 
 class IdentifyRequest(_message.Message):
-    __slots__ = ("sender",)
+    __slots__ = ("sender", "padding")
     SENDER_FIELD_NUMBER: _ClassVar[int]
+    PADDING_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
+    padding: bytes
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., padding: _Optional[bytes] = ...) -> None: ...
 
 class IdentifyResponse(_message.Message):
     __slots__ = ("identity", "term", "leader_id", "leader_address", "metadata_version", "last_term", "end_index", "clock")

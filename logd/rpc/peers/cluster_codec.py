@@ -27,12 +27,12 @@ from logd.runtime.peers import (
 CHUNK_BYTES_MAX: Final = 4 * MIB
 
 
-def encode_identify_call(sender: pb.PeerSender, _call: Identify) -> pb.IdentifyRequest:
-    return pb.IdentifyRequest(sender=sender)
+def encode_identify_call(sender: pb.PeerSender, call: Identify) -> pb.IdentifyRequest:
+    return pb.IdentifyRequest(sender=sender, padding=call.padding)
 
 
-def decode_identify_call(_request: pb.IdentifyRequest) -> Identify:
-    return Identify()
+def decode_identify_call(request: pb.IdentifyRequest) -> Identify:
+    return Identify(request.padding)
 
 
 def encode_identify_answer(answer: Identified) -> pb.IdentifyResponse:

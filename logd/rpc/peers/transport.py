@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from typing import Final, Protocol
 
 from logd_client._transport.api import Channel, Transport
-from logd_wire.errors import InvalidRequestError, NetworkError
+from logd_wire.errors import InvalidRequestError, LogdError, NetworkError
 
 from logd.consensus.messages import Message
 from logd.model.ids import NodeId
@@ -22,11 +22,13 @@ from logd.rpc.peers.codec import Route
 from logd.rpc.peers.link import PeerLink
 from logd.rpc.peers.relay_streams import PeerRelayStream
 from logd.rpc.peers.replica_streams import PeerReplicaStream
-from logd.runtime.peers import A, Call, PeerIdentity
+from logd.runtime.peers import A, Call, Identify, PeerIdentity
 from logd.runtime.ports import Clock, Rng
 
 #: Connections for calls that are kept, of those not in use.
 _CHANNELS_KEPT: Final = 16
+#: Larger than a jumbo frame, and within the 16 KiB that every release accepts for this call.
+_LARGE_PING: Final = Identify(padding=bytes(9_216))
 
 
 class Network(Transport, Protocol):
@@ -48,6 +50,7 @@ class RpcPeerTransport:
         self._links: dict[NodeId, PeerLink] = {}
         self._addresses: dict[NodeId, str] = {}
         self._calls = _CallChannels(network)
+        self._large_pings = _CallChannels(network)
         # A dict keeps the order of the ends.
         self._ending: dict[asyncio.Task[None], None] = {}
         self._closed = False
@@ -75,6 +78,19 @@ class RpcPeerTransport:
             link.send(message.body)
 
     async def call(self, address: str, call: Call[A], *, timeout_ms: int) -> A:
+        return await self._call(self._calls, address, call, timeout_ms)
+
+    async def ping_large(self, address: str, *, timeout_ms: int) -> None:
+        try:
+            await self._call(self._large_pings, address, _LARGE_PING, timeout_ms)
+        except LogdError:
+            # TCP resends ever more slowly, so this connection would hide the end of the fault.
+            await self._large_pings.discard(address)
+            raise
+
+    async def _call(
+        self, channels: _CallChannels, address: str, call: Call[A], timeout_ms: int
+    ) -> A:
         if self._identity is None:
             raise RuntimeError("a call before introduce()")
         if self._closed:
@@ -82,7 +98,7 @@ class RpcPeerTransport:
         method = method_of(call)
         request = method.encode_call(self._identity, call)
         try:
-            async with self._calls.channel(address) as channel:
+            async with channels.channel(address) as channel:
                 response = await channel.unary(method.path, request, timeout_ms=timeout_ms)
         except NetworkError:
             if self._closed:
@@ -117,6 +133,7 @@ class RpcPeerTransport:
         self._connect()
         await asyncio.gather(*self._ending, return_exceptions=True)
         await self._calls.close()
+        await self._large_pings.close()
 
     def _connect(self) -> None:
         """Make the links those that identity and addresses ask for."""
@@ -167,10 +184,14 @@ class _CallChannels:
                 del self._in_use[address]
             await self._close_surplus()
 
+    async def discard(self, address: str) -> None:
+        if (channel := self._channels.pop(address, None)) is not None:
+            await channel.close()
+
     async def _close_surplus(self) -> None:
         idle = [address for address in self._channels if address not in self._in_use]
         for address in idle[: max(len(self._channels) - _CHANNELS_KEPT, 0)]:
-            await self._channels.pop(address).close()
+            await self.discard(address)
 
     async def close(self) -> None:
         channels, self._channels = self._channels, {}

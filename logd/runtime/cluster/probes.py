@@ -16,7 +16,16 @@ from logd_wire.errors import LogdError
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId
-from logd.model.vitals import HUNG_MS, PROBE_MS, SAMPLES, WITNESSES, DelayWindow, Link, Vitals
+from logd.model.vitals import (
+    BLOCKED_MS,
+    HUNG_MS,
+    PROBE_MS,
+    SAMPLES,
+    WITNESSES,
+    DelayWindow,
+    LinkWindow,
+    Vitals,
+)
 from logd.observe.readiness import WRITE_STALLED_MS
 from logd.runtime.cluster.stall import Stall
 from logd.runtime.peers import Identify, PeerTransport
@@ -25,7 +34,11 @@ from logd.storage.probe import ProbeFile
 
 T = TypeVar("T")
 
-PING_TIMEOUT_MS: Final = 5_000
+#: The pause between two large probes of a link.
+LARGE_PROBE_MS: Final = 2_000
+#: A large probe gets this long, and some round trips for a new connection with its handshakes.
+LARGE_TIMEOUT_MS: Final = 1_000
+LARGE_ROUND_TRIPS: Final = 8
 #: After a slow sample, a probe is the slowest of up to this many attempts. Writes queue behind each
 #: other, so a fault that hits one call in twenty delays most of them, and single calls miss it.
 ATTEMPTS_MAX: Final = 10
@@ -71,7 +84,7 @@ class Probes:
         self._is_started = False
         self._disk, self._loop = DelayWindow(weight_max=3), DelayWindow()
         #: The probed peers, by their distance in the ring of node ids.
-        self._links: dict[int, Link] = {}
+        self._links: dict[int, LinkWindow] = {}
         #: When the probe's call that the disk has not answered yet was made.
         self._called_ms: int | None = None
         #: How long the node has waited for its disk, and how much of that counts as a hang.
@@ -88,6 +101,7 @@ class Probes:
         spawn(self._probe_disk(), "disk probe")
         for distance in range(WITNESSES):
             spawn(self._probe_link(transport, distance), "link probe")
+            spawn(self._probe_large(transport, distance), "large link probe")
 
     def vitals(self) -> Vitals | None:
         """The measurements; None: this node takes none."""
@@ -96,7 +110,7 @@ class Probes:
         return Vitals(
             disk=self._disk.delay,
             loop=self._loop.delay,
-            links=tuple(self._links.values()),
+            links=tuple(each.link for each in self._links.values()),
             stalled_ms=self._stalled_ms,
             is_full=self._is_full,
             cpu_percent=self._cpu_percent(),
@@ -165,18 +179,46 @@ class Probes:
 
     async def _probe_link(self, transport: PeerTransport, distance: int) -> None:
         while True:
-            window, peer = DelayWindow(), self._peer_at(distance)
             self._links.pop(distance, None)
+            if (peer := self._peer_at(distance)) is None:
+                await self._clock.sleep_ms(PROBE_MS)
+                continue
+            window = LinkWindow(peer)
             while peer == self._peer_at(distance):
                 rest_ms = PROBE_MS
-                if peer is not None and (address := self._address_of(peer)):
+                if address := self._address_of(peer):
                     # A peer that does not answer at all is left to its session.
                     with suppress(LogdError):
                         rest_ms = await self._sample(
-                            window, partial(self._ping, transport, address)
+                            window.small, partial(self._ping, transport, address)
                         )
-                        self._links[distance] = Link(peer, window.delay)
+                        self._links[distance] = window
                 await self._clock.sleep_ms(rest_ms)
+
+    async def _probe_large(self, transport: PeerTransport, distance: int) -> None:
+        """Find a link that passes heartbeats but no records, as with a wrong MTU."""
+        while True:
+            window = self._links.get(distance)
+            if window and (address := self._address_of(window.node_id)):
+                with suppress(LogdError):
+                    window.add_large(is_lost=await self._loses_large(transport, address, window))
+            is_urgent = window and window.is_in_doubt
+            await self._clock.sleep_ms(PROBE_MS if is_urgent else LARGE_PROBE_MS)
+
+    async def _loses_large(
+        self, transport: PeerTransport, address: str, window: LinkWindow
+    ) -> bool:
+        """Raises LogdError if the size is not to blame: the peer refuses, or answers nothing."""
+        began_ms = self._clock.monotonic_ms()
+        timeout_ms = LARGE_TIMEOUT_MS + LARGE_ROUND_TRIPS * window.small.delay.high_ms
+        try:
+            await transport.ping_large(address, timeout_ms=min(timeout_ms, BLOCKED_MS))
+        except LogdError:
+            if self._clock.monotonic_ms() - began_ms < LARGE_TIMEOUT_MS // 2:
+                raise
+            await transport.call(address, Identify(), timeout_ms=PROBE_MS)
+            return True
+        return False
 
     def _peer_at(self, distance: int) -> NodeId | None:
         """The next node in service by id, or the one after it. Two probes a node scale to any
@@ -187,5 +229,5 @@ class Probes:
 
     async def _ping(self, transport: PeerTransport, address: str) -> int:
         began_ms = self._clock.monotonic_ms()
-        await transport.call(address, Identify(), timeout_ms=PING_TIMEOUT_MS)
+        await transport.call(address, Identify(), timeout_ms=BLOCKED_MS)
         return self._clock.monotonic_ms() - began_ms

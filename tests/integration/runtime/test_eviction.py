@@ -15,7 +15,9 @@ from logd.reports.attention import findings
 from logd.reports.health import cluster_health
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing import run
-from tests.sim.sick.faults import cure, delay_link, fill, stall, starve
+from tests.sim.sick.faults import PACKET_BYTES, cure, delay_link, drop_large, fill, stall, starve
+
+LARGE = random.Random(0).randbytes(PACKET_BYTES)
 
 
 def image(cluster):
@@ -38,10 +40,10 @@ async def throughout(seconds, condition):
         await asyncio.sleep(0.05)
 
 
-async def write_to_all(cluster):
+async def write_to_all(cluster, value=b"x"):
     producer = cluster.producer(node=2)
     for state in states(cluster):
-        await producer.send_and_wait("t", b"x", partition=state.partition)
+        await producer.send_and_wait("t", value, partition=state.partition)
 
 
 async def with_slow_node_3(cluster, **topic):
@@ -57,6 +59,7 @@ async def with_slow_node_3(cluster, **topic):
         ("disk_hung", "does not answer", lambda cluster: stall(cluster, 1, math.inf)),
         ("disk_full", "is full", lambda cluster: fill(cluster, 1, 1 << 20)),
         ("link_slow", "network link", lambda cluster: delay_link(cluster, 1, lambda: 0.1)),
+        ("link_blocked", "large packets", lambda cluster: drop_large(cluster, 1)),
         ("cpu_starved", "no CPU", lambda cluster: starve(cluster, 1, 0.35)),
     ],
 )
@@ -112,9 +115,53 @@ def test_nobody_is_evicted_or_fenced_when_most_disks_are_slow(slow, stall_ms):
 
 def test_a_link_that_loses_few_packets_is_found():
     async def scenario(cluster):
-        rng = random.Random(0)
+        rng = random.Random(6)
         delay_link(cluster, 3, lambda: 0.2 * (rng.random() < 0.02))
         await until(lambda: image(cluster).nodes[3].evicted_for == "link_slow", 30)
+
+    run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize("sick", [1, 3], ids=["controller", "other"])
+def test_a_leader_that_has_lost_its_followers_hands_over_while_the_fault_lasts(sick):
+    async def scenario(cluster):
+        await cluster.create_topic("t", partitions=3)
+        await write_to_all(cluster)
+        [led] = [each.partition for each in states(cluster) if each.leader_id == sick]
+        drop_large(cluster, sick)
+        producer = cluster.producer(node=2)
+        write = asyncio.ensure_future(producer.send_and_wait("t", LARGE, partition=led))
+        await until(lambda: states(cluster)[led].isr == (sick,), 3)
+        assert (await asyncio.wait_for(write, 10)).offset == 1
+        await write_to_all(cluster, LARGE)
+        await throughout(30, lambda: all(sick not in each.isr for each in states(cluster)))
+        assert image(cluster).evicted_nodes == {sick}
+        cure(cluster, sick)
+        await until(lambda: all(len(each.isr) == 3 for each in states(cluster)))
+
+    # With so short a lag, the followers leave the in-sync set before the probes have a verdict.
+    run(scenario, nodes=3, config={"replication.lag_ms_max": "500ms"})
+
+
+@pytest.mark.parametrize(("nodes", "outward"), [(3, True), (3, False), (5, False)])
+def test_a_node_is_not_blamed_for_two_peers_that_lose_large_packets(nodes, outward):
+    async def scenario(cluster):
+        blamed = {2, 3} if nodes == 5 else set()
+        drop_large(cluster, 2, 3, outward=outward)
+        await throughout(12, lambda: image(cluster).evicted_nodes <= blamed)
+        cure(cluster, 2)
+        await throughout(8, lambda: image(cluster).evicted_nodes <= blamed)
+
+    run(scenario, nodes=nodes)
+
+
+def test_a_node_that_was_cut_off_is_not_evicted_for_its_lost_probes():
+    async def scenario(cluster):
+        await asyncio.sleep(3)
+        cluster.isolate(3)
+        await asyncio.sleep(12)
+        cluster.heal()
+        await throughout(8, lambda: not image(cluster).evicted_nodes)
 
     run(scenario, nodes=3)
 

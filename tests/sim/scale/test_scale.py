@@ -28,7 +28,7 @@ def test_a_cluster_does_no_more_than_a_loss_and_a_return_need():
     # Idle partitions cause no messages: only heartbeats, probes and their answers pass.
     idle, calls = phases["idle"], 2 * (SIZE.nodes - 1) * IDLE_S
     assert idle.records == 0
-    expected = {"Raft": 10 * calls, "Heartbeat": 4 * calls, "Identify": 8 * SIZE.nodes * IDLE_S}
+    expected = {"Raft": 10 * calls, "Heartbeat": 4 * calls, "Identify": 10 * SIZE.nodes * IDLE_S}
     assert idle.messages == pytest.approx(expected, abs=10)
 
 

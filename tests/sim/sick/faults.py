@@ -8,6 +8,8 @@ from dataclasses import replace
 from logd.storage.memory_files import UNBOUNDED
 from logd.testing.loop import OWNER
 
+PACKET_BYTES = 1_400
+
 
 def stall(cluster, node, stall_ms, stalled=("write", "sync", "read")):
     process = cluster.processes[node]
@@ -28,6 +30,20 @@ def delay_link(cluster, node, delay_s, *, outward=True):
         return delay_s() if is_outward or connection.address == process.peer_address else 0.0
 
     cluster.network.extra_delay = extra_delay
+
+
+def drop_large(cluster, *nodes, inward=True, outward=True):
+    """The links between these nodes and their peers lose messages that fill a packet."""
+    by_name = {it.name: node for node, it in cluster.processes.items()}
+    by_address = {it.peer_address: node for node, it in cluster.processes.items()}
+
+    def drops(connection, to_server, size):
+        ends = by_name.get(connection.client), by_address.get(connection.address)
+        sender, receiver = ends if to_server else reversed(ends)
+        is_bad = (outward and sender in nodes) or (inward and receiver in nodes)
+        return size > PACKET_BYTES and None not in ends and is_bad
+
+    cluster.network.drops = drops
 
 
 def starve(cluster, node, period_s):
@@ -51,7 +67,7 @@ def cure(cluster, node):
     process = cluster.processes[node]
     stall(cluster, node, 0)
     process.files.capacity = UNBOUNDED
-    cluster.network.extra_delay = None
+    cluster.network.extra_delay = cluster.network.drops = None
     vars(process.loop).pop("call_at", None)
 
 
@@ -66,6 +82,11 @@ def _lossy_link(cluster, node, rng):
     delay_link(cluster, node, lambda: 0.2 * rng.chance(loss))
 
 
+def _wrong_mtu(cluster, node, rng):
+    inward, outward = rng.choice(((True, True), (True, False), (False, True)))
+    drop_large(cluster, node, inward=inward, outward=outward)
+
+
 #: Each takes the cluster, the node and a random generator.
 FAULTS = {
     "slow_sync": lambda *at, rng: stall(*at, rng.uniform(100, 1500), ("sync",)),
@@ -77,4 +98,5 @@ FAULTS = {
     "slow_link": _slow_link,
     "lossy_link": _lossy_link,
     "starved": lambda *at, rng: starve(*at, rng.choice((0.35, 0.7, 0.9))),
+    "wrong_mtu": _wrong_mtu,
 }

@@ -18,7 +18,7 @@ from logd.testing.rng import SimRng
 from tests.sim.commands import Command
 from tests.sim.coverage import Sometimes
 from tests.sim.replicas.watch import MIN_ISR, ReplicaWatch
-from tests.sim.sick.faults import FAULTS, cure
+from tests.sim.sick.faults import FAULTS, PACKET_BYTES, cure
 from tests.sim.silence import silenced
 from tests.sim.simulation import Outcome
 
@@ -92,12 +92,13 @@ class SickSimulation:
 
     async def _produce(self):
         producer = self.cluster.producer(node=self._any_node())
+        size = PACKET_BYTES if self.fault == "wrong_mtu" else 0
 
         async def write(number):
             began = self.loop.time()
             self.writes[number] = (began, float("inf"), None)
             sent = await producer.send_and_wait(
-                "orders", str(number), partition=number % PARTITIONS
+                "orders", str(number).zfill(size), partition=number % PARTITIONS
             )
             self.writes[number] = (began, self.loop.time() - began, (sent.partition, sent.offset))
 
@@ -119,6 +120,8 @@ class SickSimulation:
     async def _observe(self, sick):
         healthy = {node: it for node, it in self.cluster.processes.items() if node != sick}
         found = {}
+        # A leader that can send no record loses its followers before it is evicted.
+        in_sync_from = self.loop.time() + (WAIT_S_MAX if self.fault == "wrong_mtu" else 0)
         for _ in range(round((SETTLED_S + WATCHED_S) * 10)):
             await asyncio.sleep(0.1)
             for node, process in healthy.items():
@@ -126,7 +129,7 @@ class SickSimulation:
                 if image.nodes[node].fenced or image.nodes[node].evicted_for:
                     found.setdefault("blamed", image.nodes[node])
                 for state in image.topic_named("orders").partitions:
-                    if len(state.isr) < MIN_ISR:
+                    if len(state.isr) < MIN_ISR and self.loop.time() > in_sync_from:
                         found.setdefault("too-few-in-sync", state)
         if self.cluster.leader() not in healthy:
             found["sick-controller"] = self.cluster.leader()

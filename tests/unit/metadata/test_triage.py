@@ -5,7 +5,7 @@ import pytest
 from logd.metadata import NodeSessions, SessionTiming
 from logd.metadata.records import NodeEvicted
 from logd.metadata.triage import PROBATIONS_MS, Triage
-from logd.model.vitals import Delay, DelayWindow, Link, Vitals
+from logd.model.vitals import BLOCKED_MS, Delay, DelayWindow, Link, LinkWindow, Vitals
 from tests.unit.metadata.samples import machine_with_nodes
 
 WELL, SLOW = Vitals(), Delay(300, 300)
@@ -80,6 +80,28 @@ def test_a_node_that_has_not_proved_healthy_stays_out(later):
     ward = Ward()
     assert ward.watch(2, WELL, WELL, Vitals(disk=SLOW)) == [(3, "disk_slow")]
     assert ward.watch(100, WELL, WELL, later) == []
+
+
+def test_a_blocked_node_beside_older_peers_is_evicted_and_stays_out_while_one_is_down():
+    ward, blocked = Ward(), Vitals(links=links(n1=BLOCKED_MS, n2=BLOCKED_MS))
+    # Older releases send only small probes, which arrive.
+    one, two = Vitals(links=links(n2=1, n3=1)), Vitals(links=links(n1=1, n3=1))
+    assert ward.watch(2, one, two, blocked) == [(3, "link_blocked")]
+    assert ward.watch(100, one, None, blocked) == []
+
+
+def test_a_very_busy_node_is_not_evicted_for_lost_probes():
+    busy = Vitals(loop=Delay(900, 900), links=links(n1=BLOCKED_MS, n2=BLOCKED_MS), cpu_percent=90)
+    assert Ward().watch(5, WELL, WELL, busy) == []
+
+
+def test_lost_probes_excuse_other_nodes_before_and_after_they_count():
+    window, seen = LinkWindow(2), []
+    for is_lost in (True, True, True, False, False, False):
+        window.add_large(is_lost=is_lost)
+        seen.append(window.link.delay)
+    excusing = [Delay(0, BLOCKED_MS)] * 2
+    assert seen == [*excusing, Delay(BLOCKED_MS, BLOCKED_MS), *excusing, Delay()]
 
 
 def test_two_long_pauses_are_no_sickness_and_three_are():
