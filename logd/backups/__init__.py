@@ -5,6 +5,7 @@ docs/operating/backups.md has the format, and decision 42 the reasons.
 
 creating, restoring           one backup, and its restore into a new cluster; start here
 topic_restoring               the restore of one topic into a running cluster
+topic_schemas                 the schemas that such a topic needs there
 series, repeating             a backup with its pruning, and that at an interval
 choosing                      which backup a restore takes
 log_filling                   the batches that a restore makes of saved logs

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final, TypeVar, TypeVarTuple
 
-from logd_client._administering import transactions_of
+from logd_client._administering import registry_answer, transactions_of
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2, group_pb2
 from logd_proto.v1 import backup_pb2 as pb
@@ -132,6 +132,10 @@ class Calls:
             for answer in answers or [await self.anywhere(*call)]
         }
         return tuple(map(dict, sorted(variants)))
+
+    async def registry(self, method: str, path: str, body: bytes) -> tuple[int, bytes]:
+        """Status and body of the schema registry's answer to a REST request."""
+        return await registry_answer(self._engine, method, path, body)
 
     async def anywhere(self, method: str, request: Message) -> Any:
         return await self._patiently(

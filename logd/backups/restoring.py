@@ -17,7 +17,7 @@ from logd_wire.limits import KIB
 from logd_wire.words import counted
 
 from logd.backups.calls import Calls, Progress, in_parallel
-from logd.backups.choosing import Choice, newest_first
+from logd.backups.choosing import Choice, check_newest, described, newest_first
 from logd.backups.folder import Backup, Folder, chunk_key, log_name
 from logd.backups.log_filling import LogFiller
 from logd.backups.log_writer import packed
@@ -71,17 +71,35 @@ def chosen(folder: Folder, choice: Choice, progress: Progress) -> Backup:
 
 
 async def restore_cluster(
-    calls: Calls, folder: Folder, choice: Choice, factor: int | None, progress: Progress
+    calls: Calls,
+    folder: Folder,
+    choice: Choice,
+    factor: int | None,
+    progress: Progress,
+    *,
+    may_be_done: bool = False,
 ) -> tuple[Backup, bool]:
-    """Returns the backup, and False if an earlier run has restored it."""
+    """Returns the backup, and False if an earlier run has restored it.
+
+    `may_be_done`: without a choice, the backup of a finished restore is meant, and not the newest.
+    """
     backup = await calls.blocking(chosen, folder, choice, progress)
     # Late damage costs the new cluster. A directory is cheap to read twice, and a bucket is not.
     if isinstance(folder.store, DirectoryStore):
         await calls.blocking(verify, folder, backup, progress)
     else:
         await calls.blocking(check_sizes, folder, backup, backup.logs)
-    if not choice.is_given:
-        backup = await _unfinished(calls, folder) or backup
+    begun = await _begun(calls, folder, or_finished=may_be_done)
+    if begun and continues(choice, begun):
+        backup = begun
+    elif begun and begun.backup_id != backup.backup_id:
+        raise TopicExistsError(
+            f"the restore of this cluster began with {described(begun)}",
+            hint=f"continue with --number {begun.number}, or start a cluster on empty data "
+            "directories",
+        )
+    elif not choice.is_given:
+        await calls.blocking(check_newest, folder, backup, progress.say)
     return backup, await Restoration(calls, folder, backup, progress).run(factor)
 
 
@@ -204,11 +222,22 @@ def check_sizes(folder: Folder, backup: Backup, logs: Iterable[str]) -> None:
                 folder.read(name, chunk)
 
 
-async def _unfinished(calls: Calls, folder: Folder) -> Backup | None:
+def continues(choice: Choice, begun: Backup) -> bool:
+    """Whether the choice means the backup with which an earlier run began."""
+    if choice.at_ms is not None and choice.is_relative:
+        return begun.began_ms <= choice.at_ms
+    return not choice.is_given
+
+
+async def _begun(calls: Calls, folder: Folder, *, or_finished: bool) -> Backup | None:
     """The backup that the whole cluster is being restored from, if the folder has it."""
-    if (backup_id := (await calls.connect()).topic_ids.get(RESTORE_TOPIC)) is None:
+    target = await calls.connect()
+    ids = set(target.deleted) if or_finished else set()
+    if unfinished := target.topic_ids.get(RESTORE_TOPIC):
+        ids = {unfinished}
+    if not ids:
         return None
-    found = (each for each in newest_first(folder) if each.backup_id == backup_id)
+    found = (each for each in newest_first(folder) if each.backup_id in ids)
     return await calls.blocking(lambda: next(found, None))
 
 

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from logd_client import Admin, TopicPartition
+from logd_client._sql.history import Stamp
 from logd_client._sql.modes import finish
-from logd_client._sql.positions import rewind
+from logd_client._sql.positions import SavedEnds, rewind
+from logd_client._sql.survey import lacks
 from logd_client.sql import Database
 
+from logd.backups.calls import run_with
 from logd.backups.folder import Backup, log_name
-from logd.metadata import ClusterImage
+from logd.model.ids import TopicId
 from logd.reports.errors import NotFound
 
 
@@ -25,17 +29,35 @@ def open_database(url: str, schema: str | None) -> Database:
 
 
 def rewind_database(
-    db: Database, backup: Backup, target: ClusterImage, say: Callable[[str], None]
+    db: Database,
+    backup: Backup,
+    admin: Admin,
+    say: Callable[[str], None],
+    only: Mapping[TopicId, TopicId] | None = None,
 ) -> int:
-    """Returns how many of the database's offsets were beyond the backup."""
-    ends = {
-        topic_id.hex(): [
-            backup.logs[log_name(topic_id, each.partition)].end_offset for each in topic.partitions
-        ]
-        for topic_id, topic in backup.image.topics.items()
-        if not topic.internal
-    }
-    moved = finish(rewind(db._pool, (target.cluster_id or b"").hex(), ends))
+    """Returns how many of the database's offsets were beyond the backup.
+
+    `only` has the new ids of topics that were restored alone, by their ids in the backup.
+    """
+    target = run_with(admin, lambda calls: calls.connect())
+
+    def is_lost(name: str, partition: int, stamp: Stamp) -> bool:
+        # With a fixed `cluster.id`, only the log tells the positions from before the restore.
+        if only is not None or target.cluster_id != backup.image.cluster_id:
+            return False
+        if partition >= len(target.topic_named(name).partitions):
+            return True
+        cluster, tp = admin._life.use().cluster, TopicPartition(name, partition)
+        return admin._life.run(lacks(cluster, tp, stamp), "backup")
+
+    topics = []
+    for saved in backup.image.topics.values():
+        if not saved.internal and (only is None or saved.topic_id in only):
+            topic = saved if only is None else target.topic(only[saved.topic_id])
+            logs = (backup.logs[log_name(saved.topic_id, it.partition)] for it in saved.partitions)
+            ends = [log.end_offset for log in logs]
+            topics.append(SavedEnds(topic.topic_id.hex(), topic.name, ends))
+    moved = finish(rewind(db._pool, (target.cluster_id or b"").hex(), topics, is_lost))
     for group_id, topic, partition, before, after in moved:
         say(f"group {group_id!a}, {topic!a}[{partition}]: from {before} back to {after}")
     say(f"the offsets in database {db._pool.source.where} fit this cluster")

@@ -1,6 +1,6 @@
 """Restores one topic or queue into a running cluster. See decision 42.
 
-    create it with `restore.source` -> offsets of groups -> logs -> remove that setting
+    schemas -> create it with `restore.source` -> offsets of groups -> logs -> remove that setting
 
 Every step is safe to repeat, and the setting names the backup, so another run continues.
 """
@@ -10,18 +10,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from logd_client._sql.history import Receipt
+from logd_client._sql.topic_ids import is_restored_from, origin, restored_id
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import TopicExistsError
 from logd_wire.words import counted
 
-from logd.backups import choosing
+from logd.backups import choosing, topic_schemas
 from logd.backups.calls import Calls, Progress, in_parallel
 from logd.backups.choosing import Choice, described, find_topic
 from logd.backups.folder import Backup, Folder, log_name
 from logd.backups.log_filling import LogFiller
-from logd.backups.restoring import check_factor, check_sizes, fitted_config, fitted_factor
+from logd.backups.restoring import (
+    check_factor,
+    check_sizes,
+    continues,
+    fitted_config,
+    fitted_factor,
+)
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
@@ -48,6 +56,18 @@ class TopicRequest(NamedTuple):
     choice: Choice = Choice()
     replication_factor: int | None = None
     config: Mapping[str, str] = {}
+    with_offsets: bool = False
+    ignore_schemas: bool = False
+    may_raise_level: bool = True
+    #: A topic that has been restored from this folder already is no error.
+    may_be_done: bool = False
+
+
+class LevelTooLow(Exception):
+    """The restore needs a higher level, and may not raise it. Nothing has changed."""
+
+    def __init__(self, present: int, needed: int) -> None:
+        super().__init__(f"the restore raises the cluster's level from {present} to {needed}")
 
 
 class RestoredTopic(NamedTuple):
@@ -57,6 +77,8 @@ class RestoredTopic(NamedTuple):
     size_bytes: int
     groups: list[str]
     paused: bool
+    #: The id in the cluster, by that in the backup.
+    ids: Mapping[TopicId, TopicId]
 
 
 async def restore_topic(
@@ -69,23 +91,49 @@ async def restore_topic(
     target = await calls.connect()
     check_factor(target, request.replication_factor)
     present = find_topic(target, request.new_name or request.name)
+    if request.may_be_done and present and not present.restore_source:
+        return await calls.blocking(_restored_before, folder, request, present)
     backup, saved = await calls.blocking(_choose, folder, request, present, progress)
     return await _TopicRestoration(calls, folder, backup, saved, progress).run(request)
+
+
+def _restored_before(folder: Folder, request: TopicRequest, topic: TopicImage) -> RestoredTopic:
+    name = request.new_name or request.name
+    for backup in choosing.newest_first(folder):
+        for saved in backup.image.topics.values():
+            if is_restored_from(topic.topic_id, saved.topic_id, backup.backup_id):
+                if not continues(request.choice, backup) and (
+                    request.choice.load(folder).number != backup.number
+                ):
+                    raise TopicExistsError(
+                        f"{name} has been restored from {described(backup)}",
+                        hint="leave out --number and --at",
+                    )
+                logs, ids = _logs_of(saved), {saved.topic_id: topic.topic_id}
+                size = sum(backup.logs[each].size for each in logs)
+                return RestoredTopic(backup, name, len(logs), size, [], False, ids)
+    raise TopicExistsError(
+        f"{name} exists, and does not replace a topic of a backup that {folder.where} still has",
+        hint="after the restore of a whole cluster, leave out --topic; otherwise set `next` in "
+        "logd_offsets, as in docs/operating/restoring-together.md",
+    )
 
 
 def _choose(
     folder: Folder, request: TopicRequest, present: TopicImage | None, progress: Progress
 ) -> tuple[Backup, TopicImage]:
     begun = present.restore_source if present else None
-    if begun and not request.choice.is_given:
+    if begun and (request.choice.is_relative or not request.choice.is_given):
         if begun.number not in folder.numbers():
             raise NotFound(
                 f"the restore began with backup {begun.number}, which {folder.where} does not "
                 "have: delete the half-restored topic, and run this command again"
             )
         backup = folder.load(begun.number)
+        if not continues(request.choice, backup):
+            backup = request.choice.load(folder)
     else:
-        backup = request.choice.load(folder)
+        backup = choosing.for_topic(folder, request.choice, request.name, progress.say)
     saved = choosing.saved_topic(folder, backup, request.name)
     if saved.internal:
         raise UsageProblem(f"{saved.name} is the system's own: each topic brings its offsets along")
@@ -118,12 +166,17 @@ class _TopicRestoration:
         await calls.blocking(check_sizes, self._folder, backup, logs + self._group_logs)
         if topic := find_topic(calls.image, name):
             self._check_continues(topic, name, request)
+            await self._prepare(request)
         else:
             topic = await self._create(name, request)
         self._progress.say(f"{name} comes from {described(backup)}")
-        for note in (*_retention_notes(topic), *_schema_notes(backup, self._saved, calls.image)):
+        for note in _retention_notes(topic):
             self._progress.say(note)
-        groups = await self._restore_offsets(topic.topic_id)
+        groups = []
+        if request.with_offsets or not self._is_copy(topic.name):
+            groups = await self._restore_offsets(topic.topic_id)
+        elif not is_queue(topic.config):
+            self._progress.say("groups get no offsets in a copy, unless you add --with-offsets")
         size, paused = sum(backup.logs[each].size for each in logs), is_queue(topic.config)
         self._progress.begin("restoring", size)
         await in_parallel(
@@ -131,7 +184,32 @@ class _TopicRestoration:
             range(len(logs)),
         )
         await self._serve(topic.topic_id)
-        return RestoredTopic(backup, name, len(logs), size, groups, paused)
+        ids = {self._saved.topic_id: topic.topic_id}
+        return RestoredTopic(backup, name, len(logs), size, groups, paused, ids)
+
+    def _is_copy(self, stored_name: str) -> bool:
+        """Whether the saved topic lives on beside this one, so that its groups stay with it."""
+        saved = self._saved
+        live_id = self._calls.image.topic_ids.get(saved.name, b"")
+        return stored_name != saved.name and origin(live_id.hex()) == origin(saved.topic_id.hex())
+
+    async def _prepare(self, request: TopicRequest) -> None:
+        """Give the cluster the level and the schemas that the records need, or change nothing."""
+        calls, backup, say = self._calls, self._backup, self._progress.say
+        target, versions = calls.image, []
+        level = max(backup.image.level, TOPIC_RESTORE_LEVEL)
+        if target.level < level and not request.may_raise_level:
+            raise LevelTooLow(target.level, level)
+        if not request.ignore_schemas:
+            here = target.schemas
+            ids = await calls.blocking(
+                topic_schemas.differing_ids, self._folder, backup, self._saved, here, self._progress
+            )
+            versions = topic_schemas.versions_to_import(backup.image.schemas, here, ids, say)
+        if target.level < level:
+            await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
+            say(level_notice(target.level, level))
+        await topic_schemas.import_versions(calls, backup.image.schemas, versions, say)
 
     def _check_continues(self, topic: TopicImage, name: str, request: TopicRequest) -> None:
         if (begun := topic.restore_source) is None:
@@ -165,12 +243,13 @@ class _TopicRestoration:
         check_topic_name(stored_name)
         if stored_name != name:
             config[QUEUE_NAME] = name
-        if target.level < (level := max(self._backup.image.level, TOPIC_RESTORE_LEVEL)):
-            await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
-            self._progress.say(level_notice(target.level, level))
+        await self._prepare(request)
+        topic_id = calls.new_id()
+        if not self._is_copy(stored_name):
+            topic_id = restored_id(saved.topic_id, self._backup.backup_id, topic_id)
         creation = pb.RestoreTopicRequest(
             backup_id=self._backup.backup_id,
-            topic_id=calls.new_id(),
+            topic_id=topic_id,
             name=stored_name,
             partitions=len(saved.partitions),
             replication_factor=factor,
@@ -189,7 +268,9 @@ class _TopicRestoration:
                 is_saved = each.partition < len(self._saved.partitions)
                 if is_saved and each.topic_id == self._saved.topic_id:
                     offset = pb.RestoreOffsetsRequest.Offset(
-                        partition=each.partition, offset=each.offset, metadata=each.metadata
+                        partition=each.partition,
+                        offset=each.offset,
+                        metadata=_without_first_offset(each.metadata),
                     )
                     groups.setdefault(each.group_id, []).append(offset)
         requests = (
@@ -251,13 +332,7 @@ def _retention_notes(topic: TopicImage) -> Iterator[str]:
             yield f"{name}={value} applies at once; a restore with -c {name}=-1 keeps all records"
 
 
-def _schema_notes(backup: Backup, saved: TopicImage, target: ClusterImage) -> Iterator[str]:
-    """Records name their schemas by id, so the ids must mean the same in this cluster."""
-    before, here = backup.image.schemas, target.schemas
-    for subject in (f"{saved.name}-key", f"{saved.name}-value"):
-        ids = (version.schema_id for version in before.subjects.get(subject, ()))
-        if lacking := [at for at in ids if here.schemas.get(at) != before.schemas[at]]:
-            yield (
-                f"schema id {lacking[0]} of subject {subject} is missing here or names another "
-                "schema, so its records cannot be decoded; see `logd schema import`"
-            )
+def _without_first_offset(metadata: str) -> str:
+    """A consumer that finds no position in its database then stops, and does not start over."""
+    receipt = Receipt.parse(metadata)
+    return receipt._replace(first=-1).text() if receipt else metadata

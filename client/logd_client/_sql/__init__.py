@@ -12,6 +12,7 @@ errors       the errors of a database, and which errors of a driver mean what
 keys         `idempotent`: a key that is inserted in the transaction of its effect
 offsets      `consumer.run(database=)`; `positions` has its rows
 history      whether a stored position belongs to the cluster's log; `survey` gathers facts
+topic_ids    how the id of a restored topic is related to the one that a database has
 outbox       an `Outbox`, the table of what is still to be sent; `rows` has its format
 unsent       shows an application's tests what is in an outbox
 store        the statements with which relays and operators read and change outboxes

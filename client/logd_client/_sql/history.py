@@ -18,6 +18,15 @@ from logd_client._engine.consumer.probes import Probed
 #: A restored cluster gives out producer ids from here on, and its restored batches have none.
 RESTORED_PRODUCER_IDS: Final = 2**32
 _PAGE: Final = "docs/operating/restoring-together.md"
+_AFTER_RESTORE: Final = (
+    "restore the database to a moment before the cluster's backup; or keep its rows and go on "
+    "where the backup ends, with `logd backup restore DIR{} --database URL`"
+)
+_AFTER_LOSS: Final = (
+    "after `logd node recover`, a cold copy or an accepted loss, set `next` in its row of "
+    "logd_offsets to the offset of the first record written since then, or to the log's end if "
+    "there is none"
+)
 
 
 class HistoryError(LogdError):
@@ -27,6 +36,7 @@ class HistoryError(LogdError):
 class Stamp(NamedTuple):
     """The cluster and the last record of a position, as the database stores them."""
 
+    #: Empty: the position is from before its topic was restored under a new id.
     cluster_id: str
     #: The position that it was written for. Older clients and operators move one without its stamp.
     next: int
@@ -151,10 +161,14 @@ class Evidence:
         return self.stored.next in (0, self.committed)
 
     def _diverged(self, reason: str) -> HistoryError:
+        stamp = self.stored.stamp
+        what, cure = "the cluster", _AFTER_RESTORE.format("")
+        if stamp is None or stamp.cluster_id == self.cluster_id:
+            cure = f"{_AFTER_LOSS}; after the restore of a backup, {cure}"
+        elif not stamp.cluster_id:
+            what, cure = "the restored topic", _AFTER_RESTORE.format(" --topic NAME")
         return HistoryError(
-            f"{self.name}: the database is at offset {self.stored.next}, but {reason}; the cluster "
+            f"{self.name}: the database is at offset {self.stored.next}, but {reason}; {what} "
             "has gone back in time",
-            hint="restore the database to a moment before the cluster's backup; or keep its rows "
-            "and go on where the backup ends, with `logd backup restore DIR --database URL`; "
-            f"for cold copies and accepted losses see {_PAGE}",
+            hint=f"{cure}; see {_PAGE}",
         )

@@ -19,7 +19,7 @@ from logd_client._sql.connection import PooledConnection
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase
 from logd_client._sql.errors import DatabaseError, DatabaseUnavailableError, is_conflict
-from logd_client._sql.history import Receipt, Stamp, Stored
+from logd_client._sql.history import Receipt, Stamp
 from logd_client._sql.survey import Survey, key_of
 from logd_client._user_functions import (
     NotRunError,
@@ -88,21 +88,20 @@ class Offsets:
         sought = {each.tp for each in readers if each.sought and not each.metadata}
         await self._on_io_thread(life, survey.ask_group())
         async with self._pool.connection() as connection:
-            stored, _ = await positions.read(connection, self._group)
-        found = await self._on_io_thread(life, survey.ask_logs(stored, sought))
+            rows = await positions.read(connection, self._group)
+        found = await self._on_io_thread(life, survey.ask_logs(rows, sought))
         stamps = {tp: evidence.verified() for tp, evidence in found.items()}
         # A partition gets its row before its first record, so that a dump says where it begins.
         changes = [
-            (key, tp.topic, old.next, stamp)
+            (key, tp.topic, stamp)
             for tp, stamp in stamps.items()
-            if (old := stored.get(key := survey.keys[tp], Stored())) != (stamp.next, stamp)
+            if rows.own(key := survey.keys[tp]) != (stamp.next, stamp)
         ]
         if changes:
             async with self._pool.transaction() as connection:
-                for key, topic, expected, stamp in sorted(changes):
+                for key, topic, stamp in sorted(changes):
                     # If another member was faster, `claim` notices it.
-                    if await positions.lock(connection, key, topic, expected):
-                        await positions.write(connection, key, topic, stamp)
+                    await rows.replace(connection, key, topic, stamp)
         places: Places = {**survey.postponed}
         for reader, held in readers.items():
             self._known.pop(held, None)

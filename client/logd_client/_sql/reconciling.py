@@ -15,6 +15,7 @@ from logd_client._sql.errors import OutboxDivergedError
 from logd_client._sql.publisher import ROUND_ROWS, is_about_row
 from logd_client._sql.rows import Row
 from logd_client._sql.store import State, Store, logger
+from logd_client._sql.topic_ids import origin
 
 #: The clocks of application, relay and nodes may differ by so much.
 _SKEW_MS: Final = 300_000
@@ -44,8 +45,7 @@ async def check_nothing_lost(destination: Destination, state: State, *, is_stric
 
     try:
         topic = await destination.topic(sent["topic"])
-        if sent["topic_id"] not in ("", topic.id):
-            # A restore keeps the ids of topics.
+        if origin(sent["topic_id"]) not in ("", origin(topic.id)):
             raise UnknownTopicError(topic.name)
         is_sure = await destination.search(topic, sent["ms"] - _SKEW_MS, is_it, waits=True)
     except UnknownTopicError:

@@ -10,12 +10,13 @@ from logd_wire.errors import LogdError, RebalanceError, UnknownTopicError
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import PartitionReader, Reset
 from logd_client._core.consumer.subscriptions import no_offset
+from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.consumer.probes import probe
 from logd_client._engine.coordinator import passes
 from logd_client._engine.offsets import Spec, list_offsets
 from logd_client._sql.history import Evidence, Receipt, Stamp, Stored
-from logd_client._sql.positions import RowKey
+from logd_client._sql.positions import GroupRows, RowKey
 from logd_client.values import TopicPartition
 
 
@@ -52,7 +53,7 @@ class Survey:
                 reader.metadata = entry.metadata
 
     async def ask_logs(
-        self, stored: Mapping[RowKey, Stored], sought: Container[TopicPartition]
+        self, rows: GroupRows, sought: Container[TopicPartition]
     ) -> dict[TopicPartition, Evidence]:
         """`sought`: the application has said where these begin. Raises HistoryError."""
         cluster, group = self._engine.cluster, self._engine.config.group
@@ -70,7 +71,7 @@ class Survey:
                 continue
             evidence = found[tp] = Evidence(
                 f"group {self._group_id!r}, {tp.topic}[{tp.partition}]",
-                stored.get(self.keys[tp], Stored()),
+                rows.position(self.keys[tp], tp.topic),
                 cluster.metadata.cluster_id,
                 starts[tp],
                 ends[tp],
@@ -80,7 +81,8 @@ class Survey:
             )
             if evidence.stored.next < 0:
                 is_settled = tp in sought or (reader.sought and reader.position == evidence.start)
-                first = None if is_settled else evidence.lost_position(knows_group=bool(stored))
+                is_known = bool(rows.stored)
+                first = None if is_settled else evidence.lost_position(knows_group=is_known)
                 if first is None:
                     first = _first_offset(reader, evidence, readable_ends[tp])
                 first = min(first, evidence.end)
@@ -126,6 +128,21 @@ class Survey:
         # The group's partitions exist, or are taken away: the metadata may be behind.
         if self._readers[tp].assigned_id or not self._is_gone(tp):
             self.postponed[tp] = error
+
+
+async def lacks(cluster: Cluster, tp: TopicPartition, stamp: Stamp) -> bool:
+    """Whether the log has another record than the stamp's, or ends before its position."""
+    timeout_ms = cluster.config.request_timeout_ms
+    ends = await list_offsets(cluster, {tp: Spec.latest()}, timeout_ms=timeout_ms)
+    if isinstance(end := ends[tp], LogdError):
+        raise end
+    if 0 <= stamp.offset < end.offset:
+        [found] = (await probe(cluster, [(tp, stamp.offset)])).values()
+        if isinstance(found, LogdError):
+            raise found
+        if found.is_control or found.fingerprint:
+            return found.fingerprint != stamp.fingerprint
+    return stamp.next > end.offset
 
 
 def key_of(group_id: str, held: Held) -> RowKey:

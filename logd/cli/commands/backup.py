@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
@@ -12,7 +12,7 @@ from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.outbox import Schema
 from logd.cli.exits import ExitCode, UsageProblem, complain
-from logd.cli.options import Command, Invocation, group, invocation_of
+from logd.cli.options import Command, Invocation, confirm, group, invocation_of, will_ask
 
 if TYPE_CHECKING:
     from logd_client.sql import Database
@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from logd.backups.calls import Calls, Progress
     from logd.backups.choosing import Choice
     from logd.backups.folder import Backup, Folder
-    from logd.backups.topic_restoring import TopicRequest
+    from logd.backups.topic_restoring import RestoredTopic, TopicRequest
+    from logd.model.ids import TopicId
 
 T = TypeVar("T")
 
@@ -53,6 +54,15 @@ _As = Annotated[
 _Config = Annotated[
     list[str] | None,
     typer.Option("--config", "-c", metavar="K=V", help="With --topic: replace a saved setting."),
+]
+_WithOffsets = Annotated[
+    bool,
+    typer.Option(
+        "--with-offsets", help="With --as: groups get offsets in a live topic's copy too."
+    ),
+]
+_IgnoreSchemas = Annotated[
+    bool, typer.Option("--ignore-schemas", help="With --topic: neither check nor import schemas.")
 ]
 
 CREATE_HELP = """Add a backup of the cluster to TARGET. It needs a super user.
@@ -137,7 +147,8 @@ A new cluster may have other addresses and another size. It must have no topic, 
 and serves none until the restore is complete. The same command continues after an interruption.
 
 --topic restores one topic or queue into a running cluster, with its offsets and the positions of
-its groups. It never overwrites, and a queue starts paused.
+its groups. It never overwrites, and a queue starts paused. It imports the schemas that the cluster
+lacks, and refuses records whose schema ids mean something else there.
 
 A database that consumers fill with run(database=) may be ahead of the backup. --database moves its
 offsets back to where the backup ends, and keeps its other rows. That also works in a later run.
@@ -177,6 +188,8 @@ def restore(
     topic: _Topic = None,
     new_name: _As = None,
     config: _Config = None,
+    with_offsets: _WithOffsets = False,
+    ignore_schemas: _IgnoreSchemas = False,
 ) -> None:
     from logd.backups.restoring import restore_cluster
     from logd.backups.topic_restoring import TopicRequest
@@ -188,47 +201,70 @@ def restore(
         invocation.warn_of_unused("--schema", "without --database: no database is rewound")
     choice = _choice(number, at)
     if topic is not None:
-        if database is not None:
-            raise UsageProblem("--database fits a database to a whole cluster: leave out --topic")
         if "" in (topic, new_name):
             raise UsageProblem("--topic and --as need a name that is not empty")
         settings = parse_topic_settings(invocation.say, config)
-        request = TopicRequest(topic, new_name, choice, replication_factor, settings)
-        _restore_topic(invocation, folder, request)
+        request = TopicRequest(
+            topic, new_name, choice, replication_factor, settings, with_offsets, ignore_schemas
+        )
+        with _database(database, schema) as db:
+            _restore_topic(invocation, folder, request, db)
         return
-    if new_name is not None or config:
-        raise UsageProblem("--as and -c apply to one topic: name it with --topic")
-    opened = nullcontext() if database is None else _database(database, schema)
-    with opened as db, folder.locked(), _progress(invocation) as progress:
+    if new_name is not None or config or with_offsets or ignore_schemas:
+        raise UsageProblem(
+            "--as, -c, --with-offsets and --ignore-schemas apply to one topic: name it with --topic"
+        )
+    with _database(database, schema) as db, folder.locked(), _progress(invocation) as progress:
         backup, is_new = _run(
             invocation,
-            lambda calls: restore_cluster(calls, folder, choice, replication_factor, progress),
+            lambda calls: restore_cluster(
+                calls, folder, choice, replication_factor, progress, may_be_done=db is not None
+            ),
         )
         progress.say(f"backup {backup.number} {'is' if is_new else 'has already been'} restored")
         more = {} if db is None else {"rewound": _rewind(invocation, backup, db)}
     show_backup(invocation, backup, **more)
 
 
-def _restore_topic(invocation: Invocation, folder: Folder, request: TopicRequest) -> None:
-    from logd.backups.topic_restoring import restore_topic
+def _restore_topic(
+    invocation: Invocation, folder: Folder, request: TopicRequest, db: Database | None
+) -> None:
+    from logd.backups.topic_restoring import LevelTooLow, restore_topic
     from logd.cli.views.backup_view import show_restored_topic
 
-    with folder.locked(), _progress(invocation) as progress:
-        done = _run(invocation, lambda calls: restore_topic(calls, folder, request, progress))
-    show_restored_topic(invocation, done)
+    def attempt(*, may_raise_level: bool) -> RestoredTopic:
+        asked = request._replace(may_raise_level=may_raise_level, may_be_done=db is not None)
+        with folder.locked(), _progress(invocation) as progress:
+            return _run(invocation, lambda calls: restore_topic(calls, folder, asked, progress))
+
+    try:
+        done = attempt(may_raise_level=not will_ask(invocation))
+    except LevelTooLow as rise:
+        confirm(invocation, f"Nodes cannot be rolled back once {rise}. Go on?")
+        done = attempt(may_raise_level=True)
+    more = {} if db is None else {"rewound": _rewind(invocation, done.backup, db, done.ids)}
+    show_restored_topic(invocation, done, **more)
 
 
-def _database(url: str, schema: str | None) -> Database:
+def _database(url: str | None, schema: str | None) -> Database | nullcontext[None]:
+    if url is None:
+        return nullcontext()
     from logd.backups.rewinding import open_database
 
     return open_database(url, schema)
 
 
-def _rewind(invocation: Invocation, backup: Backup, db: Database) -> int:
+def _rewind(
+    invocation: Invocation,
+    backup: Backup,
+    db: Database,
+    only: Mapping[TopicId, TopicId] | None = None,
+) -> int:
     from logd.backups.rewinding import rewind_database
+    from logd.cli.connection.connect import open_admin
 
-    image = _run(invocation, lambda calls: calls.connect())
-    return rewind_database(db, backup, image, invocation.say)
+    with open_admin(invocation) as admin:
+        return rewind_database(db, backup, admin, invocation.say, only)
 
 
 VERIFY_HELP = """Check every file of a backup against its checksum. It needs no cluster.
@@ -331,7 +367,7 @@ def _choice(number: int | None, at: str | None) -> Choice:
     if number is not None:
         raise UsageProblem("--number and --at both choose the backup: give one of them")
     try:
-        return Choice(at_ms=parse_time_ms(at, wall_ms()))
+        return Choice(at_ms=parse_time_ms(at, wall_ms()), is_relative=at.startswith(("-", "now")))
     except ValueError as error:
         raise UsageProblem(f"--at: {error}") from None
 

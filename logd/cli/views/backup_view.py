@@ -73,14 +73,15 @@ def show_partitions(invocation: Invocation, backup: Backup) -> None:
     )
 
 
-def show_restored_topic(invocation: Invocation, done: RestoredTopic) -> None:
+def show_restored_topic(invocation: Invocation, done: RestoredTopic, **more: int) -> None:
     _warn(done.backup)
     paused = f" and paused: `logd queue resume {shlex.quote(done.name)}` starts it"
     invocation.say(f"{done.name} is restored" + paused * done.paused)
     header = ("TOPIC", "BACKUP", "PARTITIONS", "SIZE", "GROUPS")
     size = format_bytes(done.size_bytes)
     row = (done.name, done.backup.number, done.partitions, size, len(done.groups))
-    document = done._asdict() | {"backup": summary_of(done.backup)}
+    document = done._asdict() | {"backup": summary_of(done.backup)} | more
+    del document["ids"]
     emit(invocation, document=document, tables=[("", header, [row])], names=[done.name])
 
 

@@ -125,7 +125,7 @@ def test_the_backup_with_the_deleted_topic_is_named_and_its_successor_is_left_al
         await asyncio.sleep(5)
         await backups.create(cluster)
         with pytest.raises(NotFound, match=r"backup 2 has no topic 't'.*--number 1"):
-            await backups.restore_topic(cluster, "t")
+            await backups.restore_topic(cluster, "t", choice=Choice(2))
         await cluster.create_topic("t")
         await write(cluster, "t", [b"again"])
         backup, _ = await backups.create(cluster)
