@@ -16,7 +16,7 @@ deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `de
 small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`, `columns`
 the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`, `probe`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it
-offline tools   `dump`, `inspect`, `restored_files`
+offline tools   `dump`, `inspect`, `restored_files`, `stopped_logs`
 """
 
 from __future__ import annotations

@@ -279,6 +279,10 @@ class DataDirectory:
         """Remember the outcome of a recovery; durable on return. Raises OSError."""
         self._store(replace(self.meta, lineage=lineage, standing=standing))
 
+    def forget_clean_stop(self) -> None:
+        """Make the next start check the logs as after a crash; durable on return."""
+        _take_clean_stop(self.files, self.meta)
+
     def _store(self, meta: DirectoryMeta) -> None:
         write_atomic(self.files, _META, _encode_meta(meta))
         self.meta = meta

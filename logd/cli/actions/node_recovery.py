@@ -3,31 +3,31 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Collection, Sequence
+from contextlib import ExitStack
 from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from logd_client import Admin
-from logd_wire.errors import ConfigError, InvalidRequestError, LogdError
+from logd_wire.errors import ConfigError, InvalidRequestError
 from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
+from logd.cli.actions.recovery_guard import not_known_down
 from logd.cli.connection.connect import security_options
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Invocation, confirm
 from logd.cli.terminal.output import emit
-from logd.model.ids import format_id
 from logd.runtime.cluster.recovery import (
-    ORPHANS,
     RECOVERY_ID_BYTES,
     PartitionCopy,
     Recovery,
     open_recovery,
 )
 from logd.storage import RealFiles
+from logd.storage.stopped_logs import ORPHANS
 
-_ASK_MS: Final = 1_000
 _LOSSES: Final = {
     "in sync": "lost is only what the others acknowledged without this node, after it last heard "
     "of them",
@@ -37,12 +37,28 @@ _LOSSES: Final = {
 }
 
 
-def recover(invocation: Invocation, data_dir: Path, *, dry_run: bool, accepted: bool) -> None:
+def recover(
+    invocation: Invocation,
+    data_dir: Path,
+    *,
+    merged: Sequence[Path],
+    lost: Collection[int],
+    dry_run: bool,
+    accepted: bool,
+) -> None:
     """`logd node recover`."""
     _check_directory(data_dir, writes=not dry_run)
-    with open_recovery(RealFiles(data_dir)) as recovery:
+    for path in merged:
+        _check_directory(path, writes=False)
+    if len({path.resolve() for path in (data_dir, *merged)}) <= len(merged):
+        raise UsageProblem("--merge: a directory is named twice")
+    with ExitStack() as stack:
+        recovery, *survivors = (
+            stack.enter_context(open_recovery(RealFiles(path))) for path in (data_dir, *merged)
+        )
+        recovery.merge(survivors)
         number, is_needed = recovery.identity.node_id, recovery.is_needed
-        _check_quorum_is_lost(invocation, recovery)
+        _check_others_are_down(invocation, recovery, lost, dry_run=dry_run)
         copies = recovery.copies()
         _emit(invocation, recovery, copies, dry_run=dry_run, is_needed=is_needed)
         if not is_needed:
@@ -78,23 +94,22 @@ def _check_directory(data_dir: Path, *, writes: bool) -> None:
         )
 
 
-def _check_quorum_is_lost(invocation: Invocation, recovery: Recovery) -> None:
-    """Refuse to split a working cluster, as far as its nodes can be reached from here."""
-    own, security = format_id(recovery.identity.directory_id), security_options(invocation)
-    for node in recovery.others:
-        try:
-            with Admin(node.address, request_timeout_ms=_ASK_MS, **security) as admin:
-                cluster = admin.describe_cluster()
-        except LogdError as error:
-            invocation.say(f"node {node.node_id} could not be asked: {error.message}")
-            continue
-        is_member = any(member.directory_id == own for member in cluster.members)
-        if is_member and cluster.controller_id not in (None, recovery.identity.node_id):
-            raise InvalidRequestError(
-                f"the cluster has a quorum: node {node.node_id} at {node.address} says that node "
-                f"{cluster.controller_id} is its controller",
-                hint="start this node as it is; `logd node replace` gives up a single lost node",
-            )
+def _check_others_are_down(
+    invocation: Invocation, recovery: Recovery, lost: Collection[int], *, dry_run: bool
+) -> None:
+    """Refuse to split a cluster that may be working. A dry run still shows its plan."""
+    doubts = not_known_down(recovery.identity, recovery.others, security_options(invocation))
+    doubts = {number: why for number, why in doubts.items() if number not in lost}
+    if not doubts:
+        return
+    reasons = "; ".join(f"node {number} {why}" for number, why in doubts.items())
+    hint = (
+        "check `logd cluster health` with your login, and if there is no quorum, stop every node; "
+        "add --lost N for each node whose machine or data is gone"
+    )
+    if not dry_run:
+        raise InvalidRequestError(f"the recovery is refused: {reasons}", hint=hint)
+    invocation.say(f"a recovery would be refused: {reasons} ({hint})")
 
 
 def _say_losses(invocation: Invocation, recovery: Recovery, copies: list[PartitionCopy]) -> None:
@@ -104,6 +119,13 @@ def _say_losses(invocation: Invocation, recovery: Recovery, copies: list[Partiti
     for state, loss in _LOSSES.items():
         if count := sum(each.state == state for each in copies):
             invocation.say(f"{counted(count, 'partition')} {state}: {loss}")
+    holders = {n for each in copies if each.state != "in sync" for n in each.other_replicas}
+    for number in sorted(holders):
+        invocation.say(
+            f"node {number} may have some of these records: if its data directory has survived, "
+            "copy it to this machine and add --merge DIR"
+        )
+    invocation.say("a backup may have more records: compare END with `logd backup show TARGET`")
     when = ""
     if found.changed_ms is not None:
         when = f" ({datetime.fromtimestamp(found.changed_ms / 1000, UTC):%Y-%m-%d %H:%M:%S} UTC)"
@@ -134,7 +156,17 @@ def _emit(
     is_needed: bool,
 ) -> None:
     found = recovery.found
-    rows = [[each.topic, each.partition, each.state, each.end_offset] for each in copies]
+    rows = [
+        [
+            each.topic,
+            each.partition,
+            each.state,
+            each.end_offset,
+            each.source,
+            ",".join(map(str, each.other_replicas)) or None,
+        ]
+        for each in copies
+    ]
     emit(
         invocation,
         document={
@@ -149,6 +181,8 @@ def _emit(
             "partitions": [asdict(each) for each in copies],
             "orphans": recovery.orphans(),
         },
-        tables=[("partitions", ["TOPIC", "PARTITION", "COPY", "END"], rows)],
+        tables=[
+            ("partitions", ["TOPIC", "PARTITION", "COPY", "END", "SOURCE", "OTHER_REPLICAS"], rows)
+        ],
         names=[str(recovery.identity.node_id)],
     )

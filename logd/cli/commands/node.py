@@ -133,13 +133,17 @@ Run it on one survivor, as the user of the node. It lists what may be lost, and 
 directories of all other nodes. Start the survivor, and then the others with empty directories: they
 copy everything. It also rebuilds the damaged metadata of a node that has no peer to copy it from.
 
-It is refused while the node runs, or the others answer with a quorum. It is safe to interrupt and
-to repeat. It asks for confirmation only in a terminal, and -y skips that.
+If several nodes survive, give the data directories of the others to --merge. Each partition then
+keeps its best copy.
+
+It is refused while the cluster has a quorum, or any node may be running. It is safe to interrupt
+and to repeat. It asks for confirmation only in a terminal, and -y skips that.
 
 \b
 Examples:
   logd node recover --data-dir /var/lib/logd --dry-run
   logd node recover --data-dir /var/lib/logd --accept-data-loss
+  logd node recover --data-dir /var/lib/logd --merge /mnt/node-2 --lost 3 --dry-run
 """
 
 
@@ -154,7 +158,29 @@ def recover(
         bool,
         typer.Option("--accept-data-loss", help="Give up what only the other nodes have."),
     ] = False,
+    merge: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--merge", metavar="DIR", help="Another survivor's data directory; repeatable."
+        ),
+    ] = None,
+    lost: Annotated[
+        list[int] | None,
+        typer.Option(
+            "--lost",
+            metavar="N",
+            min=0,
+            help="A node that cannot be checked, but is gone; repeatable.",
+        ),
+    ] = None,
 ) -> None:
     from logd.cli.actions import node_recovery
 
-    node_recovery.recover(invocation_of(ctx), data_dir, dry_run=dry_run, accepted=accept_data_loss)
+    node_recovery.recover(
+        invocation_of(ctx),
+        data_dir,
+        merged=merge or (),
+        lost=lost or (),
+        dry_run=dry_run,
+        accepted=accept_data_loss,
+    )

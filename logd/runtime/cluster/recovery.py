@@ -1,17 +1,17 @@
 """Rewrites the metadata of a stopped node so that it serves alone. See decision 101.
 
 `meta.json` says `recovering` from the first change to the last. No node starts on such a directory,
-and a repeated recovery completes it. Partition logs are never written.
+and a repeated recovery completes it. The directories of other survivors are only read.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
-from logd_wire.errors import ConfigError, StorageFailedError
+from logd_wire.errors import ConfigError, StorageFailedError, StorageFullError
 
 from logd.consensus.log_types import HardState, Identity, LogPoint, SnapshotMeta
 from logd.metadata import ClusterImage, NodeImage, PartitionImage, replay
@@ -24,11 +24,10 @@ from logd.runtime.quorum.raft_store import start_over
 from logd.runtime.quorum.salvage import salvage
 from logd.runtime.quorum.snapshots import Snapshot, stored_snapshots
 from logd.runtime.quorum.voters import to_voters
-from logd.storage import DataDirectory, Files, Ledger, Replay, join, read_all
-from logd.storage.data_dir import LEDGER, PARTITIONS, Standing
+from logd.storage import DataDirectory, Files, LogKey, read_all
+from logd.storage.data_dir import Standing
+from logd.storage.stopped_logs import StoppedLogs, keep_as_orphan, merge_logs
 
-#: Keeps the logs whose topics were lost with damaged metadata. No node deletes from it.
-ORPHANS: Final = "orphans"
 RECOVERY_ID_BYTES: Final = 8
 
 CopyState = Literal["in sync", "behind", "damaged", "missing"]
@@ -36,12 +35,16 @@ CopyState = Literal["in sync", "behind", "damaged", "missing"]
 
 @dataclass(frozen=True, slots=True)
 class PartitionCopy:
-    """The survivor's copy of one partition, as far as the survivor knows."""
+    """The best surviving copy of one partition, as far as the survivor knows."""
 
     topic: str
     partition: int
     state: CopyState
     end_offset: int
+    #: The node whose copy this is; None if it is missing.
+    source: NodeId | None
+    #: The replicas that the recovery has not seen.
+    other_replicas: tuple[NodeId, ...]
 
 
 @contextlib.contextmanager
@@ -72,6 +75,31 @@ class Recovery:
         self._image = self._with_survivor(self.found.image)
         #: The nodes whose data directories are given up.
         self.others = [node for n, node in sorted(self._image.nodes.items()) if n != meta.node_id]
+        self._logs = {self.identity.node_id: StoppedLogs(directory)}
+
+    def merge(self, survivors: Sequence[Recovery]) -> None:
+        """Plan with the copies of other survivors too, which must stay open. Raises ConfigError."""
+        if self._directory.meta.standing is Standing.RECOVERING and not self.others:
+            # The interrupted run had copied all logs before it rewrote the metadata.
+            return
+        members = {node.directory_id for node in self.others}
+        for other in sorted(survivors, key=Recovery._metadata_end, reverse=True):
+            number, meta = other.identity.node_id, other._directory.meta
+            is_apart = meta.lineage != self._directory.meta.lineage
+            if meta.directory_id not in members or is_apart:
+                raise ConfigError(
+                    f"the directory of node {number} is not that of another member of this cluster",
+                    hint="it is of another cluster, was replaced, or the recovery is complete",
+                )
+            if other._metadata_end() > self._metadata_end():
+                raise ConfigError(
+                    f"node {number} has newer metadata than node {self.identity.node_id}",
+                    hint=f"recover node {number}, and give the other directories to --merge",
+                )
+            self._logs[number] = other._logs[number]
+
+    def _metadata_end(self) -> tuple[int, int]:
+        return self.found.end.term, self.found.end.index
 
     def _with_survivor(self, image: ClusterImage) -> ClusterImage:
         node_id, directory_id = self.identity.node_id, self.identity.directory_id
@@ -94,22 +122,42 @@ class Recovery:
 
     def copies(self) -> list[PartitionCopy]:
         """All partitions of the cluster, by topic name and number."""
-        ledger = Ledger.read(self._files, LEDGER)
-        ends = ledger.ends | Replay(self._files, ledger.floors).raised_ends(ledger.ends)
-        ends = {key: ends.get(key, 0) for key in self._directory.partitions()}
         copies = []
         for topic in self._image.topics_by_name():
             name = self._image.shown_name(topic.name)
             for state in topic.partitions:
-                end = ends.get((topic.topic_id, state.partition))
-                held = "missing" if end is None else self._state_of(state)
-                copies.append(PartitionCopy(name, state.partition, held, end or 0))
+                key = topic.topic_id, state.partition
+                source = self._best_source(key, state)
+                end = 0 if source is None else self._logs[source].end(key).offset
+                unseen = tuple(sorted(set(state.replicas) - self._logs.keys()))
+                held = _state_of(state, source)
+                copies.append(PartitionCopy(name, state.partition, held, end, source, unseen))
         return copies
 
-    def _state_of(self, state: PartitionImage) -> CopyState:
-        if self.identity.node_id in state.damaged:
-            return "damaged"
-        return "in sync" if self.identity.node_id in (*state.isr, *state.eligible) else "behind"
+    def _best_source(self, key: LogKey, state: PartitionImage) -> NodeId | None:
+        """Being in sync counts first, since a ledger may lag. In a tie, this node's copy stays."""
+        return max(
+            (node for node, logs in self._logs.items() if key in logs),
+            key=lambda node: (_state_of(state, node) == "in sync", self._logs[node].end(key)),
+            default=None,
+        )
+
+    def _logs_to_copy(self) -> dict[LogKey, StoppedLogs]:
+        """Raises StorageFullError if they do not fit."""
+        sources: dict[LogKey, StoppedLogs] = {}
+        for topic in self._image.topics.values():
+            for state in topic.partitions:
+                key = topic.topic_id, state.partition
+                source = self._best_source(key, state)
+                if source is not None and source != self.identity.node_id:
+                    sources[key] = self._logs[source]
+        size = sum(logs.size_bytes(key) for key, logs in sources.items())
+        if self._files.total_bytes() and size > (free := self._files.free_bytes()):
+            raise StorageFullError(
+                f"the other survivors' partitions need {size:,} bytes, and {free:,} are free",
+                hint="make room on the disk of this data directory",
+            )
+        return sources
 
     def orphans(self) -> list[str]:
         """The paths of the logs that the metadata does not know, which a start would discard."""
@@ -130,8 +178,11 @@ class Recovery:
         image = recovered(self._image, self._image.nodes[self.identity.node_id])
         point = self._next_point()
         snapshot = Snapshot(SnapshotMeta(point, to_voters(image.voters)), encode_image(image))
+        sources = self._logs_to_copy()
         directory.note_lineage(directory.meta.lineage, Standing.RECOVERING)
-        self._keep_orphans()
+        merge_logs(directory, sources)
+        for path in self.orphans():
+            keep_as_orphan(self._files, path)
         state = HardState(point.term, NO_NODE, self.identity, founder=False)
         start_over(self._files, state, snapshot, now_ms)
         directory.note_lineage(directory.meta.lineage + recovery_id, Standing.MEMBER)
@@ -144,15 +195,13 @@ class Recovery:
             term = max(term, decode_hard_state(read_all(self._files, HARD_STATE)).term)
         return LogPoint(Term(term + 1), LogIndex(max(point.index for point in points) + 1))
 
-    def _keep_orphans(self) -> None:
-        files = self._files
-        for path in self.orphans():
-            if not files.exists(ORPHANS):
-                files.make_dir(ORPHANS)
-            files.sync_dir("")
-            files.rename(path, join(ORPHANS, path.rpartition("/")[2]))
-            files.sync_dir(ORPHANS)
-            files.sync_dir(PARTITIONS)
+
+def _state_of(state: PartitionImage, node: NodeId | None) -> CopyState:
+    if node is None:
+        return "missing"
+    if node in state.damaged:
+        return "damaged"
+    return "in sync" if node in (*state.isr, *state.eligible) else "behind"
 
 
 def _holds_nothing() -> ConfigError:
