@@ -120,6 +120,17 @@ class TopicCommands:
             )
         )
 
+    async def confirmed_topic(self, name: str) -> TopicImage:
+        """The topic as the controller has it. A full disk of this node does not hold this up."""
+        unchanged = AlterTopic(
+            name=name,
+            set_config={},
+            delete_config=(),
+            validate_only=True,
+            request_id=self._rng.randbytes(16),
+        )
+        return await self._metadata.submit(unchanged, follow=False)
+
     async def _submit(self, command: CreateTopic | DeleteTopic | AlterTopic) -> TopicImage:
         self._check_running()
         return await self._metadata.submit(command)

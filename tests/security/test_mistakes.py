@@ -12,6 +12,7 @@ from logd_client import Admin, Offset
 from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.node.audit import ROUTINE_LINES
+from logd.node.protection import check_may_destroy
 from logd.testing import run, serve
 from tests.support.raw_queue import ME, Raw
 from tests.support.replicated_topic import others
@@ -131,6 +132,23 @@ def test_protection_binds_a_super_user_on_two_of_three_nodes(caplog):
 
     run(scenario, nodes=3)
     assert sum(bool(re.match("refused .*q is protected", m)) for m in caplog.messages) == 4
+
+
+def test_nothing_is_destroyed_unless_a_controller_says_that_it_is_unprotected():
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        await asyncio.sleep(5)
+        alone, other = others(controller := cluster.leader())
+        broker = cluster.processes[alone].node.broker
+        topic_id = broker.image.topic_named("t").topic_id
+        await check_may_destroy(broker, topic_id, "trimmed")
+        await cluster.crash(controller)
+        await cluster.crash(other)
+        with pytest.raises(LogdError, match="t was not trimmed: no controller says") as refused:
+            await check_may_destroy(broker, topic_id, "trimmed")
+        assert refused.value.retriable
+
+    run(scenario, nodes=3)
 
 
 @pytest.mark.founded_at(16)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from logd_wire.errors import LogdError, UnknownTopicError
@@ -79,10 +80,33 @@ def _looked_up(
 def check_same_topic(admin: Admin, asked: TopicInfo) -> None:
     """Raises UnknownTopicError if the topic of a question has made way for another of its name."""
     if admin.describe_topic(asked.name).id != asked.id:
-        raise UnknownTopicError(
-            f"topic {asked.name!r} has been deleted and created again since the question",
-            hint="nothing was changed; run the command again if you mean the new one",
-        )
+        raise _created_again(asked.name)
+
+
+def confirm_deletion(
+    invocation: Invocation, admin: Admin, names: Sequence[str], contents: str
+) -> None:
+    """Ask at a terminal. Raises UnknownTopicError if a name has got a new topic meanwhile."""
+
+    def ids() -> set[tuple[str, str]]:
+        found = set()
+        for name in names:
+            with suppress(UnknownTopicError):
+                found.add((name, admin.describe_topic(name).id))
+        return found
+
+    if will_ask(invocation):
+        asked = ids()
+        confirm(invocation, f"Delete {', '.join(names)} with all {contents}?")
+        if new := ids() - asked:
+            raise _created_again(min(new)[0])
+
+
+def _created_again(name: str) -> UnknownTopicError:
+    return UnknownTopicError(
+        f"topic {name!r} has been deleted and created again since the question",
+        hint="nothing was changed; run the command again if you mean the new one",
+    )
 
 
 def trim_topic(

@@ -32,7 +32,15 @@ from logd.cli.commands import (
 from logd.cli.commands.queue_jobs import Name, admin_for
 from logd.cli.exits import ExitCode, UsageProblem, complain, one_line
 from logd.cli.input.arguments import parse_topic_settings
-from logd.cli.options import Command, DryRun, Invocation, VhostFilter, confirm, group, invocation_of
+from logd.cli.options import (
+    Command,
+    DryRun,
+    Invocation,
+    VhostFilter,
+    group,
+    invocation_of,
+    will_ask,
+)
 from logd.cli.terminal.completion import (
     possible_queues,
     queue_names,
@@ -340,8 +348,14 @@ def delete(
     names: Annotated[list[str], typer.Argument(metavar="QUEUE", autocompletion=queue_names)],
     if_exists: Annotated[bool, typer.Option("--if-exists", help="Ignore missing queues.")] = False,
 ) -> None:
+    from logd.cli.connection.connect import open_admin
+
     invocation = invocation_of(ctx)
-    confirm(invocation, f"Delete {', '.join(names)} with all jobs?")
+    if will_ask(invocation):
+        from logd.cli.actions.topic_trim import confirm_deletion
+
+        with open_admin(invocation) as admin:
+            confirm_deletion(invocation, admin, names, "jobs")
     for name in names:
         try:
             with admin_for(invocation, name) as admin:

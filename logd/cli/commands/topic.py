@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 from typing import Annotated
 
@@ -12,7 +11,7 @@ from logd_wire.words import counted
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_assignment, parse_partitions, parse_topic_settings
-from logd.cli.options import Command, DryRun, confirm, group, invocation_of, will_ask
+from logd.cli.options import Command, DryRun, group, invocation_of
 from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
 
 app = group("Create, inspect, change, repair and delete topics.", name="topic")
@@ -305,20 +304,14 @@ def delete(
     names: Names,
     if_exists: Annotated[bool, typer.Option("--if-exists", help="Ignore missing topics.")] = False,
 ) -> None:
-    from logd.cli.actions.topic_trim import check_same_topic
+    from logd.cli.actions.topic_trim import confirm_deletion
     from logd.cli.connection.connect import open_admin, suggest_topic
 
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
-        asked = {}
-        for name in names if will_ask(invocation) else ():
-            with contextlib.suppress(UnknownTopicError):
-                asked[name] = admin.describe_topic(name)
-        confirm(invocation, f"Delete {', '.join(names)} with all records?")
+        confirm_deletion(invocation, admin, names, "records")
         for name in names:
             try:
-                if name in asked:
-                    check_same_topic(admin, asked[name])
                 admin.delete_topic(name)
             except UnknownTopicError as error:
                 if if_exists:

@@ -48,6 +48,15 @@ def test_an_answer_does_not_count_for_a_later_topic_of_that_name(node, change):
     assert node.out("consume", name, "-e") == b"new\n"
 
 
+@pytest.mark.parametrize("kind", ["topic", "queue"])
+def test_a_deletion_spares_what_is_created_during_its_question(node, kind):
+    name = f"meanwhile-{kind}"
+    with asked(node, kind, "delete", name) as command:
+        node.out(kind, "create", name)
+    assert command.returncode == 4 and b"since the question" in command.said
+    node.out(kind, "describe", name)
+
+
 def test_a_saved_preview_of_a_seek_is_applied_exactly(node, tmp_path):
     node.out("topic", "create", "sought", "-p", "1")
     node.out("produce", "sought", stdin=b"1\n2\n")

@@ -20,7 +20,7 @@ def serve(shell, tmp_path):
     shell.environ["LOGD_BOOTSTRAP"] = ",".join(free[3:])
     started = []
 
-    def start(node):
+    def start(node, **settings):
         environ = {
             "LOGD__NODE__ID": str(node),
             "LOGD__NODE__DATA_DIR": str(tmp_path / str(node)),
@@ -28,7 +28,7 @@ def serve(shell, tmp_path):
             "LOGD__LISTENERS__PEER": free[node - 1],
             "LOGD__LISTENERS__GRPC": free[node + 2],
         }
-        started.append(shell.start("serve", environ=environ))
+        started.append(shell.start("serve", environ=environ | settings))
         return started[-1]
 
     yield start
@@ -81,6 +81,50 @@ def test_a_survivor_is_recovered_only_on_purpose(shell, serve, tmp_path):
     assert shell.out("consume", "orders", "-e") == b"tea\nmilk\n"
     health = shell.run("cluster", "health")
     assert (health.returncode, b"with one replica until" in health.stdout) == (10, True)
+
+
+def test_secured_nodes_are_recovered_without_a_login_only_once_all_are_down(shell, serve, tmp_path):
+    def recover(node, *options):
+        folder = str(tmp_path / str(node))
+        return shell.run("node", "recover", "--data-dir", folder, "--accept-data-loss", *options)
+
+    def as_admin(line, stdin=b""):
+        login = [f"ssl_cafile={certs}/ca.pem", "sasl.username=admin", "sasl.password=made-up-words"]
+        return shell.out(*line.split(), *(f"-X{each}" for each in login), stdin=stdin)
+
+    certs = tmp_path / "certs"
+    shell.out("tls", "init", "--nodes", "node", "--host", "127.0.0.1", "--out", str(certs))
+    (tmp_path / "password").write_text("made-up-words")
+    secured = {
+        "LOGD__TLS__CERT": f"{certs}/node.pem",
+        "LOGD__TLS__KEY": f"{certs}/node.key",
+        "LOGD__TLS__CA": f"{certs}/ca.pem",
+        "LOGD__TLS__PEER_NAMES": "node",
+        "LOGD__SECURITY__ADMIN_PASSWORD_FILE": str(tmp_path / "password"),
+    }
+    nodes = {node: serve(node, **secured) for node in (1, 2, 3)}
+    as_admin("cluster health --exit-when-healthy --timeout 60s")
+    for node in "23":
+        as_admin(f"node add {node}")
+    as_admin("topic create orders -p 3 -r 1")
+    for partition in "012":
+        as_admin(f"produce orders -p {partition}", b"tea\n")
+    stop(nodes[3])
+    before = contents(tmp_path / "3")
+    refused = recover(3, "--lost", "1")
+    assert refused.returncode and b"refused: node 2 may be running" in refused.stderr
+    assert contents(tmp_path / "3") == before
+
+    as_admin("topic create later -r 1")
+    for node in (1, 2):
+        nodes[node].kill()
+        nodes[node].wait()
+    assert b"node 3 may have some of these records" in recover(1, "--dry-run").stderr
+    assert recover(1, "--merge", str(tmp_path / "3")).returncode == 0
+    assert contents(tmp_path / "3") == before
+    assert verify_directory(tmp_path / "1").ok
+    assert serve(1, **secured).stdout.readline()
+    assert as_admin("consume orders -e") == b"tea\n" * 2
 
 
 def test_a_wrong_path_is_refused_and_not_created(shell, tmp_path):
