@@ -29,6 +29,9 @@ from logd.storage.data_dir import Standing
 from logd.storage.stopped_logs import StoppedLogs, keep_as_orphan, merge_logs
 
 RECOVERY_ID_BYTES: Final = 8
+# Running clients ignore metadata that seems older than what the lost nodes have told them.
+_TERMS_SKIPPED: Final = 10_000
+_INDEXES_SKIPPED: Final = 1_000_000
 
 CopyState = Literal["in sync", "behind", "damaged", "missing"]
 
@@ -193,7 +196,8 @@ class Recovery:
         term = max(point.term for point in points)
         with contextlib.suppress(StorageFailedError, FileNotFoundError):
             term = max(term, decode_hard_state(read_all(self._files, HARD_STATE)).term)
-        return LogPoint(Term(term + 1), LogIndex(max(point.index for point in points) + 1))
+        index = max(point.index for point in points)
+        return LogPoint(Term(term + _TERMS_SKIPPED), LogIndex(index + _INDEXES_SKIPPED))
 
 
 def _state_of(state: PartitionImage, node: NodeId | None) -> CopyState:

@@ -176,6 +176,7 @@ def test_a_stale_survivor_gives_out_no_producer_id_or_leader_epoch_again():
             await cluster.restart(node)
             await write(cluster, [99], node)
         lost = image(cluster, 2)
+        told = await cluster.admin(node=2).describe_quorum()
         await crash(cluster, 2, 3)
         states = sorted((each.topic, each.state) for each in recover(cluster))
         assert states == [
@@ -184,6 +185,8 @@ def test_a_stale_survivor_gives_out_no_producer_id_or_leader_epoch_again():
             *[("t", "behind")] * 3,
         ]
         await cluster.restart(1)
+        quorum = await cluster.admin().describe_quorum()
+        assert quorum.term > told.term and quorum.applied_index > told.applied_index
         assert image(cluster).next_producer_id >= lost.next_producer_id
         before, after = (each.topic_named("t").partitions for each in (lost, image(cluster)))
         assert min(s.leader_epoch for s in after) > max(s.leader_epoch for s in before)
