@@ -178,8 +178,8 @@ class MemberInfo:
     metadata_version: int | None = None
     #: Where Kafka clients connect; empty: the node has no such listener.
     kafka_address: str = ""
-    #: Why the cluster routes around the node: `disk_full`, `disk_hung`, `disk_slow`, `cpu_starved`
-    #: or `link_slow`; empty: it does not.
+    #: Why the cluster routes around the node: `disk_full`, `disk_hung`, `disk_slow`, `cpu_starved`,
+    #: `link_blocked` or `link_slow`; empty: it does not.
     evicted_for: str = ""
 
 

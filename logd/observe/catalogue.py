@@ -165,7 +165,7 @@ _PARTITIONS: Final = (
     _gauge(
         "logd_cluster_evicted_node",
         "1 for a sick node that the cluster routes around, else 0. The cause is `disk_full`, "
-        "`disk_hung`, `disk_slow`, `cpu_starved` or `link_slow`.",
+        "`disk_hung`, `disk_slow`, `cpu_starved`, `link_blocked` or `link_slow`.",
         "node_id",
         "cause",
     ),
