@@ -53,6 +53,7 @@ def test_missing_schemas_come_along_with_their_ids(backups, subject):
 
 @pytest.mark.parametrize("subject", ["t-value", "shop.Visit"])
 @pytest.mark.parametrize("second", [avro("User"), VISIT, None], ids=["id", "reference", "future"])
+@pytest.mark.founded_at(16)
 def test_records_that_would_get_another_schema_are_refused(backups, subject, second):
     async def scenario(old):
         await save_visits(old, backups, subject)
@@ -94,6 +95,7 @@ def test_refused_records_are_copied_through_an_empty_node(tmp_path):
         assert live.out("consume", "t", "-e", "--decode") == b'{"page":"/a"}\n'
 
 
+@pytest.mark.founded_at(16)
 def test_the_level_stays_without_consent(backups):
     async def scenario(cluster):
         await saved_and_deleted(cluster, backups)
