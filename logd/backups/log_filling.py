@@ -10,7 +10,7 @@ from logd_wire import BatchHeader, decode_batch, empty_batch, iter_headers, read
 from logd_wire.batch import as_control
 
 from logd.backups.calls import Calls, Progress
-from logd.backups.folder import Backup, Folder
+from logd.backups.folder import Backup, Folder, log_name
 from logd.backups.job_ids import QueueEnds
 from logd.backups.log_writer import LogWriter, empty_batches
 from logd.backups.transactions import Outcomes
@@ -85,10 +85,16 @@ class LogFiller:
             for stored in decode_batch(batch):
                 record = GROUP_RECORDS.decode(stored.key, stored.value)
                 if isinstance(record, OffsetCommitted):
-                    offsets[key_of(record)] = record
+                    offsets[key_of(record)] = self._within_log(record)
                 elif isinstance(record, Forgotten):
                     offsets.pop(record.key, None)
         return list(offsets.values())
+
+    def _within_log(self, commit: OffsetCommitted) -> OffsetCommitted:
+        """A group may be ahead of the earlier copy that stands for an unavailable partition."""
+        if (name := log_name(commit.topic_id, commit.partition)) not in self._backup.lacking:
+            return commit
+        return replace(commit, offset=min(commit.offset, self._backup.logs[name].end_offset))
 
     def _offsets(self, name: str, end: int) -> Iterator[tuple[bytes, int]]:
         """The offsets of groups, as if committed now. Members and epochs are the old cluster's."""

@@ -18,6 +18,8 @@ from logd_wire.words import counted
 
 from logd.backups.calls import Calls, Progress, in_parallel
 from logd.backups.choosing import Choice, check_newest, described, newest_first
+from logd.backups.continuity import source_id
+from logd.backups.defaults import Defaults, kept_settings, notes_on_defaults
 from logd.backups.folder import Backup, Folder, chunk_key, log_name
 from logd.backups.log_filling import LogFiller
 from logd.backups.log_writer import packed
@@ -111,6 +113,7 @@ class Restoration:
         self._backup = backup
         self._progress = progress
         self._steps = 0
+        self._defaults: Defaults = ()
         self._filler = LogFiller(calls, folder, backup, progress)
 
     async def run(self, replication_factor: int | None = None) -> bool:
@@ -119,7 +122,10 @@ class Restoration:
         if backup.backup_id in target.deleted:
             return False
         check_factor(target, replication_factor)
+        self._defaults = await self._calls.topic_defaults()
         await self._begin(target)
+        for note in notes_on_defaults(backup, self._defaults):
+            self._progress.say(note)
         target = await self._calls.read_image()
         for name, user in backup.image.access.users.items():
             if name in target.access.users and target.access.users[name].user_id != user.user_id:
@@ -153,7 +159,7 @@ class Restoration:
         backup_id, self._steps = self._backup.backup_id, self._steps + 1
         request = pb.RestoreMetadataRequest(
             backup_id=backup_id,
-            source_id=self._backup.image.cluster_id,
+            source_id=source_id(self._backup.image, self._calls.image),
             step=step,
             records=records,
             request_id=blake2b(b"%d" % self._steps, key=backup_id, digest_size=16).digest(),
@@ -193,13 +199,14 @@ class Restoration:
         default = target.topics[TopicId(self._backup.backup_id)].replication_factor
         fitted = factor or fitted_factor(self._backup, topic, target, default)
         factor = default if topic.internal else fitted
+        kept = kept_settings(self._backup, topic, self._defaults, self._progress.say)
         request = pb.RestoreTopicRequest(
             backup_id=self._backup.backup_id,
             topic_id=topic.topic_id,
             name=topic.name,
             partitions=len(topic.partitions),
             replication_factor=factor,
-            config=fitted_config(topic, factor, self._progress),
+            config=fitted_config(topic, factor, self._progress) | kept,
         )
         # Any client that looks for its group creates the groups' topic.
         with contextlib.suppress(TopicExistsError) if topic.internal else contextlib.nullcontext():

@@ -21,6 +21,7 @@ from logd_wire.words import counted
 from logd.backups import choosing, topic_schemas
 from logd.backups.calls import Calls, Progress, in_parallel
 from logd.backups.choosing import Choice, described, find_topic
+from logd.backups.defaults import kept_settings, notes_on_defaults
 from logd.backups.folder import Backup, Folder, log_name
 from logd.backups.log_filling import LogFiller
 from logd.backups.restoring import (
@@ -247,6 +248,10 @@ class _TopicRestoration:
         topic_id = calls.new_id()
         if not self._is_copy(stored_name):
             topic_id = restored_id(saved.topic_id, self._backup.backup_id, topic_id)
+        here = await calls.topic_defaults()
+        config |= kept_settings(self._backup, saved, here, self._progress.say, request.config)
+        for note in notes_on_defaults(self._backup, here):
+            self._progress.say(note)
         creation = pb.RestoreTopicRequest(
             backup_id=self._backup.backup_id,
             topic_id=topic_id,

@@ -253,6 +253,24 @@ def test_consumers_or_workers_fall_behind(operator):
     operator.step()
 
 
+def test_the_cluster_has_lost_saved_records(operator, node, tmp_path):
+    operator.commands = [re.sub(r"\S*/backups", str(tmp_path), each) for each in operator.commands]
+    node.stop()
+    shutil.copytree(node.data_dir, tmp_path / "old")
+    node.start()
+    operator.check_serves()
+    operator.aside(f"backup create {tmp_path}/logd")
+    node.stop()
+    shutil.rmtree(node.data_dir)
+    (tmp_path / "old").rename(node.data_dir)
+    node.start()
+    done = operator.shell.run("backup", "create", f"{tmp_path}/logd", "--keep", "1", "-q")
+    assert done.returncode == 0 and b"went back in time" in done.stderr
+    assert "orders" in operator.step()
+    operator.step()
+    assert operator.aside("consume orders-saved -o start -e") == "first\nsecond\nthird\n"
+
+
 @pytest.mark.usefixtures("node")
 def test_the_newest_backup_is_old(operator, tmp_path):
     operator.commands = [re.sub(r"\S*/backups", str(tmp_path), each) for each in operator.commands]
