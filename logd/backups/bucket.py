@@ -18,7 +18,7 @@ from obstore.store import S3Store
 
 from logd.backups.bucket_errors import error_code, error_status, explain, summary
 from logd.backups.lease import LEASE_FOLDER, LEASE_S, Lease, Version
-from logd.backups.store import Entry
+from logd.backups.store import Entry, first_archived
 from logd.backups.threads import on_thread
 from logd.platform.system_files import is_system_file
 from logd.reports.errors import UsageProblem
@@ -36,8 +36,6 @@ _RETRY_TIME: Final = timedelta(seconds=5)
 _PAUSE_S: Final = 0.1
 #: The most keys that S3 lists or deletes in one request.
 _PAGE: Final = 1_000
-#: By default, Amazon archives no smaller object.
-_ARCHIVED_BYTES_MIN: Final = 128 * 1024
 
 
 class BucketStore:
@@ -154,18 +152,16 @@ class BucketStore:
         return Version(bytes(answer.bytes()), tag or "", modified.timestamp())
 
     def refuse_archived(self, entries: Iterable[Entry]) -> None:
-        """obstore lists no storage class, so this tries the objects that a rule reaches first."""
-        by_age = sorted((each for each in entries if each.size), key=lambda each: each.modified_ms)
-        large = [each for each in by_age if each.size >= _ARCHIVED_BYTES_MIN]
-        for entry in {*by_age[:1], *large[:1]}:
+        """obstore lists no storage class, so only a read can tell."""
+        for entry in first_archived(entries):
             self._call(partial(self._read_first_byte, entry.key))
 
     def _read_first_byte(self, key: str) -> None:
         try:
             self._client.get_range(key, start=0, length=1)
-        except BaseError as error:
-            # A server that ignores ranges offers the whole object, which proves as much.
-            if "NotPartial" not in str(error):
+        except (BaseError, FileNotFoundError) as error:
+            # No other trouble with one old object may keep new records from being saved.
+            if error_code(str(error)) == "InvalidObjectState":
                 raise
 
     def names(self) -> set[str]:

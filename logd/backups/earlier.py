@@ -56,7 +56,11 @@ class Earlier:
     def _list_sizes(self) -> dict[str, int] | None:
         if not is_due(self._folder.recall(_LISTED).get("at_ms"), self._now_ms):
             return None
-        return {each.key: each.size for each in self._folder.store.list("logs")}
+        entries = self._folder.store.list("logs")
+        logs = self.backup.logs if self.backup else {}
+        used = {chunk_key(name, chunk) for name, log in logs.items() for chunk in log.chunks}
+        self._folder.store.refuse_archived(each for each in entries if each.key in used)
+        return {each.key: each.size for each in entries}
 
     def committed(self, name: str) -> SavedLog:
         """The copy of a log in the newest manifest."""

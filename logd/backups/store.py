@@ -21,6 +21,8 @@ from logd.platform.system_files import is_system_file
 _PARTIAL: Final = "partial"
 #: Readers share a lock on this folder, because the writer locks the directory itself.
 _READERS_FOLDER: Final = "backups"
+#: By default, Amazon archives no smaller object.
+_ARCHIVED_BYTES_MIN: Final = 128 * 1024
 
 
 class Entry(NamedTuple):
@@ -30,6 +32,13 @@ class Entry(NamedTuple):
     size: int
     #: By the store's clock.
     modified_ms: int
+
+
+def first_archived(entries: Iterable[Entry]) -> set[Entry]:
+    """The objects that a lifecycle rule reaches first: the oldest, and the oldest large one."""
+    by_age = sorted((each for each in entries if each.size), key=lambda each: each.modified_ms)
+    large = [each for each in by_age if each.size >= _ARCHIVED_BYTES_MIN]
+    return {*by_age[:1], *large[:1]}
 
 
 class Store(Protocol):

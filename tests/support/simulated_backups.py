@@ -11,7 +11,7 @@ from logd_wire import iter_headers, stamp
 from logd.backups import creating, pruning
 from logd.backups.calls import Progress
 from logd.backups.folder import Chunk, Folder, chunk_key
-from logd.backups.store import Entry
+from logd.backups.store import Entry, first_archived
 from logd.backups.thinning import MINUTE_MS, Keep
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of, write
@@ -54,6 +54,10 @@ class MemoryBucket:
     def get(self, key):
         self._count(len(self.objects.get(key, b"")))
         return self.objects.get(key)
+
+    def refuse_archived(self, entries):
+        for _ in first_archived(entries):
+            self._count(1)
 
     def names(self):
         return {name for name, entries in self._folders.items() if entries}
