@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import random
+from itertools import islice
 
 import pytest
 from logd_client import JobFailedError, JobNotFoundError
-from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.errors import LogdError
 
 from logd.backups import job_ids
 from logd.backups.choosing import Choice
+from logd.model.id_gaps import id_gap
+from logd.runtime.records import replica
 from logd.runtime.records.queue_stream import Tail, count_unread, find_tail
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of
@@ -117,7 +120,9 @@ def test_checkpoints_and_retention_pass_a_gap_of_over_32_bits(backups, monkeypat
     monkeypatch.setattr(job_ids, "end_after_restore", lambda end, _age_ms: end + 2**32 + 5)
 
     async def scenario(old):
-        await old.create_topic("q", config={"queue": "true", "retention.ms": "10000"})
+        await old.create_topic(
+            "q", config={"queue": "true", "retention.ms": "10000", "queue.keep_done": "0"}
+        )
         options = {"key": "k", "priority": 1, "delay": 1, "ttl": 3_600}
         saved = await send(old, **options) + await send(old, 1, id="own")
         await backups.create(old)
@@ -148,7 +153,7 @@ def test_a_worker_goes_on_after_the_restore_of_its_queue(backups):
             await until(lambda: 2 in begun)
             may_end.set()
             assert await later.result() == 2
-            with pytest.raises(UnknownTopicError, match="restored"):
+            with pytest.raises(JobFailedError, match="send it again"):
                 await lost.result()
 
     run(scenario)
@@ -161,7 +166,7 @@ def test_a_worker_and_a_waiter_stop_when_another_cluster_has_their_address():
         worker = cluster.worker(app)
         await worker.__aenter__()
         await cluster.crash()
-        await cluster.add(1, peers=[1])
+        await cluster.add(1, peers=[1], config={"listeners.grpc": cluster.address})
         await asyncio.sleep(30)
         for ending in (waiter, worker.__aexit__(None, None, None)):
             with pytest.raises(LogdError, match="restart"):
@@ -206,5 +211,24 @@ def test_a_worker_goes_on_with_new_ids_after_a_recovery(replicas):
             last = await echo.send(3)
             assert await last.result() == 3
             assert last.offset - later.offset < 100, "the next leader writes no second gap"
+
+    run(scenario, nodes=3, limit_s=300)
+
+
+def test_a_gap_that_a_crash_has_cut_short_is_completed(monkeypatch):
+    async def scenario(cluster):
+        await until(lambda: len(image_of(cluster).voters) == 3)
+        saved = await send(cluster)
+        await crash(cluster, *NODES)
+        recover(cluster)
+        with monkeypatch.context() as patch:
+            patch.setattr(replica, "id_gap", lambda *span: islice(id_gap(*span), 5))
+            await cluster.restart(1)
+            await until(lambda: partition_of(cluster, "q", node=1).high_watermark > 500_000)
+            await cluster.crash(1)
+        await cluster.restart(1)
+        later = await send(cluster)
+        assert min(offsets(later)) >= 10**9
+        assert await work(cluster.app().queue("q")) == saved + later
 
     run(scenario, nodes=3, limit_s=300)
