@@ -146,6 +146,7 @@ nav:
       - reference/schema-registry.md
       - reference/management-api.md
       - reference/backups.md
+      - reference/job-ids.md
       - reference/console.md
       - reference/policies.md
       - reference/values-as-json.md
