@@ -18,6 +18,8 @@ folder                        the manifests and chunks in a store
 earlier, pruning              what a new backup builds on, and what is deleted after it
 merging, thinning, sweeping   the rules for small chunks, old backups and unused chunks
 continuity                    whether a cluster and its logs continue what was saved
+comparing, loss_marks         what the cluster has lost since the last backup, and its record
+losses, job_removals          the rules for what counts as a loss
 omissions                     what a backup lacks
 defaults                      the settings that keep a restored topic's records as long as before
 targets                       which store a path or URL names

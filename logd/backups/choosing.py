@@ -9,8 +9,9 @@ from typing import Final, NamedTuple
 from logd_wire.errors import DataLossError, UnknownTopicError
 
 from logd.backups import loss_marks
+from logd.backups.continuity import forgotten_topics
 from logd.backups.folder import Backup, Folder
-from logd.backups.losses import Loss, LossKind, has_gone_back
+from logd.backups.losses import Loss, LossKind
 from logd.metadata import ClusterImage, TopicImage
 from logd.reports.errors import NotFound, UsageProblem
 from logd.reports.times import format_time
@@ -82,7 +83,7 @@ def check_newest(folder: Folder, newest: Backup, say: Callable[[str], None]) -> 
     if not _topics_of(newest):
         # Earlier releases leave no marks.
         last = next(filter(_topics_of, newest_first(folder, below=newest.number)), None)
-        if last and has_gone_back(last.image, newest.image):
+        if last and forgotten_topics(last.image, newest.image):
             loss = Loss(last.number, newest.began_ms, LossKind.REWOUND, _topics_of(last))
             raise _must_choose([loss], newest)
     for loss in loss_marks.load(folder, marks[-_NOTES_MAX:]):

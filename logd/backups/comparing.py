@@ -17,9 +17,10 @@ from logd_wire.errors import DataLossError, InvalidConfigError
 from logd_wire.limits import MIB
 
 from logd.backups import loss_marks
+from logd.backups.continuity import forgotten_topics
 from logd.backups.folder import Backup, Folder, SavedLog, log_name
 from logd.backups.job_removals import JobTally
-from logd.backups.losses import Loss, LossKind, has_gone_back, keeps_less
+from logd.backups.losses import Loss, LossKind, keeps_less
 from logd.backups.thinning import HOUR_MS, MINUTE_MS
 from logd.metadata import TopicImage
 from logd.model.queue_config import QueueConfig
@@ -73,7 +74,7 @@ class _Comparison:
         self._folder = folder
         self._before = before
         self._after = after
-        self._has_gone_back = has_gone_back(before.image, after.image)
+        self._forgotten = forgotten_topics(before.image, after.image)
         self._outline = cache(lambda number: _outline(folder.load(number)))
 
     def losses_of(self, topic: TopicImage, found: Mapping[str, LossKind]) -> set[LossKind]:
@@ -81,7 +82,7 @@ class _Comparison:
         logs = {name: log for name, log in logs.items() if log.end_offset > log.start_offset}
         kinds = {found[name] for name in logs if name in found}
         if (present := self._after.image.topics.get(topic.topic_id)) is None:
-            if logs and self._has_gone_back:
+            if logs and topic.topic_id in self._forgotten:
                 return {LossKind.REWOUND}
             return {LossKind.DELETED} if self._is_missed(topic, logs) else set()
         later = self._after.logs

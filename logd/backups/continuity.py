@@ -10,6 +10,8 @@ from logd_wire import BatchHeader
 
 from logd.backups.folder import SavedLog
 from logd.metadata import ClusterImage
+from logd.metadata.image import DELETIONS_KEPT
+from logd.model.queue_config import is_queue
 
 
 class Continuity(Enum):
@@ -60,6 +62,20 @@ def continuity_of(
 def is_founded_anew(saved: ClusterImage, image: ClusterImage) -> bool:
     """Whether a cluster shares a fixed `cluster.id` with the saved one, but no data directory."""
     return saved.cluster_id == image.cluster_id and not _directories(saved) & _directories(image)
+
+
+def forgotten_topics(saved: ClusterImage, image: ClusterImage) -> set[bytes]:
+    """The ids of topics that went without a deletion: by a recovery, a cold copy or empty disks."""
+    running = {node.incarnation_id for node in image.nodes.values()}
+    if any(node.incarnation_id in running for node in saved.nodes.values()):
+        return set()
+    missing = saved.topics.keys() - image.topics.keys() - image.deleted.keys()
+    if is_founded_anew(saved, image) or image.removed.keys() - saved.removed.keys():
+        return set(missing)
+    # The metadata remembers only the latest deletions, and none that an AMQP client has caused.
+    if len(image.deleted) >= DELETIONS_KEPT and image.deleted.keys().isdisjoint(saved.deleted):
+        return set()
+    return {each for each in missing if not is_queue(saved.topics[each].config)}
 
 
 def source_id(saved: ClusterImage, target: ClusterImage) -> bytes:

@@ -6,10 +6,7 @@ import math
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from logd.metadata.image import REQUESTS_KEPT
-
 if TYPE_CHECKING:
-    from logd.metadata import ClusterImage
     from logd.model.topic_config import TopicConfig
 
 _NAMES_SHOWN: Final = 3
@@ -70,18 +67,6 @@ class Loss(NamedTuple):
 
     def __str__(self) -> str:
         return f"backup {self.number} is the last before {_EVENTS[self.kind]} {self.names}"
-
-
-def has_gone_back(before: ClusterImage, after: ClusterImage) -> bool:
-    """Whether the metadata lacks changes that it had, as after a recovery or on empty disks."""
-    known = {node.directory_id for node in after.nodes.values()} | after.removed.keys()
-    if known.isdisjoint(node.directory_id for node in before.nodes.values()):
-        return True
-    if not before.requests or list(before.requests)[-1] in after.requests:
-        return False
-    # Requests are forgotten oldest first, and only to make room.
-    is_full = len(after.requests) >= REQUESTS_KEPT
-    return not (is_full and after.requests.keys().isdisjoint(before.requests))
 
 
 def keeps_less(before: TopicConfig, after: TopicConfig) -> bool:

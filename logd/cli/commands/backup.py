@@ -77,7 +77,7 @@ exits on an error that a retry cannot fix, such as a wrong access key.
 
 Without --keep or --keep-days, a single run keeps all backups, and --every implies --keep-days 14:
 it keeps the newest 60 backups, plus one per minute for 60 minutes, one per hour for 24 hours and
-one per day for 14 days.
+one per day for 14 days. The last backup before a deletion or another loss stays for all 14 days.
 
 \b
 Examples:
@@ -298,6 +298,8 @@ def verify(
 
 LIST_HELP = """List the backups in TARGET. It needs no cluster.
 
+The column LAST BEFORE marks the last backup before a deletion, a trim, a purge or another loss.
+
 \b
 Examples:
   logd backup list /backups/logd
@@ -308,7 +310,9 @@ Examples:
 @app.command("ls", cls=Command, help="The same as list.", hidden=True)
 @app.command("list", cls=Command, help=LIST_HELP)
 def list_backups(ctx: typer.Context, target: Target, machine_role: MachineRole = False) -> None:
+    from logd.backups import loss_marks
     from logd.cli.views.backup_view import show_summaries, summary_of
+    from logd.reports.errors import NotFound
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     folder.cluster_id()
@@ -318,9 +322,12 @@ def list_backups(ctx: typer.Context, target: Target, machine_role: MachineRole =
     for number in folder.numbers():
         try:
             summaries.append(summary_of(folder.load(number)))
+        except NotFound:
+            # A running `create` has thinned it out since the listing.
+            continue
         except DataLossError as error:
             damage = error
-    show_summaries(invocation, summaries)
+    show_summaries(invocation, summaries, loss_marks.load(folder, loss_marks.marks(folder)))
     if damage:
         raise damage
 

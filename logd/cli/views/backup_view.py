@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
 from logd.backups.folder import Backup, log_name
@@ -15,6 +16,7 @@ from logd.model.topology import BUILT_IN
 from logd.reports.times import format_bytes, format_time
 
 if TYPE_CHECKING:
+    from logd.backups.losses import Loss
     from logd.backups.topic_restoring import RestoredTopic
 
 _COUNTS = ("topics", "queues", "exchanges", "users", "rules")
@@ -45,12 +47,21 @@ def show_backup(invocation: Invocation, backup: Backup, **more: int) -> None:
     _emit(invocation, summary, [summary])
 
 
-def show_summaries(invocation: Invocation, summaries: list[dict[str, Any]]) -> None:
+def show_summaries(
+    invocation: Invocation, summaries: list[dict[str, Any]], losses: list[Loss]
+) -> None:
     for each in summaries:
         if topics := dict.fromkeys(omission["topic"] for omission in each["lacks"]):
             incomplete = "" if each["complete"] else "is incomplete, and "
             complain(f"backup {each['number']} {incomplete}lacks records of {', '.join(topics)}")
-    _emit(invocation, summaries, summaries)
+    fields, texts = defaultdict(list), defaultdict(list)
+    for loss in losses:
+        fields[loss.number].append(
+            {"kind": loss.kind.value, "topics": list(loss.topics), "noticed_ms": loss.noticed_ms}
+        )
+        texts[loss.number].append(f"{loss.kind}: {loss.names}")
+    document = [each | {"last_before": fields[each["number"]]} for each in summaries]
+    _emit(invocation, document, summaries, texts)
 
 
 def show_partitions(invocation: Invocation, backup: Backup) -> None:
@@ -90,7 +101,12 @@ def _warn(backup: Backup) -> None:
         complain(line)
 
 
-def _emit(invocation: Invocation, document: object, summaries: list[dict[str, Any]]) -> None:
+def _emit(
+    invocation: Invocation,
+    document: object,
+    summaries: list[dict[str, Any]],
+    losses: dict[int, list[str]] | None = None,
+) -> None:
     rows = [
         (
             each["number"],
@@ -98,9 +114,11 @@ def _emit(invocation: Invocation, document: object, summaries: list[dict[str, An
             format_bytes(each["size_bytes"]),
             *(each[key] for key in _COUNTS),
             each["backup_id"],
+            *(["; ".join(losses.get(each["number"], ()))] if losses else []),
         )
         for each in summaries
     ]
-    header = ("NUMBER", "BEGAN", "SIZE", *map(str.upper, _COUNTS), "ID")
+    last = ["LAST BEFORE"] if losses else []
+    header = ("NUMBER", "BEGAN", "SIZE", *map(str.upper, _COUNTS), "ID", *last)
     names = [str(each["number"]) for each in summaries]
     emit(invocation, document=document, tables=[("", header, rows)], names=names)

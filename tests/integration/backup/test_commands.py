@@ -12,7 +12,9 @@ from contextlib import suppress
 import pytest
 from logd_client import Admin, Producer, TopicPartition, UnknownTopicError
 
+from logd.backups import loss_marks
 from logd.backups.folder import Folder
+from logd.backups.losses import Loss, LossKind
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.quorum import wait_for
@@ -62,7 +64,7 @@ def test_a_backup_is_listed_shown_and_verified_without_a_cluster(shell, path):
 
     [listed] = document("list")
     assert (listed["number"], listed["topics"]) == (1, 1)
-    assert document("verify") == listed
+    assert document("verify") | {"last_before": []} == listed
     assert sum(each["end_offset"] for each in document("show")["partitions"]) == 2
 
 
@@ -87,6 +89,18 @@ def test_damage_is_refused_with_its_file_and_the_next_backup_is_whole(
     shell.out("backup", "create", str(path))
     assert shell.out("backup", "verify", str(path), "-F", "name") == b"2\n"
     assert shell.run("backup", "list", str(path), "-F", "name").stdout.endswith(b"2\n")
+
+
+def test_the_list_marks_a_loss_and_passes_over_a_backup_that_has_just_gone(
+    shell, path, monkeypatch
+):
+    loss_marks.save(Folder(path), Loss(1, 7, LossKind.DELETED, ("t",)))
+    assert b"deleted: t" in shell.out("backup", "list", str(path), "-F", "table")
+    listings = [[1, 2]]
+    monkeypatch.setattr(Folder, "numbers", lambda _: listings.pop() if listings else [1])
+    [listed] = json.loads(shell.out("backup", "list", str(path), "-F", "json"))
+    assert listed["last_before"] == [{"kind": "deleted", "topics": ["t"], "noticed_ms": 7}]
+    assert not listings
 
 
 def test_keep_deletes_the_oldest(shell, path):
