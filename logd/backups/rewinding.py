@@ -58,7 +58,7 @@ def rewind_database(
             ends = [log.end_offset for log in logs]
             topics.append(SavedEnds(topic.topic_id.hex(), topic.name, ends))
     moved = finish(rewind(db._pool, (target.cluster_id or b"").hex(), topics, is_lost))
-    for group_id, topic, partition, before, after in moved:
-        say(f"group {group_id!a}, {topic!a}[{partition}]: from {before} back to {after}")
+    for group_id, name, partition, before, after in moved:
+        say(f"group {group_id!a}, {name!a}[{partition}]: from {before} back to {after}")
     say(f"the offsets in database {db._pool.source.where} fit this cluster")
     return len(moved)

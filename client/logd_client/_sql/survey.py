@@ -133,7 +133,9 @@ class Survey:
 async def lacks(cluster: Cluster, tp: TopicPartition, stamp: Stamp) -> bool:
     """Whether the log has another record than the stamp's, or ends before its position."""
     timeout_ms = cluster.config.request_timeout_ms
-    ends = await list_offsets(cluster, {tp: Spec.latest()}, timeout_ms=timeout_ms)
+    ends = await list_offsets(
+        cluster, {tp: Spec.latest()}, timeout_ms=timeout_ms, read_committed=False
+    )
     if isinstance(end := ends[tp], LogdError):
         raise end
     if 0 <= stamp.offset < end.offset:

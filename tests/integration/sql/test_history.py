@@ -34,11 +34,12 @@ def as_an_older_client_left_it(db):
 # ---- the cluster goes back -----------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("config", [{}, {"cluster.id": "ab" * 16}], ids=["new id", "fixed id"])
 def test_a_restored_cluster_stops_a_database_that_is_ahead_until_it_is_rewound(
-    db, database_url, tmp_path
+    db, database_url, tmp_path, config
 ):
     folder = tmp_path / "backup"
-    with serve() as old:
+    with serve(config) as old:
         send(old.grpc, "t", "saved", 3)
         consume(old.grpc, "t", db, "saved2")
         backup(old, "create", folder)
@@ -46,7 +47,7 @@ def test_a_restored_cluster_stops_a_database_that_is_ahead_until_it_is_rewound(
         consume(old.grpc, "t", db, "lost1")
     expected = names("saved", 3) + names("lost", 2)
     for era, count in (("first", 4), ("second", 6)):
-        with serve() as new:
+        with serve(config) as new:
             backup(new, "restore", folder)
             with pytest.raises(HistoryError, match=r"t\[0\].*the log ends at 3"):
                 consume(new.grpc, "t", db, None)
