@@ -52,6 +52,7 @@ from logd.groups.requests import (
     HeartbeatReply,
     StableOffsets,
 )
+from logd.groups.rewinds import Rewinds, rewound
 from logd.groups.settings import FIRST_EXPIRY_MS, GroupSettings
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.upkeep import PROMPT_TOMBSTONES, Upkeep
@@ -91,6 +92,7 @@ class Groups:
         #: Groups without members whose log does not say since when.
         self._emptied: set[str] = set()
         self._upkeep = Upkeep(self._subscriptions, self._groups, self._offsets, self._watches)
+        self.rewinds = Rewinds(self._subscriptions, self._groups, self.classic, self._upkeep)
         #: Whether there may be pending offsets of topics that are gone.
         self._pending_of_deleted = True
         self._expiry_ms: int | None = None
@@ -195,7 +197,14 @@ class Groups:
             records += pending
         if not known:
             records += upkeep.complete(self.classic.groups, now_ms)
+        else:
+            records += self.rewinds.topics_changed(before, sorted(changed), now_ms)
         return Decision((*records, *upkeep.retarget_few(now_ms)), None)
+
+    def recovered(self, ends: Ends, now_ms: int) -> Decision[None]:
+        """A recovery has left logs with these ends. No request may come before this."""
+        moved = rewound(self._offsets, self.pending, ends)
+        return Decision((*moved, *self.rewinds.remove_all(now_ms)), None)
 
     # --- members ---------------------------------------------------------------------------------
 
@@ -222,10 +231,13 @@ class Groups:
         group = self._groups.get(request.group_id)
         return self._committer.commit(group, request, wall_ms, ends or {})
 
-    def restore_offsets(self, request: Commit, wall_ms: int) -> Decision[None]:
+    def restore_offsets(self, request: Commit, now_ms: int, wall_ms: int) -> Decision[None]:
         """Store offsets from a backup, also in a group with members. Raises UnknownTopicError."""
         self._check_topics_known()
-        return self._committer.restore(request, wall_ms)
+        stored = self._committer.restore(request, wall_ms).records
+        names = {self._subscriptions.name_of(each.topic_id) or "" for each in request.offsets}
+        removed = self.rewinds.remove_holders(request.group_id, names, now_ms)
+        return Decision((*removed, *stored), None)
 
     def fetch_offsets(self, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """Committed offsets of a group; none where it has none. Raises RebalanceError for a member

@@ -73,9 +73,9 @@ class Upkeep:
         for group_id, group in sorted(self._groups.items()):
             if group.kept and group_id in classic:
                 # A change of protocol was cut short, and the classic record counts.
-                records += self._without(group, group.kept, now_ms)
+                records += self.without(group, group.kept, now_ms)
             elif group.target_epoch != group.epoch:
-                records += self._without(group, (), now_ms)
+                records += self.without(group, (), now_ms)
             elif group.kept:
                 self._affected[group_id] = None
         return records
@@ -98,7 +98,7 @@ class Upkeep:
         for group_id, member_ids in self._watches.due(self._groups, now_ms).items():
             if room > 0:
                 room -= self._work(group_id, room)
-                records += self._without(self._groups[group_id], member_ids, now_ms)
+                records += self.without(self._groups[group_id], member_ids, now_ms)
             else:
                 self._watches.put_back(self._groups[group_id], member_ids, now_ms)
         while self._affected and room > 0:
@@ -117,7 +117,7 @@ class Upkeep:
         topics = self._subscriptions.topics
         return work + sum(topics[name].partitions for name in names if name in topics)
 
-    def _without(self, group: Group, member_ids: Iterable[str], now_ms: int) -> list[GroupRecord]:
+    def without(self, group: Group, member_ids: Iterable[str], now_ms: int) -> list[GroupRecord]:
         self._affected.pop(group.group_id, None)
         draft = Draft(group)
         remove(draft, member_ids, self._subscriptions)

@@ -39,7 +39,7 @@ from logd.metadata.settings import MetadataSettings
 from logd.metadata.topic_levels import level_for
 from logd.metadata.vacancies import default_replicas, growing, unjoined, vacancies
 from logd.model.access import Mode
-from logd.model.ids import TopicId, format_id
+from logd.model.ids import LeaderEpoch, TopicId, format_id
 from logd.model.names import (
     INTERNAL_PREFIX,
     INTERNAL_TOPICS,
@@ -89,6 +89,8 @@ def create_topic(
         placed = place_partitions(nodes, replicas, partitions, start=len(image.topics))
         if command.internal or max(command.replication_factor, settings.replication_factor) < 1:
             placed = growing(image, settings.peers, placed)
+    if epoch := LeaderEpoch(command.leader_epoch):
+        placed = tuple(replace(state, leader_epoch=epoch) for state in placed)
     overrides = canonical_topic_config({**settings.agreed_defaults(replicas), **command.config})
     _check_config(settings, overrides, replicas)
     topic = TopicImage(command.topic_id, command.name, placed, overrides)

@@ -20,7 +20,14 @@ from logd.node.access import Access
 from logd.node.audit import Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller
-from logd.node.checks import INT64_MAX, check_count, check_partition, check_range, check_topic_id
+from logd.node.checks import (
+    INT32_MAX,
+    INT64_MAX,
+    check_count,
+    check_partition,
+    check_range,
+    check_topic_id,
+)
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.log_copies import LogPart
@@ -54,7 +61,7 @@ class BackupService:
         """The image with every change that was answered before, without the cluster's secret."""
         self._access.check_backup(caller, _READ)
         await wait_for_metadata(self._broker)
-        self._audit.changed(caller, "read the metadata for a backup or a restore, with all users")
+        self._audit.read(caller, "read the metadata for a backup or a restore, with all users")
         image = self._broker.image
         return replace(image, access=replace(image.access, secret=NO_SECRET))
 
@@ -80,6 +87,7 @@ class BackupService:
     async def restore_topic(self, caller: Caller, backup_id: bytes, topic: CreateTopic) -> None:
         self._access.check_backup(caller, _RESTORE)
         check_topic_id(topic.topic_id)
+        check_range("leader_epoch", topic.leader_epoch, 0, INT32_MAX // 2)
         if RESTORE_SOURCE.name in topic.config:
             await self._create_marked(caller, topic)
             return
@@ -109,10 +117,7 @@ class BackupService:
         for each in offsets:
             image.topic(each.topic_id).partition(each.partition)
             check_restoring(image, backup_id, each.topic_id)
-        commit = Commit(group_id, "", -1, offsets)
-        await self._broker.groups.decide(
-            group_id, lambda groups, _now_ms, wall_ms: groups.restore_offsets(commit, wall_ms)
-        )
+        await self._broker.groups.restore_offsets(Commit(group_id, "", -1, offsets))
 
     async def restore_log(
         self,

@@ -71,6 +71,7 @@ class BackupHandlers:
             partitions=request.partitions,
             replication_factor=request.replication_factor,
             config=dict(request.config),
+            leader_epoch=request.leader_epoch,
         )
         await self._backups.restore_topic(caller, request.backup_id, topic)
         return pb.RestoreTopicResponse()

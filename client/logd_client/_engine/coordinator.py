@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from logd_proto.v1 import common_pb2, group_pb2
 from logd_wire.errors import (
     CoordinatorLoadingError,
+    ErrorCode,
     LogdError,
     NetworkError,
     NotCoordinatorError,
@@ -91,6 +92,12 @@ class Coordinator:
             # others, and does not know then that it does not any more.
             self._cluster.go_elsewhere(address, error)
             raise
+        except LogdError as error:
+            if error.code is not ErrorCode.CLUSTER_ID_MISMATCH:
+                raise
+            # That is final only if the next search finds another cluster at every address.
+            self._forget(address)
+            raise CoordinatorLoadingError(error.message, hint=error.hint) from error
 
     async def call(self, method: str, request: Message, *, timeout_ms: float) -> Any:
         """Call it until it answers, for `timeout_ms`; for calls that may be repeated.

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14logd/v1/backup.proto\x12\x07logd.v1\"\x15\n\x13ReadMetadataRequest\"%\n\x14ReadMetadataResponse\x12\r\n\x05image\x18\x01 \x01(\x0c\"X\n\x0eReadLogRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x11\n\tbytes_max\x18\x04 \x01(\x05\"\x8c\x01\n\x0fReadLogResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x13\n\x0b\x63leaned_end\x18\x04 \x01(\x03\x12\x15\n\rforgotten_end\x18\x05 \x01(\x03\x12\x12\n\nsize_bytes\x18\x06 \x01(\x03\"q\n\x16RestoreMetadataRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x11\n\tsource_id\x18\x02 \x01(\x0c\x12\x0c\n\x04step\x18\x03 \x01(\t\x12\x0f\n\x07records\x18\x04 \x03(\x0c\x12\x12\n\nrequest_id\x18\x05 \x01(\x0c\"\x19\n\x17RestoreMetadataResponse\"\xe1\x01\n\x13RestoreTopicRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x06 \x03(\x0b\x32(.logd.v1.RestoreTopicRequest.ConfigEntry\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14RestoreTopicResponse\"\xa2\x01\n\x11RestoreLogRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x05 \x01(\x03\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x10\n\x08position\x18\x07 \x01(\x05\x12\x0e\n\x06\x66reeze\x18\x08 \x01(\x08\"(\n\x12RestoreLogResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\"\xc5\x01\n\x15RestoreOffsetsRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x10\n\x08group_id\x18\x03 \x01(\t\x12\x36\n\x07offsets\x18\x04 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\x1a=\n\x06Offset\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x10\n\x08metadata\x18\x03 \x01(\t\"\x18\n\x16RestoreOffsetsResponse2\xd0\x03\n\x06\x42\x61\x63kup\x12K\n\x0cReadMetadata\x12\x1c.logd.v1.ReadMetadataRequest\x1a\x1d.logd.v1.ReadMetadataResponse\x12<\n\x07ReadLog\x12\x17.logd.v1.ReadLogRequest\x1a\x18.logd.v1.ReadLogResponse\x12T\n\x0fRestoreMetadata\x12\x1f.logd.v1.RestoreMetadataRequest\x1a .logd.v1.RestoreMetadataResponse\x12K\n\x0cRestoreTopic\x12\x1c.logd.v1.RestoreTopicRequest\x1a\x1d.logd.v1.RestoreTopicResponse\x12\x45\n\nRestoreLog\x12\x1a.logd.v1.RestoreLogRequest\x1a\x1b.logd.v1.RestoreLogResponse\x12Q\n\x0eRestoreOffsets\x12\x1e.logd.v1.RestoreOffsetsRequest\x1a\x1f.logd.v1.RestoreOffsetsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14logd/v1/backup.proto\x12\x07logd.v1\"\x15\n\x13ReadMetadataRequest\"%\n\x14ReadMetadataResponse\x12\r\n\x05image\x18\x01 \x01(\x0c\"X\n\x0eReadLogRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x11\n\tbytes_max\x18\x04 \x01(\x05\"\x8c\x01\n\x0fReadLogResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x13\n\x0b\x63leaned_end\x18\x04 \x01(\x03\x12\x15\n\rforgotten_end\x18\x05 \x01(\x03\x12\x12\n\nsize_bytes\x18\x06 \x01(\x03\"q\n\x16RestoreMetadataRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x11\n\tsource_id\x18\x02 \x01(\x0c\x12\x0c\n\x04step\x18\x03 \x01(\t\x12\x0f\n\x07records\x18\x04 \x03(\x0c\x12\x12\n\nrequest_id\x18\x05 \x01(\x0c\"\x19\n\x17RestoreMetadataResponse\"\xf7\x01\n\x13RestoreTopicRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x06 \x03(\x0b\x32(.logd.v1.RestoreTopicRequest.ConfigEntry\x12\x14\n\x0cleader_epoch\x18\x07 \x01(\x05\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14RestoreTopicResponse\"\xa2\x01\n\x11RestoreLogRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x05 \x01(\x03\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x10\n\x08position\x18\x07 \x01(\x05\x12\x0e\n\x06\x66reeze\x18\x08 \x01(\x08\"(\n\x12RestoreLogResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\"\xc5\x01\n\x15RestoreOffsetsRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x10\n\x08group_id\x18\x03 \x01(\t\x12\x36\n\x07offsets\x18\x04 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\x1a=\n\x06Offset\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x10\n\x08metadata\x18\x03 \x01(\t\"\x18\n\x16RestoreOffsetsResponse2\xd0\x03\n\x06\x42\x61\x63kup\x12K\n\x0cReadMetadata\x12\x1c.logd.v1.ReadMetadataRequest\x1a\x1d.logd.v1.ReadMetadataResponse\x12<\n\x07ReadLog\x12\x17.logd.v1.ReadLogRequest\x1a\x18.logd.v1.ReadLogResponse\x12T\n\x0fRestoreMetadata\x12\x1f.logd.v1.RestoreMetadataRequest\x1a .logd.v1.RestoreMetadataResponse\x12K\n\x0cRestoreTopic\x12\x1c.logd.v1.RestoreTopicRequest\x1a\x1d.logd.v1.RestoreTopicResponse\x12\x45\n\nRestoreLog\x12\x1a.logd.v1.RestoreLogRequest\x1a\x1b.logd.v1.RestoreLogResponse\x12Q\n\x0eRestoreOffsets\x12\x1e.logd.v1.RestoreOffsetsRequest\x1a\x1f.logd.v1.RestoreOffsetsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,21 +46,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RESTOREMETADATARESPONSE']._serialized_start=443
   _globals['_RESTOREMETADATARESPONSE']._serialized_end=468
   _globals['_RESTORETOPICREQUEST']._serialized_start=471
-  _globals['_RESTORETOPICREQUEST']._serialized_end=696
-  _globals['_RESTORETOPICREQUEST_CONFIGENTRY']._serialized_start=651
-  _globals['_RESTORETOPICREQUEST_CONFIGENTRY']._serialized_end=696
-  _globals['_RESTORETOPICRESPONSE']._serialized_start=698
-  _globals['_RESTORETOPICRESPONSE']._serialized_end=720
-  _globals['_RESTORELOGREQUEST']._serialized_start=723
-  _globals['_RESTORELOGREQUEST']._serialized_end=885
-  _globals['_RESTORELOGRESPONSE']._serialized_start=887
-  _globals['_RESTORELOGRESPONSE']._serialized_end=927
-  _globals['_RESTOREOFFSETSREQUEST']._serialized_start=930
-  _globals['_RESTOREOFFSETSREQUEST']._serialized_end=1127
-  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_start=1066
-  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_end=1127
-  _globals['_RESTOREOFFSETSRESPONSE']._serialized_start=1129
-  _globals['_RESTOREOFFSETSRESPONSE']._serialized_end=1153
-  _globals['_BACKUP']._serialized_start=1156
-  _globals['_BACKUP']._serialized_end=1620
+  _globals['_RESTORETOPICREQUEST']._serialized_end=718
+  _globals['_RESTORETOPICREQUEST_CONFIGENTRY']._serialized_start=673
+  _globals['_RESTORETOPICREQUEST_CONFIGENTRY']._serialized_end=718
+  _globals['_RESTORETOPICRESPONSE']._serialized_start=720
+  _globals['_RESTORETOPICRESPONSE']._serialized_end=742
+  _globals['_RESTORELOGREQUEST']._serialized_start=745
+  _globals['_RESTORELOGREQUEST']._serialized_end=907
+  _globals['_RESTORELOGRESPONSE']._serialized_start=909
+  _globals['_RESTORELOGRESPONSE']._serialized_end=949
+  _globals['_RESTOREOFFSETSREQUEST']._serialized_start=952
+  _globals['_RESTOREOFFSETSREQUEST']._serialized_end=1149
+  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_start=1088
+  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_end=1149
+  _globals['_RESTOREOFFSETSRESPONSE']._serialized_start=1151
+  _globals['_RESTOREOFFSETSRESPONSE']._serialized_end=1175
+  _globals['_BACKUP']._serialized_start=1178
+  _globals['_BACKUP']._serialized_end=1642
 # @@protoc_insertion_point(module_scope)

@@ -63,7 +63,7 @@ class RestoreMetadataResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RestoreTopicRequest(_message.Message):
-    __slots__ = ("backup_id", "topic_id", "name", "partitions", "replication_factor", "config")
+    __slots__ = ("backup_id", "topic_id", "name", "partitions", "replication_factor", "config", "leader_epoch")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -77,13 +77,15 @@ class RestoreTopicRequest(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     topic_id: bytes
     name: str
     partitions: int
     replication_factor: int
     config: _containers.ScalarMap[str, str]
-    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[int] = ..., replication_factor: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    leader_epoch: int
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[int] = ..., replication_factor: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
 
 class RestoreTopicResponse(_message.Message):
     __slots__ = ()

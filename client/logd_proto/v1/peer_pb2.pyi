@@ -690,7 +690,7 @@ class RegisterNodeCommand(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ..., peer_address: _Optional[str] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class CreateTopicCommand(_message.Message):
-    __slots__ = ("topic_id", "name", "partitions", "replication_factor", "config", "validate_only", "internal")
+    __slots__ = ("topic_id", "name", "partitions", "replication_factor", "config", "validate_only", "internal", "leader_epoch")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -705,6 +705,7 @@ class CreateTopicCommand(_message.Message):
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     INTERNAL_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     name: str
     partitions: int
@@ -712,7 +713,8 @@ class CreateTopicCommand(_message.Message):
     config: _containers.ScalarMap[str, str]
     validate_only: bool
     internal: bool
-    def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[int] = ..., replication_factor: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., validate_only: bool = ..., internal: bool = ...) -> None: ...
+    leader_epoch: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., partitions: _Optional[int] = ..., replication_factor: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., validate_only: bool = ..., internal: bool = ..., leader_epoch: _Optional[int] = ...) -> None: ...
 
 class DeleteTopicCommand(_message.Message):
     __slots__ = ("name", "request_id", "topic_id")

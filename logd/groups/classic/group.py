@@ -133,7 +133,7 @@ class ClassicGroup:
                 self._leader_id = member.member_id
         seat = self._seat(member, now_ms)
         if old is None or not self._keeps_generation(old.member, member):
-            self._rebalance(now_ms)
+            self.rebalance(now_ms)
             seat.ticket = ticket
             if old is None and self._gathers_until_ms is not None:
                 wait_ms = FURTHER_WAIT_MS if len(self.seats) > 1 else FIRST_WAIT_MS
@@ -198,7 +198,7 @@ class ClassicGroup:
         for seat in list(seats):
             self._unseat(seat, unknown_member(seat.member.member_id), now_ms)
         if self.seats:
-            self._rebalance(now_ms)
+            self.rebalance(now_ms)
             self._proceed_if_all_joined(now_ms)
 
     def dissolve(self, now_ms: int) -> None:
@@ -241,7 +241,7 @@ class ClassicGroup:
         self.phase = phase
         self._phase_ends_ms = now_ms + max(each.rebalance_timeout_ms for each in self._members())
 
-    def _rebalance(self, now_ms: int) -> None:
+    def rebalance(self, now_ms: int) -> None:
         if self.phase is not GroupPhase.JOINING:
             for seat in self.seats.values():
                 self._answer(seat, rebalancing(), now_ms)

@@ -9,6 +9,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceError
 
 from logd.groups.assignors import UNIFORM
+from logd.groups.classic.consumers import assigned
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.group import ClassicGroup, Seat, size_of
 from logd.groups.classic.requests import Answers, Join, Joined, MemberReply, Sender, Sync
@@ -85,6 +86,14 @@ class ClassicGroups:
         read = (group.topics_of(seat.member) for seat in group.seats.values())
         return frozenset[str]().union(*(topics if each is None else topics & each for each in read))
 
+    def holds(self, group_id: str, topics: set[str]) -> bool:
+        """Whether a member's assignment names one of `topics`."""
+        group = self.groups.get(group_id)
+        return group is not None and any(
+            topics.intersection(assigned(group.protocol_type, seat.member.assignment))
+            for seat in group.seats.values()
+        )
+
     # --- events ------------------------------------------------------------------------------
 
     def join(self, request: Join, fresh_id: str, ticket: int, now_ms: int) -> Decision[None]:
@@ -143,6 +152,19 @@ class ClassicGroups:
             return Decision((), outcomes)
         group.remove(leaving.values(), now_ms)
         return Decision(self._settle(group), outcomes)
+
+    def remove_all(self, group_id: str, now_ms: int) -> tuple[GroupRecord, ...]:
+        """End a group's generation. The removal of only some members would not be stored."""
+        group = self.groups[group_id]
+        group.remove(group.seats.values(), now_ms)
+        return self._settle(group)
+
+    def rebalance_readers(self, topic: str, now_ms: int) -> None:
+        """Have the groups that subscribe to a topic assign their partitions again."""
+        for group in list(self.groups.values()):
+            if any(topic in (group.topics_of(seat.member) or ()) for seat in group.seats.values()):
+                group.rebalance(now_ms)
+                self._settle(group)
 
     def tick(self, now_ms: int) -> list[GroupRecord]:
         records: list[GroupRecord] = []

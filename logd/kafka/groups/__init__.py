@@ -6,6 +6,7 @@ consumer     ConsumerGroupHeartbeat, ConsumerGroupDescribe (KIP-848)
 offsets      OffsetCommit, OffsetFetch, OffsetDelete
 admin        ListGroups, DescribeGroups, DeleteGroups
 members      members in Kafka's terms
+removals     the last commit of a removed member
 """
 
 from __future__ import annotations

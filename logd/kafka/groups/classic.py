@@ -16,6 +16,7 @@ from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code
 from logd.kafka.groups.coordinator import refused_code
 from logd.kafka.groups.members import client_id_of
+from logd.kafka.groups.removals import LastRemoval
 
 _FIRST_JOIN_WITH_ID_FIRST: Final = 4
 _FIRST_JOIN_WITH_SKIP: Final = 9
@@ -35,6 +36,7 @@ async def join_group(call: KafkaCall, request: Fields) -> Fields:
         return {"error_code": code, "member_id": request["member_id"]}
     if joined.generation == NO_GENERATION:
         return {"error_code": Code.MEMBER_ID_REQUIRED, "member_id": joined.member_id}
+    call.session.state(LastRemoval).forget()
     return {
         "generation_id": joined.generation,
         "protocol_type": request["protocol_type"],
@@ -100,7 +102,9 @@ async def heartbeat(call: KafkaCall, request: Fields) -> Fields:
     try:
         await services.classic_groups.heartbeat(call.caller, _sender(request))
     except LogdError as error:
-        return {"error_code": refused_code(call, request["group_id"], error)}
+        code = refused_code(call, request["group_id"], error)
+        call.session.state(LastRemoval).note(request["group_id"], code)
+        return {"error_code": code}
     return {}
 
 

@@ -25,6 +25,7 @@ from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, KafkaCall, Pending
 from logd.kafka.errors import Code, code_of
 from logd.kafka.groups.coordinator import explain, refused_code
+from logd.kafka.groups.removals import LastRemoval
 from logd.model.ids import TopicId
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 
@@ -74,9 +75,14 @@ async def commit(
     async def refused(error: LogdError) -> Fields:
         is_outsider = isinstance(error, GroupNotEmptyError)
         code = refused_code(call, request["group_id"], error)
+        if request["member_id"]:
+            call.session.state(LastRemoval).note(request["group_id"], code)
         code = recode(Code.UNKNOWN_MEMBER_ID if is_outsider else code, error)
         return await _outcomes(call, request, lambda _name, _index: code)
 
+    is_nobody = not request["member_id"] and transaction is None
+    if is_nobody and call.session.state(LastRemoval).is_from(request["group_id"]):
+        return await _outcomes(call, request, lambda _name, _index: Code.UNKNOWN_MEMBER_ID)
     ids = await _topic_ids(call, request)
     pacer = Pacer(call.edge.clock, SMALL_ITEMS_AT_ONCE)
     offsets = {

@@ -49,6 +49,7 @@ from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.losses import Losses
 from logd.runtime.groups.patterns import compile_pattern
+from logd.runtime.groups.recovered_ends import recovered_ends
 from logd.runtime.groups.topic_views import TopicViews
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
@@ -72,6 +73,8 @@ PARTITIONS: Final = 16
 COMMIT_TIMEOUT_MS: Final = 500
 #: A larger commit is parsed in one step of the loop, and decided in another.
 _OFFSETS_IN_ONE_STEP: Final = 1_000
+#: A removed member learns of that at its next heartbeat, by default within 3 or 5 seconds.
+_REMOVAL_NOTICE_MS: Final = 6_000
 _MISSING_NAMES_MAX: Final = 10_000
 _TOPIC_CONFIG: Final[Mapping[str, str]] = {
     "cleanup.policy": "compact",
@@ -151,6 +154,9 @@ class GroupCoordinator:
         self._may_read: MayRead = None
         self._topics_changed = Signal()
         self._losses = Losses(lambda: metadata.image, bounds.own_start, clock)
+        self._recovered_ends = partial(
+            recovered_ends, self._node_id, lambda: metadata.image, bounds, clock
+        )
         self.watch = GroupWatch(
             self._drivers.running,
             losses=self._losses,
@@ -173,7 +179,11 @@ class GroupCoordinator:
         if partition.topic == GROUP_TOPIC:
             self._drivers.add(
                 GroupDriver(
-                    partition, self._context, lambda: self._topics.by_name, lambda: self._may_read
+                    partition,
+                    self._context,
+                    lambda: self._topics.by_name,
+                    lambda: self._may_read,
+                    self._recovered_ends,
                 )
             )
 
@@ -299,6 +309,16 @@ class GroupCoordinator:
             return decision
 
         return await driver.decide(commit)
+
+    async def restore_offsets(self, request: Commit) -> None:
+        """Store offsets from a backup. Members that the restore has removed get time to notice,
+        or they would read the restored topic from their old positions."""
+        driver = self._coordinators.driver_of(request.group_id)
+        await driver.decide(lambda groups, now, wall: groups.restore_offsets(request, now, wall))
+        removed_ms = await driver.read(lambda groups: groups.rewinds.removed_ms)
+        if removed_ms is not None:
+            left_ms = removed_ms + _REMOVAL_NOTICE_MS - self._clock.monotonic_ms()
+            await self._clock.sleep_ms(max(left_ms, 0))
 
     async def hear_of(self, offsets: Iterable[OffsetToCommit]) -> None:
         """Wait a moment for their topics: one may be so new that only other nodes know it."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -11,11 +11,13 @@ from logd_wire.errors import LogdError
 
 from logd.groups import (
     Decision,
+    Ends,
     Forgotten,
     GroupRecord,
     Groups,
     Heartbeat,
     HeartbeatReply,
+    OffsetCommitted,
     PendingKey,
     StableOffsets,
     Topics,
@@ -47,11 +49,15 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         context: MachineContext[Groups, GroupRecord],
         topics: Callable[[], Topics],
         may_read: Callable[[], MayRead] = lambda: None,
+        recovered_ends: Callable[[Partition], Awaitable[Ends | None]] | None = None,
     ) -> None:
         """`topics` returns them as the committed metadata has them."""
         super().__init__(partition, context)
         self._topics = topics
         self._may_read = may_read
+        self._recovered_ends = recovered_ends
+        #: The ends of the logs at a recovery that the machine has to be told of.
+        self._ends_due: Ends | None = None
         #: The machine has to be told of the topics.
         self._topics_due = True
         self._parked = ParkedHeartbeats()
@@ -117,9 +123,27 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         deadline_ms = None if self._machine is None else self._machine.next_deadline_ms()
         return deadline_ms is not None and deadline_ms <= now_ms
 
+    async def _load(self, end_offset: int) -> Groups | None:
+        if self._recovered_ends is not None:
+            self._ends_due = await self._recovered_ends(self.partition)
+        return await super()._load(end_offset)
+
     def _on_tick(self, machine: Groups, now_ms: int) -> None:
-        if self._topics_due:
+        # This comes first, because any new record in the log says that it has been done.
+        if self._ends_due is not None:
+            self._tell_recovery(machine, self._ends_due, now_ms)
+        if self._topics_due and self._machine is machine:
             self._tell_topics(machine, self._topics(), now_ms)
+
+    def _tell_recovery(self, machine: Groups, ends: Ends, now_ms: int) -> None:
+        self._ends_due = None
+        decision = machine.recovered(ends, now_ms)
+        moved = {each.group_id for each in decision.records if isinstance(each, OffsetCommitted)}
+        for group_id in sorted(moved):
+            self._logger.warning(
+                "group %r has read records that the recovery lost: its offsets move back", group_id
+            )
+        self._volunteer(machine, lambda: decision)
 
     def _tell_topics(self, machine: Groups, changed: Collection[str], now_ms: int) -> None:
         machine.restrict(self._may_read())

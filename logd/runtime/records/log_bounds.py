@@ -111,6 +111,13 @@ class LogBounds:
         replica = self._get(partition)
         return -1 if replica is None else replica.view.written_end_offset
 
+    def own_end_before(self, partition: TopicPartitionId, leader_epoch: int) -> int:
+        """Where the epochs before this one end in this node's own copy; -1: it has none."""
+        if (replica := self._get(partition)) is None:
+            return -1
+        _, end = replica.view.end_offset_for_epoch(leader_epoch - 1)
+        return replica.view.start_offset if end < 0 else end
+
     def own_start(self, partition: TopicPartitionId) -> int:
         """The start of this node's own copy; 0: it has none."""
         replica = self._get(partition)

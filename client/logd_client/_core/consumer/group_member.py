@@ -415,5 +415,5 @@ def _is_final(error: LogdError) -> bool:
     return (
         is_refusal(error)
         or isinstance(error, InvalidRequestError | InstanceIdError)
-        or (error.code is ErrorCode.UNSUPPORTED_VERSION)
+        or error.code in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.CLUSTER_ID_MISMATCH)
     )
