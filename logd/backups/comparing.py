@@ -21,6 +21,7 @@ from logd.backups.continuity import forgotten_topics
 from logd.backups.folder import Backup, Folder, SavedLog, log_name
 from logd.backups.job_removals import JobTally
 from logd.backups.losses import Loss, LossKind, keeps_less
+from logd.backups.pruning import known_times
 from logd.backups.thinning import HOUR_MS, MINUTE_MS
 from logd.metadata import TopicImage
 from logd.model.queue_config import QueueConfig
@@ -33,7 +34,7 @@ _LATE_MS: Final = HOUR_MS
 _SHORT_LIVED_MS: Final = HOUR_MS
 #: A deleted queue with a larger log is not searched for unfinished jobs, and counts as a loss.
 _SEARCHED_BYTES: Final = 16 * MIB
-#: A busy queue may leave a doubt in every run, so doubts mark one backup in this time.
+#: A busy queue may leave a doubt in every run, so it marks only one backup in this time.
 _UNCERTAIN_MS: Final = 6 * HOUR_MS
 
 
@@ -53,10 +54,8 @@ def record_losses(
             for topic in after.image.topics_by_name()
             if any(name in after.lacking for name in _log_names(topic))
         ]
-    if LossKind.UNCERTAIN in names and any(
-        mark.kind is LossKind.UNCERTAIN and abs(after.began_ms - mark.noticed_ms) < _UNCERTAIN_MS
-        for mark in loss_marks.marks(folder)
-    ):
+    doubted = set(names.get(LossKind.UNCERTAIN, ()))
+    if doubted and doubted <= _recently_doubted(folder, after.began_ms):
         del names[LossKind.UNCERTAIN]
     losses = [Loss(before.number, after.began_ms, x, tuple(names[x])) for x in sorted(names)]
     for loss in losses:
@@ -65,6 +64,15 @@ def record_losses(
             # The new backup has the last records that were written under the old settings.
             loss_marks.save(folder, loss._replace(number=after.number))
     return losses
+
+
+def _recently_doubted(folder: Folder, now_ms: int) -> set[str]:
+    recent = (
+        mark
+        for mark in loss_marks.marks(folder)
+        if mark.kind is LossKind.UNCERTAIN and abs(now_ms - mark.noticed_ms) < _UNCERTAIN_MS
+    )
+    return {name for loss in loss_marks.load(folder, recent) for name in loss.topics}
 
 
 class _Comparison:
@@ -176,7 +184,14 @@ class _Comparison:
         return self._numbers[index] if index < len(self._numbers) else None
 
     def _count_before(self, time_ms: int) -> int:
-        return bisect_left(self._numbers, time_ms, key=lambda each: self._outline(each).began_ms)
+        return bisect_left(self._numbers, time_ms, key=self._began_ms)
+
+    def _began_ms(self, number: int) -> int:
+        return self._times.get(number) or self._outline(number).began_ms
+
+    @cached_property
+    def _times(self) -> dict[int, int]:
+        return known_times(self._folder)
 
     @cached_property
     def _numbers(self) -> list[int]:

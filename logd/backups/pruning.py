@@ -35,6 +35,11 @@ def note_unused_chunks(folder: Folder) -> None:
     folder.save(_STATE, folder.recall(_STATE) | {"may_have_unused": True})
 
 
+def known_times(folder: Folder) -> dict[int, int]:
+    """When the backups began, by number, as far as the last pruning has noted it."""
+    return dict(_State(**folder.recall(_STATE)).times)
+
+
 def prune(folder: Folder, newest: Backup, keep: Keep) -> None:
     """Call this after `newest` is committed, under the same lock.
 
