@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from logd_wire.errors import DataLossError
 
@@ -11,6 +11,9 @@ from logd.backups.folder import Backup, Folder, log_name
 from logd.model.id_gaps import end_after_restore
 from logd.model.queue_config import is_queue
 from logd.reports.errors import NotFound
+
+#: Assumed of a log that no backup could read.
+_UNKNOWN_AGE_MS: Final = 14 * 86_400_000
 
 
 class _Reached(NamedTuple):
@@ -68,4 +71,10 @@ class QueueEnds:
 def _queue_ends(backup: Backup) -> dict[str, _Reached]:
     queues = (topic for topic in backup.image.topics.values() if is_queue(topic.config))
     names = (log_name(it.topic_id, each.partition) for it in queues for each in it.partitions)
-    return {name: _Reached(backup.logs[name].end_offset, backup.began_ms) for name in names}
+    return {
+        name: _Reached(backup.logs[name].end_offset, _copied_ms(backup, name)) for name in names
+    }
+
+
+def _copied_ms(backup: Backup, name: str) -> int:
+    return backup.lacking.get(name, backup.began_ms) or backup.began_ms - _UNKNOWN_AGE_MS
