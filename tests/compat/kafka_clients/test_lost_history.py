@@ -82,7 +82,7 @@ def test_running_members_skip_no_new_record(tmp_path, restore):
             wait_for_all(lambda group: [each.committed for each in admin.group_lag(group)], [10])
         logd(node, "backup", "create", tmp_path / "backups")
         node.freeze()
-        shutil.copytree(node.data_dir, tmp_path / "survivor")
+        shutil.copytree(node.data_dir, tmp_path / "survivor", ignore=lambda *_: ["local.sock"])
         node.thaw()
         read_by_all(send(node, "lost", 10))
         restore(node, tmp_path / "backups")
@@ -96,8 +96,8 @@ def test_a_member_of_logd_stops_at_a_restored_cluster_and_names_the_cure(tmp_pat
         logd(node, "backup", "create", tmp_path / "backups")
         options = {"group_id": "g", "auto_offset_reset": "earliest", "consumer_timeout_ms": 60_000}
         with Consumer("orders", bootstrap_servers=node.address, **options) as member:
-            next(member)
+            next(iter(member))
             member.commit()
             restore_cluster(node, tmp_path / "backups")
             with pytest.raises(LogdError, match="restart this client"):
-                next(member)
+                next(iter(member))
