@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 from logd_wire.errors import DataLossError
 
 from logd.backups.folder import Backup, Folder, log_name
-from logd.model.id_gaps import end_after_restore
 from logd.model.queue_config import is_queue
 from logd.reports.errors import NotFound
+from logd.runtime.records.id_gaps import end_after_restore
 
 #: Assumed of a log that no backup could read.
 _UNKNOWN_AGE_MS: Final = 14 * 86_400_000

@@ -15,9 +15,9 @@ from logd.backups.job_ids import QueueEnds
 from logd.backups.log_writer import LogWriter, empty_batches
 from logd.backups.transactions import Outcomes
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
-from logd.model.id_gaps import id_gap
 from logd.runtime.groups.driver import GROUP_RECORDS
 from logd.runtime.machines.log import encode_decision
+from logd.runtime.records.id_gaps import id_gap
 
 
 class LogFiller:

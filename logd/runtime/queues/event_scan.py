@@ -11,7 +11,6 @@ from logd_wire import BatchHeader, iter_headers, iter_records, job_headers
 from logd_wire.errors import OffsetOutOfRangeError
 from logd_wire.limits import KIB, MIB
 
-from logd.model.id_gaps import is_id_gap
 from logd.queues.events import QUEUE, Event, EventCursor, events_in
 from logd.queues.steps import Turn
 from logd.runtime.queues.clock import QueueClock
@@ -19,6 +18,7 @@ from logd.runtime.queues.codec import decode_turn
 from logd.runtime.queues.inspection import PAGE_BYTES
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.loading import CHUNK_BYTES
+from logd.runtime.records.id_gaps import is_id_gap
 from logd.storage import LogView
 
 #: One page reads about so much of the log for its turns, and as much again for its records.

@@ -10,6 +10,6 @@ the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `wo
 checkpoints  `journal_checkpoints`, `high_watermark_checkpoint`
 reading      `fetch_frames`, `fetch_positions`, `read_once`, `shared_reads`, `reader_listeners`,
              `visible_batches`, `queue_stream`
-offsets      `offset_lookup`, `log_bounds`
+offsets      `offset_lookup`, `log_bounds`, `id_gaps`
 values       `assignment`, `outcomes`, `refusals`, `housekeeping`
 """

@@ -22,7 +22,6 @@ from typing import Final, Protocol
 from logd_wire.errors import NotEnoughReplicasError, NotLeaderError
 
 from logd.metadata import PartitionImage
-from logd.model.id_gaps import end_after_loss, id_gap
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.topic_config import TopicConfig
 from logd.replication import (
@@ -40,6 +39,7 @@ from logd.replication import (
 )
 from logd.runtime.records.acknowledgements import Acknowledgements
 from logd.runtime.records.assignment import assignment_of
+from logd.runtime.records.id_gaps import end_after_loss, id_gap
 from logd.runtime.records.refusals import (
     appended_then,
     not_led_here,
