@@ -325,6 +325,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/acceptance/test_backups.py", "tests/integration/backup"),
     ),
     Proof(
+        "recovery-drill",
+        "the manual's commands cure a deleted topic, a lost majority and a lost cluster on three "
+        "secured nodes; four running applications handle every new record, or name their cure",
+        tests("tests/acceptance/test_recovery_drill.py"),
+    ),
+    Proof(
         "continuous-backup",
         "three secured nodes under load, a backup every 10 s, 20 kills of it and 5 stalls of its "
         "bucket: the bucket alone restores all that was acknowledged before the last backup began",

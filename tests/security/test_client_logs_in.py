@@ -207,3 +207,15 @@ def test_a_password_does_not_follow_metadata_beyond_loopback(tmp_path):
         for use in (send, read, read_in_group):
             with pytest.raises(ConfigError, match=r"not sent to 127\.1:\d+ without TLS"):
                 use("t", options)
+
+
+def test_a_login_that_worked_before_a_restart_names_the_likely_causes():
+    with secured_node() as cluster:
+        name = cluster.user(BOTH)
+        with Admin(**cluster.options(name)) as admin:
+            admin.list_topics()
+            cluster.do(f"user remove {name} -y")
+            cluster.node.stop()
+            cluster.node.start()
+            with pytest.raises(AuthenticationError, match="restore its backup and restart"):
+                admin.list_topics()

@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from logd_proto.v1 import log_pb2
 from logd_wire.deferred import dataclass
 from logd_wire.errors import (
+    AuthenticationError,
     BootstrapError,
     ClosedError,
     ErrorCode,
@@ -121,7 +122,11 @@ class NodeConnection:
             # Another cluster at an old address must not take our records.
             expected_cluster_id=self._metadata.cluster_id,
         )
-        response = await self._channel.unary(HELLO, request, timeout_ms=HELLO_TIMEOUT_MS)
+        try:
+            response = await self._channel.unary(HELLO, request, timeout_ms=HELLO_TIMEOUT_MS)
+        except AuthenticationError as error:
+            self._explain(error)
+            raise
         assert isinstance(response, log_pb2.HelloResponse)
         if not response.protocol_version_min <= PROTOCOL_VERSION:
             raise error_for(
@@ -155,6 +160,17 @@ class NodeConnection:
             self.lost()
             self.doubt()
             raise
+        except AuthenticationError as error:
+            self._explain(error)
+            raise
+
+    def _explain(self, error: AuthenticationError) -> None:
+        """A node checks the login first, so a replaced cluster shows only as a refused login."""
+        if self._metadata.cluster_id and not error.hint:
+            error.hint = (
+                "this client was accepted earlier: check whether the login has changed; if the "
+                "cluster was replaced, restore its backup and restart this client"
+            )
 
     async def open_stream(self, method: str) -> Stream:
         await self.ready()
