@@ -212,10 +212,10 @@ def test_a_password_does_not_follow_metadata_beyond_loopback(tmp_path):
 def test_a_login_that_worked_before_a_restart_names_the_likely_causes():
     with secured_node() as cluster:
         name = cluster.user(BOTH)
-        with Admin(**cluster.options(name)) as admin:
-            admin.list_topics()
+        with Producer(**cluster.options(name)) as producer:
+            producer.send(name, b"accepted").result(PATIENCE_S)
             cluster.do(f"user remove {name} -y")
             cluster.node.stop()
             cluster.node.start()
             with pytest.raises(AuthenticationError, match="restore its backup and restart"):
-                admin.list_topics()
+                producer.send(name, b"refused").result(PATIENCE_S)
