@@ -58,7 +58,7 @@ class TopicRequest(NamedTuple):
     choice: Choice = Choice()
     replication_factor: int | None = None
     config: Mapping[str, str] = {}
-    with_offsets: bool = False
+    no_offsets: bool = False
     ignore_schemas: bool = False
     may_raise_level: bool = True
     #: A topic that has been restored from this folder already is no error.
@@ -174,11 +174,9 @@ class _TopicRestoration:
         self._progress.say(f"{name} comes from {described(backup)}")
         for note in _retention_notes(topic):
             self._progress.say(note)
-        groups = []
-        if request.with_offsets or not self._is_copy(topic.name):
-            groups = await self._restore_offsets(topic.topic_id)
-        elif not is_queue(topic.config):
-            self._progress.say("groups get no offsets in a copy, unless you add --with-offsets")
+        groups = [] if request.no_offsets else await self._restore_offsets(topic.topic_id)
+        if groups and self._is_copy(topic.name):
+            self._progress.say("groups get a lag in the copy too; --no-offsets avoids that")
         size, paused = sum(backup.logs[each].size for each in logs), is_queue(topic.config)
         self._progress.begin("restoring", size)
         await in_parallel(

@@ -55,11 +55,9 @@ _Config = Annotated[
     list[str] | None,
     typer.Option("--config", "-c", metavar="K=V", help="With --topic: replace a saved setting."),
 ]
-_WithOffsets = Annotated[
+_NoOffsets = Annotated[
     bool,
-    typer.Option(
-        "--with-offsets", help="With --as: groups get offsets in a live topic's copy too."
-    ),
+    typer.Option("--no-offsets", help="With --topic: give groups no offsets in it."),
 ]
 _IgnoreSchemas = Annotated[
     bool, typer.Option("--ignore-schemas", help="With --topic: neither check nor import schemas.")
@@ -188,7 +186,7 @@ def restore(
     topic: _Topic = None,
     new_name: _As = None,
     config: _Config = None,
-    with_offsets: _WithOffsets = False,
+    no_offsets: _NoOffsets = False,
     ignore_schemas: _IgnoreSchemas = False,
 ) -> None:
     from logd.backups.restoring import restore_cluster
@@ -205,14 +203,14 @@ def restore(
             raise UsageProblem("--topic and --as need a name that is not empty")
         settings = parse_topic_settings(invocation.say, config)
         request = TopicRequest(
-            topic, new_name, choice, replication_factor, settings, with_offsets, ignore_schemas
+            topic, new_name, choice, replication_factor, settings, no_offsets, ignore_schemas
         )
         with _database(database, schema) as db:
             _restore_topic(invocation, folder, request, db)
         return
-    if new_name is not None or config or with_offsets or ignore_schemas:
+    if new_name is not None or config or no_offsets or ignore_schemas:
         raise UsageProblem(
-            "--as, -c, --with-offsets and --ignore-schemas apply to one topic: name it with --topic"
+            "--as, -c, --no-offsets and --ignore-schemas apply to one topic: name it with --topic"
         )
     with _database(database, schema) as db, folder.locked(), _progress(invocation) as progress:
         backup, is_new = _run(

@@ -108,15 +108,15 @@ def test_the_level_stays_without_consent(backups):
     run(scenario)
 
 
-def test_groups_get_offsets_in_the_copy_of_a_live_topic_only_on_request(backups):
+def test_groups_get_offsets_in_the_copy_of_a_live_topic_unless_declined(backups):
     async def scenario(cluster):
         async def groups_in(name, **options):
             return (await backups.restore_topic(cluster, "t", new_name=name, **options)).groups
 
         await saved_and_deleted(cluster, backups)
         assert await groups_in("renamed") == await groups_in("t") == ["g"]
-        assert await groups_in("copy") == []
-        assert await groups_in("asked", with_offsets=True) == ["g"]
+        assert await groups_in("copy") == ["g"]
+        assert await groups_in("asked", no_offsets=True) == []
 
     run(scenario)
 
