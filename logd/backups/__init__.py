@@ -20,6 +20,7 @@ merging, thinning, sweeping   the rules for small chunks, old backups and unused
 continuity                    whether a cluster and its logs continue what was saved
 comparing, loss_marks         what the cluster has lost since the last backup, and its record
 losses, job_removals          the rules for what counts as a loss
+cleaning                      whether the cleaner explains what a new copy of a log lacks
 omissions                     what a backup lacks
 defaults                      the settings that keep a restored topic's records as long as before
 targets                       which store a path or URL names

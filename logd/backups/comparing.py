@@ -8,12 +8,17 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from functools import cache, cached_property
+from collections.abc import Container, Iterator, Mapping
+from functools import cache, cached_property, partial
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader, iter_headers
-from logd_wire.errors import DataLossError, InvalidConfigError
+from logd_wire.errors import (
+    CorruptBatchError,
+    DataLossError,
+    InvalidConfigError,
+    InvalidRecordError,
+)
 from logd_wire.limits import MIB
 
 from logd.backups import loss_marks
@@ -21,6 +26,7 @@ from logd.backups.continuity import forgotten_topics
 from logd.backups.folder import Backup, Folder, SavedLog, log_name
 from logd.backups.job_removals import JobTally
 from logd.backups.losses import Loss, LossKind, keeps_less
+from logd.backups.omissions import omissions_of
 from logd.backups.pruning import known_times
 from logd.backups.thinning import HOUR_MS, MINUTE_MS
 from logd.metadata import TopicImage
@@ -39,21 +45,26 @@ _UNCERTAIN_MS: Final = 6 * HOUR_MS
 
 
 def record_losses(
-    folder: Folder, before: Backup | None, after: Backup, found: Mapping[str, LossKind]
+    folder: Folder,
+    before: Backup | None,
+    after: Backup,
+    found: Mapping[str, LossKind],
+    recopied: Container[str] = (),
 ) -> list[Loss]:
-    """Call this before `after` is committed. `found` is what copying has noticed, by log name."""
+    """Call this before `after` is committed. `found` is what copying has noticed, by log name.
+
+    `recopied` names the logs whose copies may not build on those in `before`.
+    """
     if before is None:
         return []
-    comparison, names = _Comparison(folder, before, after), defaultdict(list)
+    comparison, names = _Comparison(folder, before, after, recopied), defaultdict(list)
     for topic in before.image.topics_by_name():
         for kind in comparison.losses_of(topic, found):
             names[kind].append(before.image.shown_name(topic.name))
     if after.lacking and not before.lacking:
-        names[LossKind.UNAVAILABLE] = [
-            after.image.shown_name(topic.name)
-            for topic in after.image.topics_by_name()
-            if any(name in after.lacking for name in _log_names(topic))
-        ]
+        names[LossKind.UNAVAILABLE] = sorted(
+            {x.topic for x in omissions_of(after) if x.cause != "damaged"}
+        )
     doubted = set(names.get(LossKind.UNCERTAIN, ()))
     if doubted and doubted <= _recently_doubted(folder, after.began_ms):
         del names[LossKind.UNCERTAIN]
@@ -78,7 +89,10 @@ def _recently_doubted(folder: Folder, now_ms: int) -> set[str]:
 class _Comparison:
     """Two successive backups, and the folder with their chunks and their predecessors."""
 
-    def __init__(self, folder: Folder, before: Backup, after: Backup) -> None:
+    def __init__(
+        self, folder: Folder, before: Backup, after: Backup, recopied: Container[str]
+    ) -> None:
+        self._recopied = recopied
         self._folder = folder
         self._before = before
         self._after = after
@@ -104,9 +118,13 @@ class _Comparison:
             has_records = any(later[name].end_offset for name in _log_names(present))
             if has_records and any(x not in old and keeps_less(y, x) for x in new for y in old):
                 return {LossKind.SHORTENED}
-            return {kind for name in logs if (kind := self._removal(name, old))}
-        except (DataLossError, InvalidConfigError):
-            # A chunk is damaged, or the topic has a setting of a later release.
+            removals = {self._removal(name, old) for name in logs}
+            removals |= {self._given_up(name, old) for name in logs if name in self._recopied}
+            if LossKind.DAMAGED in removals:
+                removals.discard(LossKind.UNCERTAIN)
+            return {kind for kind in removals if kind}
+        except (DataLossError, CorruptBatchError, InvalidRecordError, InvalidConfigError):
+            # A chunk or a record is damaged, or the topic has a setting of a later release.
             return {LossKind.UNCERTAIN}
 
     def _is_missed(self, topic: TopicImage, logs: Mapping[str, SavedLog]) -> bool:
@@ -140,6 +158,18 @@ class _Comparison:
         if new.start_offset <= old.start_offset:
             return None
         return None if any(self._is_retention(name, x) for x in configs) else LossKind.TRIMMED
+
+    def _given_up(self, name: str, configs: list[TopicConfig]) -> LossKind | None:
+        # Few runs need it, and it loads the code of queues.
+        from logd.backups.cleaning import Copies, loss_of_jobs, loss_of_keys
+
+        old, new = self._before.logs[name], self._after.logs[name]
+        if new.start_offset >= old.end_offset:
+            return None
+        copies = Copies(old, new, partial(self._batches, name))
+        if configs[0].queue:
+            return loss_of_jobs(copies)
+        return loss_of_keys(copies) if any(each.compacts for each in configs) else None
 
     def _is_retention(self, name: str, config: TopicConfig) -> bool:
         """Whether these settings explain the new start of the log."""

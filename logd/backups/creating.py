@@ -35,7 +35,7 @@ from logd.backups.continuity import (
     source_id,
 )
 from logd.backups.earlier import Earlier
-from logd.backups.folder import Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
+from logd.backups.folder import COMMITS, Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
 from logd.backups.losses import LossKind
 from logd.backups.merging import next_merge
 from logd.backups.pruning import note_unused_chunks
@@ -99,7 +99,7 @@ class _LogCopy:
         #: Set if the earlier backup has records that the log has lost by accident.
         self.loss: LossKind | None = None
         self._holes = list(earlier.holes(self.name))
-        self._has_new_holes = self._has_written = False
+        self._has_new_holes = self._has_written = self._has_begun_anew = False
         #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
         self._is_later = False
         self._writer: ChunkWriter | None = None
@@ -162,7 +162,13 @@ class _LogCopy:
         """Whether it may have written chunks that the result does not name."""
         return bool(self._restarts or self.is_gone or (self.outage and self._has_written))
 
+    @property
+    def is_recopied(self) -> bool:
+        """Whether the result may replace an intact earlier copy, instead of building on it."""
+        return self._has_begun_anew and bool(self._fallback.chunks) and not self.outage
+
     def _begin_anew(self, start: int) -> None:
+        self._has_begun_anew = True
         self.saved, self._holes = SavedLog(start, start), []
 
     def give_up_if_leaderless(self) -> None:
@@ -290,6 +296,7 @@ class _LogCopy:
             self.loss, self._holes = LossKind.REWOUND, []
         # The note of an interrupted run may be of the new history, and must not hide the loss.
         if saved != committed:
+            self._has_begun_anew |= not set(committed.chunks) <= set(saved.chunks)
             continuity = await self._compare(saved, found)
         needed = sum(each.size for each in saved.chunks if each.base_offset >= found.start_offset)
         return (
@@ -378,6 +385,8 @@ class _Copying:
         self._awaits_commits = has_transactions
         #: Once one partition has been waited for in vain, no other leader is waited for.
         self._has_waited = False
+        #: Why the commits under way were waited for in vain, if they were.
+        self.commit_outage = ""
 
     async def run(self, progress: Progress) -> int:
         """Returns the bytes that were copied."""
@@ -416,17 +425,15 @@ class _Copying:
         await in_parallel(attempt, copies, at_once)
 
     async def _wait_for_commits(self) -> None:
-        """A commit cannot reach a partition without a leader, and must not stop the others."""
+        """A stuck commit or a missing coordinator must not stop the backup."""
         if not self._awaits_commits:
             return
         try:
             await wait_for_commits(self._calls)
-        except UnavailableError:
+        except UnavailableError as error:
             for copy in self._copies:
                 copy.give_up_if_leaderless()
-            if not any(each.outage for each in self._copies):
-                raise
-            self._awaits_commits = False
+            self._awaits_commits, self.commit_outage = False, error.message
 
 
 def _check_same_cluster(folder: Folder, earlier: Backup | None, image: ClusterImage) -> None:
@@ -467,7 +474,8 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         for topic in image.topics_by_name()
         for state in topic.partitions
     ]
-    copied_bytes = await _Copying(calls, copies, has_transactions=has_transactions).run(progress)
+    copying = _Copying(calls, copies, has_transactions=has_transactions)
+    copied_bytes = await copying.run(progress)
     is_first_use = not has_transactions and any(each.saved.has_transactions for each in copies)
     if is_first_use and TRANSACTION_TOPIC_ID in (await calls.read_image()).topics:
         progress.say("the cluster has begun to use transactions, so the ends are noted again")
@@ -479,7 +487,10 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
     copies = [each for each in copies if each.topic.topic_id in image.topics]
-    if outage := next((each.outage for each in copies if each.outage), ""):
+    lacking = {each.name: earlier.read_ms(each.name) for each in copies if each.outage}
+    if copying.commit_outage and not lacking:
+        lacking[COMMITS] = earlier.backup.complete_ms if earlier.backup else 0
+    if outage := next((each.outage for each in copies if each.outage), copying.commit_outage):
         progress.warn(f"{outage}; see `logd cluster health`")
     backup = Backup(
         earlier.next_number,
@@ -488,11 +499,12 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         image,
         logs={each.name: each.result() for each in copies},
         topic_defaults=defaults,
-        lacking={each.name: earlier.read_ms(each.name) for each in copies if each.outage},
+        lacking=lacking,
         holes={each.name: holes for each in copies if (holes := each.holes)},
     )
     found = {each.name: each.loss for each in copies if each.loss and not each.outage}
-    losses = await calls.blocking(record_losses, folder, earlier.backup, backup, found)
+    recopied = {each.name for each in copies if each.is_recopied}
+    losses = await calls.blocking(record_losses, folder, earlier.backup, backup, found, recopied)
     for loss in losses:
         (progress.warn if loss.kind.is_accident else progress.say)(str(loss))
     await calls.blocking(folder.commit, backup)

@@ -34,6 +34,8 @@ DAMAGED: Final = "damaged"
 READING: Final = "reading"
 _FIRST_HEARTBEAT_S: Final = GRACE_MS / 2 / 1000
 _HEARTBEAT_S: Final = 3_600
+#: In `Backup.lacking`: all logs were read, but a commit may not have reached each of its own.
+COMMITS: Final = "commits"
 
 
 class Chunk(NamedTuple):
@@ -96,7 +98,7 @@ class Backup(NamedTuple):
     #: The `topic_defaults` of the nodes, each variant once. Empty in backups of earlier releases.
     topic_defaults: tuple[Mapping[str, str], ...] = ()
     #: The logs that were unavailable, which make the backup incomplete. Each has its earlier copy
-    #: in `logs`, and here the time up to which that has all records, or 0.
+    #: in `logs`, and here the time up to which that has all records, or 0. `COMMITS` is no log.
     lacking: Mapping[str, int] = {}
     #: By log: start and end of the ranges that were damaged in the cluster before they were copied.
     holes: Mapping[str, tuple[tuple[int, int], ...]] = {}

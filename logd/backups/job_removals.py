@@ -26,6 +26,8 @@ class JobTally:
     done: int = 0
     failed: int = 0
     purged: int = 0
+    #: Saved jobs that have failed because the node could not read them.
+    unreadable: int = 0
     #: A purge and `queue.keep_failed` log the same step.
     failed_dropped: int = 0
 
@@ -46,6 +48,10 @@ class JobTally:
                 self.done += len(step.settled.offsets)
             case "failed":
                 self.failed += len(step.failed.jobs)
+                self.unreadable += sum(
+                    job.reason == "unreadable" and job.offset < self.saved_end
+                    for job in step.failed.jobs
+                )
             case "discarded" if set(step.discarded.states) != {"done"}:
                 self.purged += sum(offset < self.saved_end for offset in step.discarded.offsets)
             case "dropped" if step.dropped.state == "failed":
@@ -67,4 +73,4 @@ class JobTally:
             # A limit on their number drops one job for each that fails.
             if keep_failed.jobs < 0 or self.failed_dropped > self.failed:
                 return LossKind.PURGED
-        return LossKind.UNCERTAIN if self.has_gap else None
+        return LossKind.UNCERTAIN if self.has_gap or self.unreadable else None

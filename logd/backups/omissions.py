@@ -1,21 +1,22 @@
-"""What a backup lacks: the newest records of unavailable partitions, and damaged ranges."""
+"""What a backup lacks: unavailable partitions, damaged ranges and unconfirmed commits."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
-from logd.backups.folder import Backup, log_name
+from logd.backups.folder import COMMITS, Backup, log_name
+from logd.model.names import TRANSACTION_TOPIC
 
 _NAMED_MAX: Final = 10
 
 
 class Omission(NamedTuple):
-    """Offsets of one partition that could not be read."""
+    """Offsets of one partition that could not be read. Unconfirmed commits have partition -1."""
 
     topic: str
     partition: int
-    cause: Literal["unavailable", "damaged"]
+    cause: Literal["unavailable", "damaged", "unconfirmed"]
     start_offset: int
     #: None: up to the end of the log, which is not known.
     end_offset: int | None
@@ -28,6 +29,8 @@ class Omission(NamedTuple):
 def omissions_of(backup: Backup) -> Iterator[Omission]:
     if not (backup.lacking or backup.holes):
         return
+    if COMMITS in backup.lacking:
+        yield Omission(TRANSACTION_TOPIC, -1, "unconfirmed", 0, None)
     for topic in backup.image.topics_by_name():
         shown = backup.image.shown_name(topic.name)
         for partition in range(len(topic.partitions)):
@@ -40,6 +43,8 @@ def omissions_of(backup: Backup) -> Iterator[Omission]:
 
 def warnings_of(backup: Backup) -> Iterator[str]:
     """One line for each cause."""
+    if COMMITS in backup.lacking:
+        yield f"backup {backup.number} is incomplete, and may lack parts of committed transactions"
     for cause, verdict in (
         ("unavailable", "is incomplete, and lacks what was unavailable"),
         ("damaged", "lacks what was damaged in the cluster"),

@@ -17,8 +17,9 @@ from typing import Final
 
 from logd_wire import BatchHeader, empty_batch
 from logd_wire.control import is_marker, read_marker, without_transaction
+from logd_wire.errors import LogdError
 
-from logd.backups.calls import Calls, UnavailableError
+from logd.backups.calls import Calls, UnavailableError, may_pass
 from logd.model.names import TRANSACTION_TOPIC_ID
 
 _PAUSE_MS_MAX: Final = 1_000
@@ -38,7 +39,6 @@ async def wait_for_commits(calls: Calls) -> None:
                 f"the commit of {min(awaited)[0]!a} has not reached all of its partitions"
                 if awaited
                 else "a coordinator of transactions is missing",
-                hint="see `logd cluster health`; a retry continues where this run stopped",
                 retriable=True,
             )
         pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
@@ -48,9 +48,15 @@ async def wait_for_commits(calls: Calls) -> None:
 async def _committing(calls: Calls) -> set[tuple[str, int, int]] | None:
     """Transactional id, epoch and time of each commit under way. None: some may be missing."""
     before = _coordinators(calls)
-    listed = await calls.open_transactions()
+    try:
+        listed = await calls.open_transactions()
+    except LogdError as error:
+        if not may_pass(error):
+            raise
+        listed = None
+    # This fails if the whole cluster is down.
     await calls.read_image()
-    if _coordinators(calls) != before or any(leader_id < 0 for leader_id, _ in before):
+    if listed is None or _coordinators(calls) != before or any(node < 0 for node, _ in before):
         return None
     return {
         (each.transactional_id, each.producer_epoch, each.change_time_ms)
@@ -129,9 +135,12 @@ class Outcomes:
             else:
                 edges.append(header.base_offset)
 
+    def is_committed(self, header: BatchHeader) -> bool:
+        """Whether the transaction of this batch counts, after `look_ahead`."""
+        return bisect_right(self._dropped.get(header.producer_id, ()), header.base_offset) % 2 == 0
+
     def restored(self, header: BatchHeader, batch: bytes) -> bytes:
         """Return what stands for a transactional batch or a marker, after `look_ahead`."""
-        edges = self._dropped.get(header.producer_id, ())
-        if is_marker(header) or bisect_right(edges, header.base_offset) % 2 == 1:
+        if is_marker(header) or not self.is_committed(header):
             return empty_batch(header.base_offset, header.next_offset, 0)
         return without_transaction(batch)

@@ -5,16 +5,12 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator
-from typing import Final
 
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from logd.backups.repeating import ContinuousBackup
 from logd.cli.actions.admin_port import CommandEndpoints
 from logd.http.exposition import process_metrics
-
-#: The command is not ready for this long after it has found a loss.
-_LOSS_SECONDS: Final = 3_600
 
 
 class BackupEndpoints(CommandEndpoints):
@@ -32,9 +28,7 @@ class BackupEndpoints(CommandEndpoints):
         elif not backups.completed:
             found["starting"] = "the first run is not complete"
         if backups.newest and backups.newest.lacking:
-            found["backup_incomplete"] = "a partition was unavailable; the log names it"
-        if time.time() - backups.loss_ms / 1000 < _LOSS_SECONDS:
-            found["records_lost"] = "the cluster has lost saved records; see `logd backup list`"
+            found["backup_incomplete"] = "a part of the cluster was unavailable; see the log"
         return found
 
     def collect(self) -> Iterator[Metric]:

@@ -166,14 +166,14 @@ def health_after(folder, back_up):
     return set(port.problems()), {x.name: x.samples[0].value for x in port.collect() if x.samples}
 
 
-@pytest.mark.parametrize(("age_ms", "expected"), [(0, {"records_lost"}), (3_700_000, set())])
-def test_health_and_metrics_tell_of_a_loss_after_a_restart(age_ms, expected):
+@pytest.mark.parametrize("age_ms", [0, 3_700_000])
+def test_metrics_tell_of_a_loss_after_a_restart_and_the_command_is_ready(age_ms):
     simulated, noticed_ms = SimulatedBackups(), round(wall_ms()) - age_ms
     backup = simulated.run()
     loss_marks.save(simulated.folder, Loss(1, noticed_ms, LossKind.REWOUND, ("t",)))
     loss_marks.save(simulated.folder, Loss(1, noticed_ms + age_ms + 1, LossKind.DELETED, ("u",)))
     problems, metrics = health_after(simulated.folder, lambda: Created(backup, 0))
-    assert problems == expected
+    assert not problems and metrics["logd_backup_up"] == 1
     assert metrics["logd_backup_loss_timestamp_seconds"] == noticed_ms / 1000
 
 
@@ -181,4 +181,5 @@ def test_health_tells_of_a_cluster_that_was_founded_anew(backups):
     def back_up():
         raise FoundedAnewError("empty", retriable=True)
 
-    assert health_after(backups.folder, back_up)[0] == {"backup_failed", "records_lost"}
+    problems, metrics = health_after(backups.folder, back_up)
+    assert problems == {"backup_failed"} and metrics["logd_backup_loss_timestamp_seconds"] > 0

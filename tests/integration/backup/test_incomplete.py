@@ -9,13 +9,15 @@ from logd_client import TopicPartition
 from logd_wire.errors import LogdError
 
 from logd.backups.creating import Created
-from logd.backups.omissions import Omission, omissions_of
+from logd.backups.omissions import Omission, omissions_of, warnings_of
+from logd.model.names import TRANSACTION_TOPIC
 from logd.testing import run
 from tests.integration.backup.rig import at_call, image_of, numbered, stored, write
 from tests.integration.backup.test_going_back import accidents, health_after
 from tests.integration.backup.test_logs import reads_records
 from tests.integration.backup.test_transactions import commit
 from tests.integration.cli.conftest import Shell, clean_environ
+from tests.support.quorum import RealCluster
 
 pytestmark = pytest.mark.usefixtures("small_steps")
 
@@ -74,6 +76,38 @@ def test_a_commit_that_waits_for_the_partition_stops_nothing(backups):
         assert [each.topic for each in omissions_of(backups.folder.load())] == ["lone"]
 
     run(scenario, nodes=3)
+
+
+def test_a_missing_coordinator_of_transactions_stops_nothing(backups):
+    async def scenario(old):
+        await old.create_topic("t")
+        await commit(old.producer(transactional_id="id"), b"one")
+        await old.admin().reassign_partitions({(TRANSACTION_TOPIC, 0): [3]})
+        await asyncio.sleep(10)
+        await old.crash(3)
+        backup = (await backups.create(old)).backup
+        assert "a coordinator of transactions is missing" in str(backups.notes)
+        assert [each.cause for each in omissions_of(backup)] == ["unconfirmed"]
+        assert "backup 1 is incomplete" in next(warnings_of(backup))
+        async with backups.restored() as new:
+            assert [each.value for each in stored(new, "t")[2]] == [b"one"]
+
+    run(scenario, nodes=3)
+
+
+def test_create_exits_with_code_1_and_prints_the_incomplete_backup(tmp_path):
+    shell, target = Shell(clean_environ(tmp_path)), str(tmp_path / "backups")
+    with RealCluster(tmp_path) as cluster:
+        cluster.ask(lambda admin: admin.create_topic("lone", partitions=3, replication_factor=1))
+        controller = cluster.controller()
+        words = ("backup", "create", target, "-F", "json", "-b", cluster.nodes[controller].address)
+        assert json.loads(shell.out(*words))["complete"]
+        assert cluster.nodes[controller % 3 + 1].stop() == 0
+        shell.environ["LOGD_REQUEST_TIMEOUT_MS"] = "6000"
+        done = shell.run(*words)
+    assert done.returncode == 1 and b"backup 2 is incomplete" in done.stderr
+    [lacking] = json.loads(done.stdout)["lacks"]
+    assert (lacking["topic"], lacking["cause"]) == ("lone", "unavailable")
 
 
 def test_a_cluster_that_goes_down_adds_no_backup(backups):

@@ -212,9 +212,20 @@ def test_a_clusters_first_transaction_is_whole_in_a_backup_that_began_before(bac
 def test_a_backup_names_the_commit_that_does_not_complete(backups):
     async def scenario(old):
         await with_an_order(old)
-        await bill(old, is_late=lambda: True)
-        with pytest.raises(LogdError, match="the commit of 'billing-1' has not reached"):
-            await backups.create(old)
+        first, is_late = (await backups.create(old)).backup, True
+        await bill(old, is_late=lambda: is_late)
+        await write(old, "orders", [b"later"])
+        for _ in range(2):
+            assert (await backups.create(old)).backup.complete_ms == first.began_ms
+            backups.prune(newest=1)
+        assert "the commit of 'billing-1' has not reached" in str(backups.notes)
+        assert backups.folder.numbers() == [1, 3], "the last complete one stays"
+        async with backups.restored() as new:
+            assert (values(new, "orders")[-1], values(new)) == (b"later", [])
+        is_late = False
+        assert not (await backups.create(old)).backup.lacking
+        async with backups.restored() as new:
+            assert values(new) == [b"invoice"]
 
     run(scenario)
 
