@@ -47,6 +47,13 @@ def test_the_manifests_fit_the_schemas(version):
         assert kubernetes_validate.validate(each, version, strict=True) == version
 
 
+def test_the_metrics_of_a_failing_backup_stay_in_its_service():
+    [deployment] = (each for each in BACKUP if each["kind"] == "Deployment")
+    [container] = deployment["spec"]["template"]["spec"]["containers"]
+    probes = {name: x["httpGet"]["path"] for name, x in container.items() if name.endswith("Probe")}
+    assert probes == {"livenessProbe": "/healthz"}
+
+
 def test_a_misspelt_field_is_seen():
     wrong = copy.deepcopy(OBJECTS["StatefulSet", "logd"])
     wrong["spec"]["template"]["spec"]["containers"][0]["lifecycle"]["prestop"] = {}
