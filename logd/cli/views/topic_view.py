@@ -42,6 +42,8 @@ def emit_list(invocation: Invocation, topics: Sequence[TopicInfo], *, wide: bool
         tables=[("topics", header[:columns], [row[:columns] for row in rows])],
         names=[info.shown_name for info in topics],
     )
+    if wide:
+        _explain_queue_records(invocation, topics)
 
 
 def emit_description(
@@ -77,9 +79,22 @@ def emit_description(
         names=[info.shown_name for info in topics],
         wrap=True,
     )
+    if summary or partitions:
+        _explain_queue_records(invocation, topics)
     if config and not defaults and invocation.format in (None, Format.TABLE):
         sys.stdout.flush()
         invocation.say("settings that have their default are left out; -c shows all")
+
+
+def _explain_queue_records(invocation: Invocation, topics: Sequence[TopicInfo]) -> None:
+    queues = (info for info in topics if info.config.get("queue") == "true")
+    is_table = invocation.format in (None, Format.TABLE, Format.WIDE)
+    if is_table and any(summary_document(info)["records"] for info in queues):
+        sys.stdout.flush()
+        invocation.say(
+            "for a queue, RECORDS counts offsets, including those skipped after a restore or "
+            "recovery; `logd queue list` counts jobs"
+        )
 
 
 def _summary_table(info: TopicInfo) -> TitledTable:

@@ -327,7 +327,7 @@ async def delete(request: PageRequest) -> Response:
     topic = await request.admin.describe_topic(request.path["name"])
     await request.require("DELETE", "topic", topic.name)
     check_unprotected(topic.name, topic.config, "deleted")
-    count = summary_document(topic)["records"]
+    count = None if is_queue(topic.config) else summary_document(topic)["records"]
     shown = command_on(("topic", "delete"), topic.name)
     if ask := confirm_for(
         request,

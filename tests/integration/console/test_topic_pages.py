@@ -290,3 +290,11 @@ async def test_records_need_the_right_to_read_them(console):
         page = await console.get(f"/topics/t{path}")
         assert (page.status_code, "secret" in page.text) == (403, False), path
     assert (await console.post("/topics/t/produce", value="x")).status_code == 403
+
+
+async def test_the_offsets_of_a_queue_are_not_called_records(console):
+    await console.admin.create_topic("t", partitions=1, config={"queue": "true"})
+    await fill(console, [b"x", b"y"])
+    assert re.search(r"\d\s+offsets", text_of(await console.get("/topics")))
+    assert re.search(r"Offsets\s+\d", text_of(await console.get("/topics/t")))
+    assert "removes its records" in text_of(await console.post("/topics/t/delete"))

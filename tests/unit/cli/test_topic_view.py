@@ -23,3 +23,10 @@ def test_a_topic_with_a_leader_that_does_not_answer_does_not_look_empty(
     found = json.loads(capsys.readouterr().out)
     assert [topic["records"] for topic in found] == [80, None, None]
     assert [topic["size_bytes"] for topic in found] == [800, None, None]
+
+
+@pytest.mark.parametrize("config", [{}, {"queue": "true"}])
+@pytest.mark.parametrize("wide", [False, True])
+def test_the_records_of_a_queue_are_explained(capsys, config, wide):
+    emit_list(Invocation(), [TopicInfo("a", "i", False, (FULL,), config)], wide=wide)
+    assert ("RECORDS counts offsets" in capsys.readouterr().err) == bool(config and wide)
