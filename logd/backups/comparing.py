@@ -58,7 +58,8 @@ def record_losses(
     if before is None:
         return []
     comparison, names = _Comparison(folder, before, after, recopied), defaultdict(list)
-    for topic in before.image.topics_by_name():
+    # Messages show only the first names, which should be those that the user knows.
+    for topic in sorted(before.image.topics_by_name(), key=lambda each: each.internal):
         for kind in comparison.losses_of(topic, found):
             names[kind].append(before.image.shown_name(topic.name))
     if after.lacking and not before.lacking:

@@ -12,6 +12,7 @@ from logd_wire import BatchHeader, decode_batch
 from logd.backups.losses import LossKind
 from logd.model.queue_config import Keep
 from logd.runtime.records.control_types import QUEUE_TURN
+from logd.runtime.records.id_gaps import is_id_gap
 
 
 @dataclass
@@ -34,7 +35,7 @@ class JobTally:
     def read(self, batches: Iterable[tuple[BatchHeader, bytes]]) -> None:
         for header, batch in batches:
             if not header.records_count:
-                self.has_gap = True
+                self.has_gap |= not is_id_gap(header)
             elif not header.is_control:
                 self.added += header.records_count
             elif (record := decode_batch(batch, verify=False)[0]).key == QUEUE_TURN.key:

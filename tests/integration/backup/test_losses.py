@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 
 import pytest
+from logd_client import TopicPartition
 
 from logd.backups import choosing, loss_marks, restoring
 from logd.backups.calls import Progress
@@ -12,8 +14,18 @@ from logd.backups.choosing import Choice
 from logd.backups.thinning import DAY_MS, HOUR_MS
 from logd.reports.errors import UsageProblem
 from logd.testing import run
-from tests.integration.backup.rig import ROOT, Watched, new_cluster, numbered, stored, write
+from tests.integration.backup.rig import (
+    ROOT,
+    Watched,
+    image_of,
+    new_cluster,
+    numbered,
+    stored,
+    write,
+)
 from tests.integration.backup.skipping import PROMPT_RETENTION, skip
+from tests.integration.runtime.test_recovery import crash, recover
+from tests.support.replicated_topic import NODES, until
 
 
 def marked(backups):
@@ -135,3 +147,40 @@ def test_after_going_back_in_time_a_whole_restore_needs_a_choice(backups, has_ma
             assert stored(new, "t") == log
 
     run(scenario, config=PROMPT_RETENTION)
+
+
+def test_the_id_gap_of_a_restored_queue_hides_no_jobs(backups):
+    async def scenario(cluster):
+        await cluster.create_topic("q", config={"queue": "true", "queue.keep_done": "0"})
+        await run_job(cluster.app().queue("q"), lambda job: job.ack())
+        await backups.create(cluster)
+        await cluster.admin().delete_topic("q")
+        await backups.restore_topic(cluster, "q")
+        await backups.create(cluster)
+        await cluster.admin().delete_topic("q")
+        await backups.create(cluster)
+        assert marked(backups) == []
+
+    run(scenario)
+
+
+def test_a_recovery_marks_only_what_it_lost_and_names_internal_topics_last(backups):
+    async def scenario(cluster):
+        await until(lambda: len(image_of(cluster).voters) == 3)
+        await cluster.app().queue("q").add("task", {})
+        await cluster.create_topic("t")
+        await asyncio.sleep(30)
+        await cluster.stop(3)
+        await write(cluster, "t", numbered(3))
+        await cluster.admin().alter_group_offsets("g", {TopicPartition("t", 0): 1}, dry_run=False)
+        await backups.create(cluster)
+        await crash(cluster, 1, 2)
+        recover(cluster, 3)
+        await cluster.restart(3)
+        await asyncio.gather(*(cluster.add(node, peers=NODES) for node in (1, 2)))
+        await cluster.app().queue("q").add("task", {})
+        await backups.create(cluster)
+        losses = loss_marks.load(backups.folder, loss_marks.marks(backups.folder))
+        assert [(x.kind, x.names) for x in losses] == [("rewound", "t, __consumer_offsets")]
+
+    run(scenario, nodes=3, limit_s=300)
