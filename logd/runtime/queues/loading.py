@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader, iter_headers
+from logd_wire import BatchHeader
 from logd_wire.errors import DataLossError
 from logd_wire.limits import KIB, MIB
 from logd_wire.wide import remove_wide
@@ -21,6 +21,7 @@ from logd.queues.steps import ClockMark, Paused, Turn
 from logd.runtime.queues.codec import decode_checkpoint, decode_turn
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
+from logd.runtime.records.id_gaps import headers_around_gaps
 from logd.storage import LogView, PinnedOffsets
 
 __all__ = ["Needed", "catch_up", "needed", "offsets_to_keep", "read_turns", "replay"]
@@ -31,7 +32,7 @@ CHUNK_BYTES: Final = MIB
 def _batches(view: LogView, offset: int, end: int) -> Iterator[tuple[bytes, int, BatchHeader]]:
     while offset < end:
         data, offset = view.read(offset, bytes_max=256 * KIB, limit_offset=end)
-        for position, header in iter_headers(data):
+        for position, header in headers_around_gaps(data):
             yield data, position, header
 
 
@@ -127,7 +128,7 @@ def read_turns(
     data, offset = view.read(offset, bytes_max=bytes_max, limit_offset=end_offset)
     turns = (
         (header.base_offset, turn)
-        for position, header in iter_headers(data)
+        for position, header in headers_around_gaps(data)
         if header.is_control and header.records_count and (turn := decode_turn(data, position))
     )
     return turns, offset
@@ -166,7 +167,7 @@ def catch_up(
 ) -> int:
     """Let the records of one read arrive that no turn knows; returns where to go on."""
     data, offset = view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=end_offset)
-    for position, header in iter_headers(data):
+    for position, header in headers_around_gaps(data):
         if header.is_control:
             queue.pass_over(header.next_offset)
             continue

@@ -6,8 +6,8 @@ import asyncio
 from functools import partial
 from typing import Final, NamedTuple
 
-from logd_wire import read_header, verify_batch
-from logd_wire.batch import CRC, CRC_FIELD_POSITION, CRC_POSITION, HEADER
+from logd_wire import read_header, verify_batch, verify_chain
+from logd_wire.batch import CRC, CRC_FIELD_POSITION, CRC_POSITION, HEADER, INT64_MAX, STAMP
 from logd_wire.checksum import crc32c
 from logd_wire.errors import (
     CorruptBatchError,
@@ -16,11 +16,13 @@ from logd_wire.errors import (
     NotLeaderError,
     OffsetOutOfRangeError,
 )
+from logd_wire.limits import BATCH_HEADER_BYTES
 from logd_wire.shield import shield
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import reply_to
+from logd.runtime.records.id_gaps import full_batches_end, is_id_gap
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import appended_then
 from logd.runtime.signal import take_wake
@@ -151,4 +153,16 @@ def _adopted(batches: bytes, leader_epoch: int) -> bytes:
         crc = crc32c(view[position + CRC_POSITION : position + header.size])
         CRC.pack_into(adopted, position + CRC_FIELD_POSITION, crc)
         position, expected = position + header.size, header.next_offset
+        if is_id_gap(header):
+            # The rest of a gap needs no new checksums, so it is adopted in one step.
+            gap = view[position : full_batches_end(batches, position)]
+            size, expected = verify_chain(gap, expected, INT64_MAX, header.leader_epoch)
+            _set_epochs(gap[:size], leader_epoch)
+            position += size
     return bytes(adopted)
+
+
+def _set_epochs(empty_batches: memoryview, leader_epoch: int) -> None:
+    count, epoch = len(empty_batches) // BATCH_HEADER_BYTES, leader_epoch.to_bytes(4)
+    for at, byte in enumerate(epoch, STAMP.size - len(epoch)):
+        empty_batches[at::BATCH_HEADER_BYTES] = bytes([byte]) * count
