@@ -56,7 +56,7 @@ def test_an_outage_is_retried_with_growing_pauses(tmp_path, error):
 
 
 def test_a_retry_warning_gives_advice_but_does_not_ask_for_another_run(tmp_path, caplog):
-    pauses_after(tmp_path, 60, explain("timed out", "s3://logd/p", {}))
+    pauses_after(tmp_path, 60, explain("timed out", "s3://logd/p", {}, has_worked=True))
     (warning,) = caplog.messages
     assert "next try in 1 s" in warning and "raise AWS_TIMEOUT" in warning
     assert "again" not in warning
