@@ -9,7 +9,7 @@ topic_schemas                 the schemas that such a topic needs there
 series, repeating             a backup with its pruning, and that at an interval
 choosing                      which backup a restore takes
 log_filling                   the batches that a restore makes of saved logs
-job_ids                       the offsets at which restored queues continue
+job_ids                       the offsets and leader epochs at which restored logs continue
 log_writer                    the writing of batches at their offsets, from any source
 transactions                  how they stay whole in a backup, and end in a restore
 rewinding                     the offsets in a consumer's database after a restore

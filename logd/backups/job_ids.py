@@ -1,19 +1,25 @@
-"""Finds the offsets at which restored queues continue, so that no job id is given out twice."""
+"""Finds where restored logs continue, so that no job id or leader epoch is given out twice."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
+from math import isqrt
 from typing import Final, NamedTuple
 
 from logd_wire.errors import DataLossError
 
 from logd.backups.folder import Backup, Folder, log_name
+from logd.metadata import TopicImage
 from logd.model.queue_config import is_queue
 from logd.reports.errors import NotFound
 from logd.runtime.records.id_gaps import end_after_restore
 
 #: Assumed of a log that no backup could read.
 _UNKNOWN_AGE_MS: Final = 14 * 86_400_000
+#: More than a partition may have used since its backup, even with two recoveries.
+_LEADER_EPOCHS_SKIPPED: Final = 30_000
+#: Further epochs for a backup that is one millisecond old. They grow with the age's square root.
+_RESTORE_EPOCHS: Final = 4
 
 
 class _Reached(NamedTuple):
@@ -21,20 +27,34 @@ class _Reached(NamedTuple):
 
     end_offset: int
     at_ms: int
+    leader_epoch: int
+    is_queue: bool
 
 
-class QueueEnds:
-    """The ends of the queues' logs in a backup and in those after it."""
+class LogEnds:
+    """The ends of the logs in a backup and in those after it."""
 
     def __init__(self, folder: Folder, backup: Backup) -> None:
         self._folder = folder
         self._number = backup.number
-        self._saved = _queue_ends(backup)
+        self._saved = _log_ends(backup)
         self._later: list[int] | None = None
         self._by_number: dict[int, dict[str, _Reached] | None] = {}
 
-    def __contains__(self, name: str) -> bool:
-        return name in self._saved
+    def is_queue(self, name: str) -> bool:
+        return self._saved[name].is_queue
+
+    def first_leader_epoch(self, topic: TopicImage, now_ms: int) -> int:
+        """The leader epoch of a restored topic, which is higher in a later restore. It blocks.
+
+        Running Kafka clients ignore a leader whose epoch is below one that they have seen.
+        """
+        names = (log_name(topic.topic_id, state.partition) for state in topic.partitions)
+        lasts = [self._last(name) or self._saved[name] for name in names]
+        saved = max(each.leader_epoch for each in topic.partitions)
+        known = max(saved, *(each.leader_epoch for each in lasts))
+        age_ms = max(0, *(now_ms - each.at_ms for each in lasts))
+        return known + _LEADER_EPOCHS_SKIPPED + isqrt(_RESTORE_EPOCHS**2 * age_ms)
 
     def first_unused(self, name: str, now_ms: int) -> int:
         """The offset for the next job of a saved log. It blocks.
@@ -62,18 +82,21 @@ class QueueEnds:
     def _read(self, number: int) -> dict[str, _Reached] | None:
         if number not in self._by_number:
             try:
-                self._by_number[number] = _queue_ends(self._folder.load(number))
+                self._by_number[number] = _log_ends(self._folder.load(number))
             except (NotFound, DataLossError):
                 self._by_number[number] = None
         return self._by_number[number]
 
 
-def _queue_ends(backup: Backup) -> dict[str, _Reached]:
-    queues = (topic for topic in backup.image.topics.values() if is_queue(topic.config))
-    names = (log_name(it.topic_id, each.partition) for it in queues for each in it.partitions)
-    return {
-        name: _Reached(backup.logs[name].end_offset, _copied_ms(backup, name)) for name in names
-    }
+def _log_ends(backup: Backup) -> dict[str, _Reached]:
+    ends = {}
+    for topic in backup.image.topics.values():
+        has_jobs = is_queue(topic.config)
+        for state in topic.partitions:
+            name = log_name(topic.topic_id, state.partition)
+            end, at_ms = backup.logs[name].end_offset, _copied_ms(backup, name)
+            ends[name] = _Reached(end, at_ms, state.leader_epoch, has_jobs)
+    return ends
 
 
 def _copied_ms(backup: Backup, name: str) -> int:

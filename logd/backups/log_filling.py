@@ -11,10 +11,11 @@ from logd_wire.batch import as_control
 
 from logd.backups.calls import Calls, Progress
 from logd.backups.folder import Backup, Folder, log_name
-from logd.backups.job_ids import QueueEnds
+from logd.backups.job_ids import LogEnds
 from logd.backups.log_writer import LogWriter, empty_batches
 from logd.backups.transactions import Outcomes
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
+from logd.metadata import TopicImage
 from logd.runtime.groups.driver import GROUP_RECORDS
 from logd.runtime.machines.log import encode_decision
 from logd.runtime.records.id_gaps import id_gap
@@ -29,7 +30,11 @@ class LogFiller:
         self._backup = backup
         self._progress = progress
         self._writer = LogWriter(calls, backup.backup_id)
-        self._queues = QueueEnds(folder, backup)
+        self._ends = LogEnds(folder, backup)
+
+    async def first_leader_epoch(self, saved: TopicImage) -> int:
+        now_ms = round(self._calls.clock.wall_ms())
+        return await self._calls.blocking(self._ends.first_leader_epoch, saved, now_ms)
 
     async def fill(
         self, name: str, topic_id: bytes, partition: int, *, freeze: bool = False
@@ -40,9 +45,9 @@ class LogFiller:
             await self._writer.append(topic_id, partition, partial(self._batches, name))
         if log.start_offset:
             await self._writer.trim(topic_id, partition, log.start_offset)
-        if name in self._queues:
+        if self._ends.is_queue(name):
             now_ms = round(self._calls.clock.wall_ms())
-            unused = await self._calls.blocking(self._queues.first_unused, name, now_ms)
+            unused = await self._calls.blocking(self._ends.first_unused, name, now_ms)
             await self._writer.append(topic_id, partition, lambda end: id_gap(end, unused))
         if freeze:
             await self._writer.freeze(topic_id, partition)

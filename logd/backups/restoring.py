@@ -44,8 +44,6 @@ from logd.reports.errors import UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
 
 _PAGE_BYTES: Final = 128 * KIB
-#: More than a partition may have used since its backup, even with two recoveries.
-_LEADER_EPOCHS_SKIPPED: Final = 30_000
 
 
 def verify(folder: Folder, backup: Backup, progress: Progress) -> None:
@@ -208,7 +206,7 @@ class Restoration:
             name=topic.name,
             partitions=len(topic.partitions),
             replication_factor=factor,
-            leader_epoch=first_leader_epoch(topic),
+            leader_epoch=await self._filler.first_leader_epoch(topic),
             config=fitted_config(topic, factor, self._progress) | kept,
         )
         # Any client that looks for its group creates the groups' topic.
@@ -255,11 +253,6 @@ def check_factor(target: ClusterImage, factor: int | None) -> None:
     if factor and factor > len(target.nodes):
         nodes = counted(len(target.nodes), "node")
         raise UsageProblem(f"--replication-factor is {factor}, and the cluster has {nodes}")
-
-
-def first_leader_epoch(saved: TopicImage) -> int:
-    """Running Kafka clients ignore a leader whose epoch is below one that they have seen."""
-    return max(state.leader_epoch for state in saved.partitions) + _LEADER_EPOCHS_SKIPPED
 
 
 def fitted_factor(backup: Backup, topic: TopicImage, target: ClusterImage, default: int) -> int:

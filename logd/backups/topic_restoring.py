@@ -28,7 +28,6 @@ from logd.backups.restoring import (
     check_factor,
     check_sizes,
     continues,
-    first_leader_epoch,
     fitted_config,
     fitted_factor,
 )
@@ -257,7 +256,7 @@ class _TopicRestoration:
             name=stored_name,
             partitions=len(saved.partitions),
             replication_factor=factor,
-            leader_epoch=first_leader_epoch(saved),
+            leader_epoch=await self._filler.first_leader_epoch(saved),
             config=config,
         )
         await calls.anywhere(methods.RESTORE_TOPIC, creation)

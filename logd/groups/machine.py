@@ -52,7 +52,7 @@ from logd.groups.requests import (
     HeartbeatReply,
     StableOffsets,
 )
-from logd.groups.rewinds import Rewinds, rewound
+from logd.groups.rewinds import Rewinds
 from logd.groups.settings import FIRST_EXPIRY_MS, GroupSettings
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.upkeep import PROMPT_TOMBSTONES, Upkeep
@@ -92,7 +92,14 @@ class Groups:
         #: Groups without members whose log does not say since when.
         self._emptied: set[str] = set()
         self._upkeep = Upkeep(self._subscriptions, self._groups, self._offsets, self._watches)
-        self.rewinds = Rewinds(self._subscriptions, self._groups, self.classic, self._upkeep)
+        self.rewinds = Rewinds(
+            self._subscriptions,
+            self._groups,
+            self.classic,
+            self._upkeep,
+            offsets=self._offsets,
+            pending=self.pending,
+        )
         #: Whether there may be pending offsets of topics that are gone.
         self._pending_of_deleted = True
         self._expiry_ms: int | None = None
@@ -200,11 +207,6 @@ class Groups:
         else:
             records += self.rewinds.topics_changed(before, sorted(changed), now_ms)
         return Decision((*records, *upkeep.retarget_few(now_ms)), None)
-
-    def recovered(self, ends: Ends, now_ms: int) -> Decision[None]:
-        """A recovery has left logs with these ends. No request may come before this."""
-        moved = rewound(self._offsets, self.pending, ends)
-        return Decision((*moved, *self.rewinds.remove_all(now_ms)), None)
 
     # --- members ---------------------------------------------------------------------------------
 

@@ -150,6 +150,8 @@ def without(node_id: NodeId) -> Change:
                 eligible=() if others else (node_id,),
                 damaged=(),
                 cut_short=tuple(map(LogEnd, others)),
+                # An eligible replica's election records no loss, so it is recorded ahead.
+                loss_epoch=state.loss_epoch if others else state.leader_epoch + 1,
             )
         return settled_without(left, node_id, situation)
 

@@ -227,7 +227,8 @@ class PartitionImage:
     #: leads once no eligible one is waited for.
     cut_short: tuple[LogEnd, ...] = ()
     #: The last leader epoch that began with such an election: committed records of earlier epochs
-    #: may be missing from then on. 0: there was none.
+    #: may be missing from then on. 0: there was none. It is the next epoch while the replacement
+    #: of the only replica is awaited.
     loss_epoch: int = 0
 
     @property

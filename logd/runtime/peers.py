@@ -173,6 +173,8 @@ class Bounds:
     append_time_ms: int = -1
     #: Offsets of a queue, from the one asked for to the end, that are known to hold no job.
     skipped: int = 0
+    #: Where the log ended at its last loss, if it had one. Only for a query without an offset.
+    kept_end: int | None = None
 
 
 BoundsAnswer = Bounds | LogdError

@@ -1044,18 +1044,20 @@ class AskBoundsResponse(_message.Message):
     def __init__(self, answers: _Optional[_Iterable[_Union[BoundsAnswer, _Mapping]]] = ...) -> None: ...
 
 class BoundsAnswer(_message.Message):
-    __slots__ = ("error", "log_start_offset", "high_watermark", "append_time_ms", "skipped")
+    __slots__ = ("error", "log_start_offset", "high_watermark", "append_time_ms", "skipped", "kept_end")
     ERROR_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     APPEND_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    KEPT_END_FIELD_NUMBER: _ClassVar[int]
     error: _common_pb2.Error
     log_start_offset: int
     high_watermark: int
     append_time_ms: int
     skipped: int
-    def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., append_time_ms: _Optional[int] = ..., skipped: _Optional[int] = ...) -> None: ...
+    kept_end: int
+    def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., append_time_ms: _Optional[int] = ..., skipped: _Optional[int] = ..., kept_end: _Optional[int] = ...) -> None: ...
 
 class SetUserCommand(_message.Message):
     __slots__ = ("name", "credentials", "dropped", "super_user", "certificate", "exists", "old_until_ms", "force", "by_super", "request_id")

@@ -62,6 +62,7 @@ def _encode_bounds(answer: BoundsAnswer) -> pb.BoundsAnswer:
         high_watermark=answer.high_watermark,
         append_time_ms=answer.append_time_ms,
         skipped=answer.skipped,
+        kept_end=answer.kept_end,
     )
 
 
@@ -75,4 +76,5 @@ def _decode_bounds(message: pb.BoundsAnswer) -> BoundsAnswer:
         values.number("high_watermark", message.high_watermark),
         values.number("append_time_ms", message.append_time_ms, minimum=-1),
         values.number("skipped", message.skipped),
+        values.number("kept_end", message.kept_end) if message.HasField("kept_end") else None,
     )

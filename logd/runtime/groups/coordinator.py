@@ -45,6 +45,7 @@ from logd.model.levels import CLASSIC_LEVEL, MIXED_LEVEL
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Transactional
+from logd.runtime.groups.accepted_losses import follow_loss, new_losses
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
 from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of_many, queries
 from logd.runtime.groups.losses import Losses
@@ -202,6 +203,12 @@ class GroupCoordinator:
             for driver in self._drivers.running.values():
                 driver.topics_changed(changed)
             self._topics_changed.set()
+        drivers = self._drivers.running.values()
+        # A node that is not in service yet may be replaying losses of long ago.
+        if drivers and self._context.serving() and (lost := new_losses(before, image)):
+            for driver in drivers:
+                following = follow_loss(driver, lost, lambda: self._seen, self._bounds, self._clock)
+                self._spawn(following, "groups after a loss")
 
     # --- who coordinates ---------------------------------------------------------------------
 

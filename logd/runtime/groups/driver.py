@@ -17,14 +17,15 @@ from logd.groups import (
     Groups,
     Heartbeat,
     HeartbeatReply,
-    OffsetCommitted,
     PendingKey,
     StableOffsets,
     Topics,
 )
+from logd.groups.rewinds import Reached
 from logd.groups.subscriptions import MayRead
 from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
+from logd.runtime.groups.recovered_ends import predates_recovery
 from logd.runtime.groups.waiting_members import WaitingMembers
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat
@@ -49,7 +50,7 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         context: MachineContext[Groups, GroupRecord],
         topics: Callable[[], Topics],
         may_read: Callable[[], MayRead] = lambda: None,
-        recovered_ends: Callable[[Partition], Awaitable[Ends | None]] | None = None,
+        recovered_ends: Callable[[], Awaitable[Ends]] | None = None,
     ) -> None:
         """`topics` returns them as the committed metadata has them."""
         super().__init__(partition, context)
@@ -109,6 +110,11 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
                 return found
             await wait_until(news, deadline_ms, clock)
 
+    async def rewind(self, reached: Reached, ends: Ends) -> None:
+        """Move offsets back after an accepted loss. Raises what `decide` raises."""
+        moved = await self.decide(lambda groups, now, _: groups.rewinds.rewind(reached, ends, now))
+        self._log_moved(moved)
+
     def topics_changed(self, names: Collection[str]) -> None:
         """These topics came, went or grew, or their replicas moved; or rights changed."""
         if self._machine is None:
@@ -124,9 +130,13 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         return deadline_ms is not None and deadline_ms <= now_ms
 
     async def _load(self, end_offset: int) -> Groups | None:
-        if self._recovered_ends is not None:
-            self._ends_due = await self._recovered_ends(self.partition)
-        return await super()._load(end_offset)
+        self._ends_due = None
+        machine = await super()._load(end_offset)
+        if machine is None or self._recovered_ends is None:
+            return machine
+        if machine.rewinds.is_unfinished or predates_recovery(self.partition):
+            self._ends_due = await self._recovered_ends()
+        return machine
 
     def _on_tick(self, machine: Groups, now_ms: int) -> None:
         # This comes first, because any new record in the log says that it has been done.
@@ -137,13 +147,13 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
 
     def _tell_recovery(self, machine: Groups, ends: Ends, now_ms: int) -> None:
         self._ends_due = None
-        decision = machine.recovered(ends, now_ms)
-        moved = {each.group_id for each in decision.records if isinstance(each, OffsetCommitted)}
-        for group_id in sorted(moved):
-            self._logger.warning(
-                "group %r has read records that the recovery lost: its offsets move back", group_id
-            )
-        self._volunteer(machine, lambda: decision)
+        decision = machine.rewinds.recovered(ends, now_ms)
+        self._log_moved(decision.reply)
+        self._volunteer(machine, lambda: Decision(decision.records, None))
+
+    def _log_moved(self, group_ids: Sequence[str]) -> None:
+        for each in group_ids:
+            self._logger.warning("group %r has read lost records: its offsets move back", each)
 
     def _tell_topics(self, machine: Groups, changed: Collection[str], now_ms: int) -> None:
         machine.restrict(self._may_read())

@@ -23,20 +23,19 @@ _POLL_MS: Final = 50
 _RECOVERY_EPOCHS_MIN: Final = 5_000
 
 
+def predates_recovery(group_log: Partition) -> bool:
+    """Whether a recovery came after the log's last record."""
+    last_epoch = group_log.view.epoch_at(group_log.high_watermark - 1)
+    return last_epoch >= 0 and group_log.state.loss_epoch - last_epoch >= _RECOVERY_EPOCHS_MIN
+
+
 async def recovered_ends(
-    node_id: NodeId,
-    image: Callable[[], ClusterImage],
-    bounds: LogBounds,
-    clock: Clock,
-    group_log: Partition,
-) -> Ends | None:
-    """The ends of this node's logs at a recovery; None: none came after `group_log`'s last record.
+    node_id: NodeId, image: Callable[[], ClusterImage], bounds: LogBounds, clock: Clock
+) -> Ends:
+    """The ends of this node's logs at a recovery.
 
     The survivor is the first coordinator after a recovery, and has a replica of every partition.
     """
-    last_epoch = group_log.view.epoch_at(group_log.high_watermark - 1)
-    if last_epoch < 0 or group_log.state.loss_epoch - last_epoch < _RECOVERY_EPOCHS_MIN:
-        return None
     ends: dict[TopicPartitionId, int] = {}
     deadline_ms = clock.monotonic_ms() + _OPENING_MS
     while True:

@@ -198,6 +198,8 @@ class LogBounds:
         except LogdError as error:
             return error
         view, end = partition.view, partition.high_watermark
+        if offset < 0 and (loss_epoch := partition.state.loss_epoch):
+            return Bounds(view.start_offset, end, kept_end=self.own_end_before(key, loss_epoch))
         if not 0 <= offset < end:
             return Bounds(view.start_offset, end)
         offset, stable_end = max(offset, view.start_offset), partition.readable_end(True)

@@ -232,3 +232,19 @@ def test_a_gap_that_a_crash_has_cut_short_is_completed(monkeypatch):
         assert await work(cluster.app().queue("q")) == saved + later
 
     run(scenario, nodes=3, limit_s=300)
+
+
+def test_leader_epochs_rise_with_each_restore_of_any_backup(backups):
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        for _ in range(2):
+            await backups.create(cluster)
+            await asyncio.sleep(30)
+        for number in (1, 1, 2, 1):
+            used = partition_of(cluster, "t").leader_epoch
+            await cluster.admin().delete_topic("t")
+            await asyncio.sleep(5)
+            await backups.restore_topic(cluster, "t", choice=Choice(number))
+            assert partition_of(cluster, "t").leader_epoch > used + 10
+
+    run(scenario)

@@ -61,7 +61,7 @@ def test_a_recovery_moves_back_only_what_is_beyond_an_end():
     rig.commit("a", epoch, 9, first, second, third)
     offsets, transaction = (OffsetToCommit(*first, 12),), InTransaction(None, 1, 0)
     rig.take(rig.groups.commit(Commit(GROUP, "a", epoch, offsets, transaction=transaction), 0))
-    rig.take(rig.groups.recovered({first: 4, second: 20}, 0))
+    rig.take(rig.groups.rewinds.recovered({first: 4, second: 20}, 0))
     rig = rig.failed_over()
     with pytest.raises(RebalanceError):
         rig.commit("a", epoch, 9, first)
@@ -71,7 +71,7 @@ def test_a_recovery_moves_back_only_what_is_beyond_an_end():
 
 def test_a_recovery_removes_classic_members():
     rig = holding({"orders": [0]})
-    rig.take(rig.groups.recovered({}, 0))
+    rig.take(rig.groups.rewinds.recovered({}, 0))
     assert rig.failed_over().store("pod.1", 1) is ErrorCode.UNKNOWN_MEMBER
 
 
@@ -79,3 +79,27 @@ def test_an_offset_beyond_the_end_is_a_problem_of_the_lag():
     at_end, beyond = (GroupLag(TopicPartition("t", 0), "", at, 0, 4, 0, 0) for at in (4, 9))
     assert lag_problem(at_end) is None
     assert "may skip 5 new records" in lag_problem(beyond)
+
+
+def test_a_loss_leaves_the_readers_of_other_partitions_alone():
+    rig = Coordinator(topics(orders=1, other=1))
+    rig.join("b", "other")
+    assert not rig.groups.rewinds.fence(set(parts("orders", 0)), 0).records
+
+
+def test_a_loss_removes_classic_holders():
+    rig = holding({"orders": [0]})
+    rig.take(rig.groups.rewinds.fence(set(parts("orders", 0)), 0))
+    assert rig.failed_over().store("pod.1", 1) is ErrorCode.UNKNOWN_MEMBER
+
+
+@pytest.mark.parametrize(("at_loss", "expected"), [(4, 9), (5, 4)])
+def test_only_a_group_that_was_beyond_the_end_at_the_loss_moves(at_loss, expected):
+    rig = Coordinator()
+    [first] = parts("orders", 0)
+    rig.commit("", -1, at_loss, first)
+    reached = rig.groups.rewinds.fence({first}, 0).reply
+    rig.commit("a", rig.join("a").member_epoch, 9, first)
+    rig.take(rig.groups.rewinds.rewind(reached, {first: 4}, 0))
+    assert rig.offsets() == {first: expected}
+    assert ("a" in rig.holds()) == (expected == 9)
