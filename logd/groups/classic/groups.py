@@ -166,6 +166,13 @@ class ClassicGroups:
                 group.rebalance(now_ms)
                 self._settle(group)
 
+    def rebalance_all(self, now_ms: int) -> Decision[None]:
+        records: list[GroupRecord] = []
+        for group in [each for each in self.groups.values() if each.seats]:
+            group.rebalance(now_ms)
+            records += self._settle(group)
+        return Decision(tuple(records), None)
+
     def tick(self, now_ms: int) -> list[GroupRecord]:
         records: list[GroupRecord] = []
         due = [each for each, due_ms in self._deadlines.items() if due_ms <= now_ms]

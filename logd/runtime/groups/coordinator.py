@@ -204,6 +204,9 @@ class GroupCoordinator:
                 driver.topics_changed(changed)
             self._topics_changed.set()
         drivers = self._drivers.running.values()
+        if is_restoring(before) and not is_restoring(image):
+            for driver in drivers:
+                driver.cluster_restored()
         # A node that is not in service yet may be replaying losses of long ago.
         if drivers and self._context.serving() and (lost := new_losses(before, image)):
             for driver in drivers:

@@ -61,6 +61,7 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         self._ends_due: Ends | None = None
         #: The machine has to be told of the topics.
         self._topics_due = True
+        self._rebalance_due = False
         self._parked = ParkedHeartbeats()
         self._waiting = WaitingMembers()
         self._pending_ended = Signal()
@@ -124,6 +125,10 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         else:
             self._unload("this node is out of service", is_news=False)
 
+    def cluster_restored(self) -> None:
+        """Classic members that joined the empty cluster would keep their empty assignments."""
+        self._rebalance_due = True
+
     def is_due(self, now_ms: int) -> bool:
         """Whether a tick would give the machine work."""
         deadline_ms = None if self._machine is None else self._machine.next_deadline_ms()
@@ -144,6 +149,9 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
             self._tell_recovery(machine, self._ends_due, now_ms)
         if self._topics_due and self._machine is machine:
             self._tell_topics(machine, self._topics(), now_ms)
+        if self._rebalance_due and self._machine is machine:
+            self._rebalance_due = False
+            self._volunteer(machine, lambda: machine.classic.rebalance_all(now_ms))
 
     def _tell_recovery(self, machine: Groups, ends: Ends, now_ms: int) -> None:
         self._ends_due = None

@@ -103,3 +103,9 @@ def test_only_a_group_that_was_beyond_the_end_at_the_loss_moves(at_loss, expecte
     rig.take(rig.groups.rewinds.rewind(reached, {first: 4}, 0))
     assert rig.offsets() == {first: expected}
     assert ("a" in rig.holds()) == (expected == 9)
+
+
+def test_a_member_of_the_empty_cluster_is_asked_to_join_again():
+    rig = holding({})
+    rig.take(rig.groups.classic.rebalance_all(0))
+    assert rig.beat("pod.1", 1) is ErrorCode.REBALANCE_IN_PROGRESS
