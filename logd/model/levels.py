@@ -78,8 +78,11 @@ TOPIC_RESTORE_LEVEL: Final = 18
 #: Large AMQP properties. An older node would deliver their trailer as a part of the body.
 TRAILER_LEVEL: Final = 18
 
+#: Every new queue is stored with its kind.
+QUEUE_KIND_LEVEL: Final = 19
+
 #: The highest level, which this release's nodes report when they register.
-METADATA_VERSION: Final = 18
+METADATA_VERSION: Final = 19
 
 
 def level_notice(before: int, after: int) -> str:

@@ -117,7 +117,7 @@ supports the new level. It cannot be lowered.
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 18
+  logd cluster level --raise-to 19
 """
 
 
