@@ -148,6 +148,9 @@ class _Users:
             self._plan.omit(entry, "its user is not carried over")
             return
         if (held := self._permissions.get(name)) is None:
+            if name == "guest":
+                self._plan.omit(entry, "RabbitMQ's default user is not in the file or the cluster")
+                return
             raise entry.error('its user is neither in "users" nor in the cluster')
         new = _permission(entry, exchange, self._plan)
         old, held[new.key] = held.get(new.key), new

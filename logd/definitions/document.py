@@ -118,18 +118,30 @@ class Document:
             known.update(own)
         #: Fields at the top of the file that RabbitMQ's format does not have.
         self.unknown = [key for key in top if key not in known and not _HEADER.fullmatch(key)]
+        #: RabbitMQ wrote the file.
+        self.is_export = "rabbit_version" in top or "rabbitmq_version" in top
 
     def entries(self, section: str) -> list[Entry]:
         return self._entries[section]
 
     def unique(self, section: str, *keys: str) -> list[Entry]:
         """Return the entries without repeats. Those with the same `keys` must be equal."""
+        entries, conflicts = self.first_of_each(section, *keys)
+        for entry, first in conflicts:
+            raise entry.error(f"{section}[{first.index}] defines it differently; remove one")
+        return entries
+
+    def first_of_each(
+        self, section: str, *keys: str
+    ) -> tuple[list[Entry], list[tuple[Entry, Entry]]]:
+        """Return the first entry for all `keys`, and each repeat that differs, with its first."""
         found: dict[tuple[str, ...], Entry] = {}
+        conflicts = []
         for entry in self._entries[section]:
             identity = tuple(entry.vhost if key == "vhost" else entry.get(key, str) for key in keys)
             if (first := found.setdefault(identity, entry)).fields != entry.fields:
-                raise entry.error(f"{section}[{first.index}] defines it differently; remove one")
-        return list(found.values())
+                conflicts.append((entry, first))
+        return list(found.values()), conflicts
 
     def _select(self, vhost: str) -> None:
         every = self._entries

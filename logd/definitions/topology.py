@@ -32,6 +32,11 @@ _RESERVED: Final = f"names that begin with {RESERVED_PREFIX} are reserved"
 #: Every `rabbitmqctl export_definitions` may list them. Only a binding shows that one is used.
 _RABBITMQS_OWN: Final = ("amq.rabbitmq.log", "amq.rabbitmq.trace")
 _CONFLICT: Final = "it conflicts with the cluster: "
+#: RabbitMQ exports the bindings of these, although it leaves out the objects.
+_NOT_EXPORTED: Final = {
+    "queue": "RabbitMQ exports no exclusive queues, which their clients bind again",
+    "exchange": "if it is an internal exchange that RabbitMQ left out, add it to the file",
+}
 
 
 class TopologyPlanner:
@@ -53,15 +58,22 @@ class TopologyPlanner:
 
     def add(self, document: Document) -> None:
         types = {each.get("name", str): _default_type(each) for each in document.entries("vhosts")}
-        for entry in document.unique("exchanges", "vhost", "name"):
+        for entry in self._declared(document, "exchanges"):
             with entry.checking():
                 self._add_exchange(entry)
-        for entry in document.unique("queues", "vhost", "name"):
+        for entry in self._declared(document, "queues"):
             with entry.checking():
                 self._add_queue(entry, types.get(entry.vhost, "classic"))
         for entry in document.entries("bindings"):
             with entry.checking():
-                self._add_binding(entry)
+                self._add_binding(entry, is_export=document.is_export)
+
+    def _declared(self, document: Document, section: str) -> list[Entry]:
+        """As in RabbitMQ, the first declaration of a name counts."""
+        entries, conflicts = document.first_of_each(section, "vhost", "name")
+        for entry, first in conflicts:
+            self._plan.omit(entry, f"{section}[{first.index}] defines it first, and differently")
+        return entries
 
     def _add_exchange(self, entry: Entry) -> None:
         self._plan.omit_other_fields(entry, (*_COMMON, "internal"))
@@ -114,14 +126,15 @@ class TopologyPlanner:
             if key in arguments and arguments[key] != held.get(key):
                 self._plan.omit(entry, f"the queue exists, and keeps its own {key}")
 
-    def _add_binding(self, entry: Entry) -> None:
+    def _add_binding(self, entry: Entry, *, is_export: bool) -> None:
         self._plan.omit_other_fields(entry, (*_OF_BINDING, "vhost", "arguments"))
         ends = {key: entry.get(key, str) for key in ("source", "destination")}
         key, kind = entry.get("routing_key", str, ""), entry.get("destination_type", str)
         if kind not in ("queue", "exchange"):
             raise entry.error('"destination_type" must be queue or exchange')
         source, target = (full_name(entry.vhost, name) for name in ends.values())
-        if not (self._exists(entry, "exchange", source) and self._exists(entry, kind, target)):
+        exists = partial(self._exists, entry, is_export=is_export)
+        if not (exists("exchange", source) and exists(kind, target)):
             return
         is_implicit = (ends["source"], ends["destination"], kind) == ("", key, "queue")
         if not (is_implicit or all(ends.values())):
@@ -138,17 +151,21 @@ class TopologyPlanner:
         fields = ends | {"routing_key": key, "to_exchange": binding.to_exchange}
         self._create(entry, arguments, binding=fields)
 
-    def _exists(self, binding: Entry, kind: str, full: str) -> bool:
+    def _exists(self, binding: Entry, kind: str, full: str, *, is_export: bool) -> bool:
         """Whether this end of a binding will exist. If not, the binding is omitted or at fault."""
         end = f"its {kind} {plain_name(full)[:255]!r}"
+        fault = ""
         if (kind, full) not in self._skipped:
             if kind == "queue" and (queue := self._current.queue_named(full)) and queue.owner:
-                raise binding.error(f"{_CONFLICT}{end} is exclusive to a connection")
-            if full in self._queues if kind == "queue" else self._exchange(full):
+                fault = f"{_CONFLICT}{end} is exclusive to a connection"
+            elif full in self._queues if kind == "queue" else self._exchange(full):
                 return True
-            if not plain_name(full).startswith(RESERVED_PREFIX):
-                raise binding.error(f"{end} is neither in the file nor in the cluster")
-        self._plan.omit(binding, f"{end} is not imported")
+            elif not plain_name(full).startswith(RESERVED_PREFIX):
+                fault = f"{end} is neither in the file nor in the cluster"
+        if fault and not is_export:
+            raise binding.error(fault)
+        reason = f"{fault}; {_NOT_EXPORTED[kind]}" if fault else f"{end} is not imported"
+        self._plan.omit(binding, reason)
         return False
 
     def _exchange(self, full: str) -> Exchange | None:

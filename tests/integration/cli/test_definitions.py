@@ -155,7 +155,7 @@ def test_the_export_is_what_was_imported_and_a_second_import_changes_nothing(she
         ("queues", [queue("/", "\ud800")], "surrogate"),
         ("queues", [queue("/", "")], "empty"),
         ("queues", [queue(None, "q")], '"vhost" is missing'),
-        ("queues", [queue("/", "q"), queue("/", "q", "quorum")], "queues[2] defines it diff"),
+        ("policies", [policy("/", "p", {"expires": n}) for n in (1, 2)], "[1] defines it diff"),
         ("queues", [queue("/", "taken", arguments={"x-max-length": 1})], "conflicts"),
         ("queues", [queue("/", "events")], "is a topic"),
         ("queues", ["q"], "must be an object"),
@@ -248,6 +248,36 @@ def test_what_is_not_carried_over_is_listed_with_its_reason(shell, host):
     assert [each["name"] for each in found["queues"]] == ["lazy", "plain"]
     # The first one still keeps the TTL of the second from the queues.
     assert [each["name"] for each in found["policies"]] == ["federated", "mirrored"]
+
+
+def omitted_entries(report):
+    return [each["entry"].split()[0] for each in report["not_carried_over"]]
+
+
+def test_an_export_may_have_the_bindings_of_what_rabbitmq_left_out(served, shell, host):
+    given = shop(host) | {"rabbit_version": "4.2.5"}
+    given["bindings"] += [binding(host, "orders", "pidbox"), binding(host, "internal", "urgent")]
+    assert omitted_entries(imported(shell, given)) == ["bindings[3]", "bindings[4]"]
+    with connected(served, host) as connection:
+        connection.channel().queue_declare("pidbox", exclusive=True)
+        assert imported(shell, given)["changes"] == []
+    assert exported(shell, "--vhost", host)["bindings"] == shop(host)["bindings"]
+
+
+def test_the_first_declaration_of_a_name_counts(shell, host):
+    queues = [queue(host, "q"), queue(host, "q", "quorum")]
+    exchanges = [exchange(host, "e"), exchange(host, "e", "fanout")]
+    report = imported(shell, {"queues": queues, "exchanges": exchanges})
+    assert omitted_entries(report) == ["exchanges[1]", "queues[1]"]
+    found = exported(shell, "--vhost", host)
+    assert (found["queues"], found["exchanges"]) == (queues[:1], exchanges[:1])
+
+
+def test_a_permission_of_rabbitmqs_default_user_creates_no_user(shell, host):
+    given = shop(host)
+    given["permissions"].append(given["permissions"][0] | {"user": "guest"})
+    assert omitted_entries(imported(shell, given)) == ["permissions[1]"]
+    assert "guest" not in [each["name"] for each in exported(shell)["users"]]
 
 
 def test_the_export_of_one_virtual_host_goes_to_the_host_that_is_named(shell, host):
