@@ -6,6 +6,7 @@ It is a process of its own, because kafka-python leaks sockets when a node goes 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import sys
 import threading
 from functools import partial
@@ -32,8 +33,13 @@ def confluent(settings, address, group, note):
 
 
 def kafka_python(address, group, note):
-    for each in kafka.KafkaConsumer("orders", bootstrap_servers=address, group_id=group, **OPTIONS):
-        note(each.value)
+    consumer = kafka.KafkaConsumer("orders", bootstrap_servers=address, group_id=group, **OPTIONS)
+    while True:
+        # It raises this if it looks for its coordinator before the topic is restored.
+        with contextlib.suppress(kafka.errors.UnknownTopicOrPartitionError):
+            for records in consumer.poll(1_000).values():
+                for each in records:
+                    note(each.value)
 
 
 def aio(address, group, note):
