@@ -137,6 +137,14 @@ class _Users:
             # Whoever knows the file's password must not get the rights of this user.
             if given and given != present:
                 self._plan.omit(entry, "its password: the user keeps the login that it has in logd")
+            elif not given and (user.mechanisms or present):
+                if present and not user.super_user:
+                    return b""
+                self._plan.omit(
+                    entry,
+                    f"{obstacle}, but can still log in with the one that it has in logd; "
+                    "`logd user passwd` or `logd user remove` ends that",
+                )
             return None
         if obstacle:
             self._plan.omit(entry, f"{obstacle}; it cannot log in until `logd user passwd`")

@@ -37,9 +37,11 @@ from logd.model.ids import (
 )
 from logd.model.levels import BASE_LEVEL
 from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
+from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topology import Topology
-from logd.model.vhost_access import VirtualHost
+from logd.model.vhost_access import POLICY_MAKING, VirtualHost
+from logd.model.vhosts import DEFAULT_VHOST
 
 #: So many deletions are remembered, for requests whose answer was lost and that are sent again.
 DELETIONS_KEPT: Final = 4_096
@@ -146,6 +148,20 @@ class AccessImage:
     @cached_property
     def permissions(self) -> Permissions:
         return Permissions(self.users, self.rules)
+
+    @cached_property
+    def kept_from_jobs(self) -> frozenset[str]:
+        """The principals who may send messages in `/`, but not to every job queue."""
+        if self.mode is not Mode.ENFORCED:
+            return frozenset()
+        to_every_queue = (Operation.WRITE, Resource.TOPIC, DEFAULT_EXCHANGE)
+        return frozenset(
+            user.principal
+            for user in self.users.values()
+            if (permission := user.permission(DEFAULT_VHOST))
+            and (permission.write not in ("", "^$") or POLICY_MAKING.intersection(user.tags))
+            and not self.permissions.allows(user.principal, *to_every_queue)
+        )
 
     @property
     def administrators(self) -> list[str]:

@@ -7,11 +7,12 @@ from typing import Final
 
 from logd.metadata.image import ClusterImage
 from logd.model.access import Operation, User
-from logd.model.declarations import declaration_of
-from logd.model.queue_config import DEFAULT_EXCHANGE
-from logd.model.topology import QueueRef, Topology
+from logd.model.policies import Policy
+from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, DEFAULT_EXCHANGE
+from logd.model.routing import is_job_queue
+from logd.model.topology import QueueRef
 from logd.model.vhost_access import VhostPermission
-from logd.model.vhosts import DEFAULT_VHOST, split_name
+from logd.model.vhosts import beside, full_name, split_name
 
 _KINDS: Final = {
     Operation.CREATE: "configure",
@@ -29,6 +30,7 @@ def is_permitted(
     *,
     keys: Sequence[str] = (),
     by_default_exchange: bool = False,
+    is_exchange: bool = False,
 ) -> bool:
     """Whether the permissions cover the queue or exchange of this full name.
 
@@ -37,7 +39,7 @@ def is_permitted(
     """
     vhost, plain = split_name(name)
     permission = user.permission(vhost)
-    if permission is None or reaches_job_queue(image.topology, name):
+    if permission is None or (not is_exchange and is_job_queue(image.topology.queue_named(name))):
         return False
     if operation not in _KINDS:
         return operation is Operation.DESCRIBE
@@ -55,17 +57,32 @@ def topic_permission(image: ClusterImage, user: User, name: str) -> VhostPermiss
     return user.permission(*split_name(name)) if is_topic else None
 
 
-def reaches_job_queue(topology: Topology, name: str) -> bool:
-    """As a target of dead letters or as an alternate, the default exchange leads to every queue."""
-    if name == DEFAULT_EXCHANGE:
-        return any(map(is_job_queue, topology.queues.values()))
-    return is_job_queue(topology.queue_named(name))
+def dead_letters_spare_jobs(image: ClusterImage, source: QueueRef) -> bool:
+    """Whether a user without a right to a job queue could choose it for these dead letters.
+
+    A message does not tell who sent it, so one such user is enough. See decision 157.
+    """
+    return bool(image.access.kept_from_jobs) and not (is_job_queue(source) or fixed_target(source))
 
 
-def is_job_queue(queue: QueueRef | None) -> bool:
-    if queue is None or split_name(queue.name)[0] != DEFAULT_VHOST:
-        return False
-    return not declaration_of(queue).by_amqp
+def fixed_target(source: QueueRef) -> str:
+    """The full name of the queue that gets all its dead letters through the default exchange.
+
+    Empty unless exchange and key were authorized together: as its own settings, or as a policy.
+    """
+    key = source.config.dead_letter_routing_key
+    if source.config.dead_letter_exchange != "" or not key:
+        return ""
+    if source.policy and dict(source.from_policy).keys() & {DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY}:
+        return policy_target(source.policy)
+    return beside(source.name, key)
+
+
+def policy_target(policy: Policy) -> str:
+    """As `fixed_target`, for the queues of a policy."""
+    key = policy.definition.get("dead-letter-routing-key")
+    is_default = policy.definition.get("dead-letter-exchange") in ("", DEFAULT_EXCHANGE)
+    return full_name(policy.vhost, key) if is_default and key and isinstance(key, str) else ""
 
 
 def vhost_names(image: ClusterImage) -> set[str]:

@@ -199,13 +199,18 @@ def _fields(headers: Headers) -> Iterator[tuple[str, str | bytes | None]]:
 
 
 def dead_letter_targets(
-    topology: Topology, source: QueueRef, record: RecordView, reason: str
+    topology: Topology,
+    source: QueueRef,
+    record: RecordView,
+    reason: str,
+    *,
+    spares_jobs: bool = False,
 ) -> list[QueueRef]:
     """Return the queues that get the dead letter, without those that close a cycle."""
     if source.config.dead_letter_exchange is None:
         return []
     letter = _Letter(source, record, reason, 0)
-    queues = letter.route(topology)
+    queues = letter.route(topology, spares_jobs)
     if reason not in _AUTOMATIC:
         return list(queues)
     if letter.with_history is None:
@@ -284,9 +289,11 @@ class _Letter:
             task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
             self.with_history = storable(made._replace(headers=(*made.headers, *task)))
 
-    def route(self, topology: Topology) -> tuple[QueueRef, ...]:
+    def route(self, topology: Topology, spares_jobs: bool = False) -> tuple[QueueRef, ...]:
         properties = self._message.properties if self.with_history is None else self._properties
-        return route(topology, self._exchange, self.key, properties, self.more_keys)
+        return route(
+            topology, self._exchange, self.key, properties, self.more_keys, spares_jobs=spares_jobs
+        )
 
 
 def _blind_keys(record: RecordView) -> tuple[str, ...]:

@@ -8,9 +8,10 @@ from typing import Any, Final
 
 from logd.model.amqp_properties import NO_PROPERTIES, headers_of
 from logd.model.amqp_values import Table, decode_table, plain
+from logd.model.declarations import declaration_of
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.topology import Binding, Exchange, QueueRef, Topology
-from logd.model.vhosts import full_name, split_name
+from logd.model.vhosts import DEFAULT_VHOST, full_name, split_name
 
 #: A cached route weighs one for each queue, and `_ENTRY_WEIGHT`; a unit is about 8 bytes.
 CACHE_WEIGHT_MAX: Final = 500_000
@@ -23,24 +24,36 @@ class DelayedRoute(tuple[QueueRef, ...]):
     delayed: Sequence[QueueRef]
 
 
+def is_job_queue(queue: QueueRef | None) -> bool:
+    """Whether it is one that RabbitMQ's permissions do not cover. Only the host `/` has such."""
+    if queue is None or split_name(queue.name)[0] != DEFAULT_VHOST:
+        return False
+    return not declaration_of(queue).by_amqp
+
+
 def route(
     topology: Topology,
     exchange: str,
     key: str,
     properties: bytes = NO_PROPERTIES,
     more_keys: Sequence[str] = (),
+    *,
+    spares_jobs: bool = False,
 ) -> tuple[QueueRef, ...]:
-    """Return each queue once; none if no exchange has this full name. `properties` are valid."""
+    """Return each queue once; none if no exchange has this full name. `properties` are valid.
+
+    `spares_jobs`: only bindings lead to job queues, and the default exchange does not.
+    """
     cache = topology.routes
-    if not more_keys and (cached := cache.get((exchange, key))) is not None:
+    if not more_keys and (cached := cache.get((exchange, key, spares_jobs))) is not None:
         return cached
-    walk = _Walk(topology, dict.fromkeys((key, *more_keys)), properties)
+    walk = _Walk(topology, dict.fromkeys((key, *more_keys)), properties, spares_jobs)
     queues = walk.queues(exchange)
     if not more_keys and walk.headers is None:
         if cache.weight >= CACHE_WEIGHT_MAX:
             cache.clear()
             cache.weight = 0
-        cache[exchange, key] = queues
+        cache[exchange, key, spares_jobs] = queues
         cache.weight += _ENTRY_WEIGHT + len(queues)
     return queues
 
@@ -48,8 +61,15 @@ def route(
 class _Walk:
     """The way of one message through the exchanges, each of which it visits once."""
 
-    def __init__(self, topology: Topology, keys: Mapping[str, None], properties: bytes) -> None:
+    def __init__(
+        self,
+        topology: Topology,
+        keys: Mapping[str, None],
+        properties: bytes,
+        spares_jobs: bool = False,
+    ) -> None:
         self._topology, self._keys, self._properties = topology, keys, properties
+        self._spares_jobs = spares_jobs
         self._seen: set[str] = set()
         self._names: dict[str, None] = {}
         #: Decoded at the first headers exchange.
@@ -82,7 +102,7 @@ class _Walk:
                 continue
             self._seen.add(exchange.name)
             if exchange.name == default:
-                self._names.update({full_name(vhost, key): None for key in self._keys})
+                self._add_named(vhost)
             matched = self._matched(exchange)
             for binding in matched:
                 if binding.to_exchange:
@@ -93,6 +113,12 @@ class _Walk:
                 is_default = alternate == DEFAULT_EXCHANGE
                 pending.append(default if is_default else full_name(vhost, alternate))
         return postponed
+
+    def _add_named(self, vhost: str) -> None:
+        for key in self._keys:
+            name = full_name(vhost, key)
+            if not (self._spares_jobs and is_job_queue(self._topology.queue_named(name))):
+                self._names[name] = None
 
     def _matched(self, exchange: Exchange) -> list[Binding]:
         bindings = _by_keys(self._topology, exchange, self._keys)

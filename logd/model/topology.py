@@ -134,8 +134,8 @@ def built_in(name: str) -> Exchange | None:
 Bindings = Mapping[Binding, None]
 
 
-class RouteCache(dict[tuple[str, str], tuple[QueueRef, ...]]):
-    """Queues by exchange and routing key. `weight` grows with both entries and queues."""
+class RouteCache(dict[tuple[str, str, bool], tuple[QueueRef, ...]]):
+    """Queues by exchange, routing key and `spares_jobs`. `weight` grows with entries and queues."""
 
     weight = 0
 

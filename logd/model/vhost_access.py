@@ -12,9 +12,10 @@ from logd.model.names import check_amqp_name
 from logd.model.vhosts import check_vhost
 
 #: The tags that give each ability. Other tags are kept, and have no effect.
+ADMINISTRATOR: Final = "administrator"
 IMPERSONATOR: Final = "impersonator"
-MONITORING: Final = frozenset({"administrator", "monitoring"})
-POLICY_MAKING: Final = frozenset({"administrator", "policymaker"})
+MONITORING: Final = frozenset({ADMINISTRATOR, "monitoring"})
+POLICY_MAKING: Final = frozenset({ADMINISTRATOR, "policymaker"})
 MANAGING: Final = MONITORING | POLICY_MAKING | {"management"}
 #: RabbitMQ accepts the password of this user only from the same machine.
 LOOPBACK_USER: Final = "guest"

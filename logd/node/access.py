@@ -18,12 +18,7 @@ from logd.metadata import TopicImage
 from logd.metadata.image import unknown_topic_id
 from logd.metadata.queue_topics import is_derived
 from logd.metadata.restore import check_not_restoring
-from logd.metadata.vhost_rights import (
-    is_job_queue,
-    is_permitted,
-    reaches_job_queue,
-    topic_permission,
-)
+from logd.metadata.vhost_rights import is_permitted, topic_permission
 from logd.model.access import (
     ANONYMOUS,
     CLUSTER_NAME,
@@ -42,9 +37,9 @@ from logd.model.access import (
 )
 from logd.model.ids import TopicId
 from logd.model.names import check_group_id, check_not_internal, check_transactional_id
-from logd.model.queue_config import DEFAULT_EXCHANGE
-from logd.model.vhost_access import MANAGING, MONITORING, POLICY_MAKING
-from logd.model.vhosts import full_name, is_full_name, split_name
+from logd.model.routing import is_job_queue
+from logd.model.vhost_access import ADMINISTRATOR, MANAGING, MONITORING, POLICY_MAKING
+from logd.model.vhosts import is_full_name, split_name
 from logd.node.audit import LOGIN, NO_LOGIN, SUPER, Audit
 from logd.node.broker import Broker
 from logd.node.caller import Caller, ForbiddenError
@@ -268,6 +263,7 @@ class Access:
         *,
         keys: Sequence[str] = (),
         by_default_exchange: bool = False,
+        is_exchange: bool = False,
     ) -> bool:
         """As `is_permitted`, for an AMQP connection, and unless a rule denies it."""
         user, image = self.user_of(caller) if caller.amqp else None, self._broker.image
@@ -275,39 +271,49 @@ class Access:
             return False
         check_not_restoring(image, operation, Resource.TOPIC)
         return is_permitted(
-            image, user, operation, name, keys=keys, by_default_exchange=by_default_exchange
+            image,
+            user,
+            operation,
+            name,
+            keys=keys,
+            by_default_exchange=by_default_exchange,
+            is_exchange=is_exchange,
         )
 
-    def reaches_job_queue(self, name: str) -> bool:
-        return reaches_job_queue(self._broker.image.topology, name)
+    def is_job_queue(self, name: str) -> bool:
+        return is_job_queue(self._broker.image.topology.queue_named(name))
 
     def has_topic_permission(self, caller: Caller, exchange: str) -> bool:
         user = None if self.mode is Mode.OPEN else self.user_of(caller)
         return bool(user and topic_permission(self._broker.image, user, exchange))
 
-    def may_monitor(self, caller: Caller, name: str) -> bool:
+    def may_monitor(self, caller: Caller, name: str, *, is_exchange: bool = False) -> bool:
         """Whether the management API may show the queue or exchange of this full name."""
-        return self.may_see(caller, name) or self.is_shown_by_tags(caller, name)
+        return self.may_see(caller, name) or self.is_shown_by_tags(
+            caller, name, is_exchange=is_exchange
+        )
 
-    def is_shown_by_tags(self, caller: Caller, name: str) -> bool:
+    def is_shown_by_tags(self, caller: Caller, name: str, *, is_exchange: bool = False) -> bool:
         return (
             self._tags_show_vhost(caller, split_name(name)[0])
-            and not is_job_queue(self._broker.image.topology.queue_named(name))
+            and (is_exchange or not self.is_job_queue(name))
             and not self._is_denied(caller, Operation.DESCRIBE, name)
         )
 
+    def may_list_vhost(self, caller: Caller, vhost: str) -> bool:
+        """Whether the caller may know that the host exists."""
+        return not MONITORING.isdisjoint(self.tags(caller)) or self.may_monitor_vhost(caller, vhost)
+
     def may_monitor_vhost(self, caller: Caller, vhost: str) -> bool:
+        """Whether the caller may look inside the host."""
         sees_all = self.may(caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME)
         return sees_all or self._tags_show_vhost(caller, vhost)
 
     def is_policymaker(self, caller: Caller, vhost: str) -> bool:
-        """A policy can send dead letters to the default exchange, and so to any job queue."""
-        is_tagged = self._has_tag_in(caller, POLICY_MAKING, vhost)
-        return is_tagged and not self.reaches_job_queue(full_name(vhost, DEFAULT_EXCHANGE))
+        return self._has_tag_in(caller, POLICY_MAKING, vhost)
 
     def _tags_show_vhost(self, caller: Caller, vhost: str) -> bool:
-        sees_all = not MONITORING.isdisjoint(self.tags(caller))
-        return sees_all or self._has_tag_in(caller, MANAGING, vhost)
+        return ADMINISTRATOR in self.tags(caller) or self._has_tag_in(caller, MANAGING, vhost)
 
     def _has_tag_in(self, caller: Caller, tags: frozenset[str], vhost: str) -> bool:
         user = self.user_of(caller)

@@ -119,6 +119,7 @@ class MessageSession:
         self._allowed: set[str | tuple[str, ...]] = set()
         self._rights: object = None
         self._names: object = None
+        self._is_kept_from_jobs = False
         access.watchers[client.rights_changed] = None
 
     async def close(self) -> None:
@@ -143,8 +144,14 @@ class MessageSession:
         image = self._broker.image
         self._check(destination, image)
         record = to_record(message, handling, self._clock.wall_ms())
-        exchange = self.caller.full_name(exchange) if exchange else self._default_exchange
-        queues = route(image.topology, exchange, key, message.properties, more_keys)
+        if exchange:
+            # Its alternate may be the default exchange, and no key has been checked as a queue.
+            exchange, spares_jobs = self.caller.full_name(exchange), self._is_kept_from_jobs
+        else:
+            exchange, spares_jobs = self._default_exchange, False
+        queues = route(
+            image.topology, exchange, key, message.properties, more_keys, spares_jobs=spares_jobs
+        )
         size = _OVERHEAD_BYTES + len(message.properties) + len(message.body) + 64 * len(more_keys)
         routed = RoutedMessage(self, record, queues, handling.priority, size, destination, done)
         if type(queues) is DelayedRoute:
@@ -174,6 +181,7 @@ class MessageSession:
         allowed = self._allowed
         if image.access is not self._rights or image.topology is not self._names:
             self._rights, self._names = image.access, image.topology
+            self._is_kept_from_jobs = self.caller.principal in image.access.kept_from_jobs
             allowed.clear()
         subject = destination[0] or destination
         if subject in allowed:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from logd.metadata.topology import DeletePolicy, SetPolicy
+from logd.metadata.vhost_rights import policy_target
 from logd.model.access import Operation
 from logd.model.ids import ID_BYTES
 from logd.model.policies import Policy
@@ -24,7 +25,7 @@ class PolicyService:
     """The operations on policies. A change returns once the live nodes have it.
 
     It needs ALTER on the cluster or the tag policymaker, because a policy can drop or divert any
-    queue's messages.
+    queue's messages. The tag does not let it name a job queue for dead letters.
     """
 
     def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
@@ -50,7 +51,10 @@ class PolicyService:
 
     async def set(self, caller: Caller, policy: Policy, request_id: bytes = b"") -> bool:
         """Add or replace a policy; returns whether that changed anything."""
-        self._check(caller, policy.vhost)
+        if self._access.is_job_queue(policy_target(policy)):
+            self._access.check_cluster(caller, Operation.ALTER)
+        else:
+            self._check(caller, policy.vhost)
         with self._audit.changing(caller, f"set {policy}"):
             return await self._change(SetPolicy(policy, self._id(request_id)))
 

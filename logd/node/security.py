@@ -133,7 +133,7 @@ class SecurityService:
         """Returns the user afterwards. `by_super` and `old_until_ms` are set here."""
         flags = {"super": change.super_user, "certificate": change.certificate}
         parts = [f"{name}={value}" for name, value in flags.items() if value is not None]
-        if self._is_own(caller, change.name) and not parts and change.exists is not False:
+        if self._owns_password(caller, change.name) and not parts and change.exists is not False:
             change = replace(change, exists=True)
         else:
             self._access.check_cluster(caller, Operation.ALTER)
@@ -181,6 +181,11 @@ class SecurityService:
             self._audit.refused(caller, f"change super user {command.name}")
             raise ForbiddenError(error.message, hint=error.hint) from None
 
+    def _owns_password(self, caller: Caller, name: str) -> bool:
+        """An imported password is the operator's: no import could clear one that replaced it."""
+        user = self._access.user_of(caller)
+        return self._is_own(caller, name) and not (user and user.current_hash)
+
     def _is_own(self, caller: Caller, name: str) -> bool:
         return caller.principal == USER_PREFIX + name and self._access.is_logged_in(caller)
 
@@ -193,7 +198,7 @@ class SecurityService:
         return [
             image.access.vhosts.get(name) or VirtualHost(name)
             for name in sorted(vhost_names(image))
-            if self._access.may_monitor_vhost(caller, name)
+            if self._access.may_list_vhost(caller, name)
         ]
 
     async def set_vhost(

@@ -133,12 +133,14 @@ class TopologyService:
     def exchange(self, caller: Caller, name: str) -> Exchange:
         """A passive declaration."""
         _check_not_default(name)
-        self._check_visible(caller, name := caller.full_name(name))
+        self._check_visible(caller, name := caller.full_name(name), is_exchange=True)
         return self.current.exchange(name)
 
     def describe_exchange(self, caller: Caller, name: str) -> Exchange:
         """For tools, which give a full name, and may call the default exchange `amq.default`."""
-        self._check(caller, Operation.DESCRIBE, _ruled_name(check_full_name(name)))
+        self._check(
+            caller, Operation.DESCRIBE, _ruled_name(check_full_name(name)), is_exchange=True
+        )
         is_default = plain_name(name) == DEFAULT_EXCHANGE
         found = self.current.exchange_named(beside(name, "") if is_default else name)
         if found is None:
@@ -198,10 +200,10 @@ class TopologyService:
         asked = Exchange(name, kind, durable, auto_delete, internal, alternate, others)
         declarations.check_exchange(asked)
         _check_not_default(name)
-        self._check(caller, Operation.CREATE, name)
+        self._check(caller, Operation.CREATE, name, is_exchange=True)
         if alternate:
-            self._check(caller, Operation.READ, name)
-            self._check(caller, Operation.WRITE, caller.full_name(alternate))
+            self._check(caller, Operation.READ, name, is_exchange=True)
+            self._check(caller, Operation.WRITE, caller.full_name(alternate), is_exchange=True)
         if self.current.exchange_named(name) is None:
             _check_not_reserved("exchange", name)
             with self._audit.changing(caller, f"declared {located('exchange', name)}"):
@@ -212,7 +214,7 @@ class TopologyService:
         name = check_full_name(caller.full_name(name))
         _check_not_default(name)
         _check_not_reserved("exchange", name)
-        self._check(caller, Operation.DELETE, name)
+        self._check(caller, Operation.DELETE, name, is_exchange=True)
         with self._audit.changing(caller, f"deleted {located('exchange', name)}"):
             await self._change(DeleteExchange(name, if_unused, self._new_id()))
 
@@ -394,23 +396,33 @@ class TopologyService:
         _check_not_default(binding.source)
         if binding.to_exchange:
             _check_not_default(binding.destination)
-        self._check(caller, Operation.WRITE, binding.destination)
-        check_right(self._access, caller, Operation.READ, binding.source, keys=[binding.key])
+        self._check(caller, Operation.WRITE, binding.destination, is_exchange=binding.to_exchange)
+        check_right(
+            self._access,
+            caller,
+            Operation.READ,
+            binding.source,
+            keys=[binding.key],
+            is_exchange=True,
+        )
         return binding
 
     # --- common ------------------------------------------------------------------------------
 
-    def _check(self, caller: Caller, operation: Operation, name: str) -> bool:
-        return check_right(self._access, caller, operation, name)
+    def _check(
+        self, caller: Caller, operation: Operation, name: str, *, is_exchange: bool = False
+    ) -> bool:
+        return check_right(self._access, caller, operation, name, is_exchange=is_exchange)
 
     def _may_see(self, caller: Caller, name: str) -> bool:
         return self._access.may_see(caller, name)
 
-    def _check_visible(self, caller: Caller, name: str) -> None:
+    def _check_visible(self, caller: Caller, name: str, *, is_exchange: bool = False) -> None:
         """Whoever may declare a name may also declare it passively."""
         check_full_name(name)
         may_create = self._access.allows(caller.principal, Operation.CREATE, Resource.TOPIC, name)
-        self._check(caller, Operation.CREATE if may_create else Operation.DESCRIBE, name)
+        operation = Operation.CREATE if may_create else Operation.DESCRIBE
+        self._check(caller, operation, name, is_exchange=is_exchange)
 
     def _new_id(self) -> bytes:
         return self._broker.random_bytes(ID_BYTES)

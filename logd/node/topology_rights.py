@@ -47,6 +47,7 @@ def check_right(
     *,
     keys: Sequence[str] = (),
     by_default_exchange: bool = False,
+    is_exchange: bool = False,
 ) -> bool:
     """As `Access.check`, for a full name, unless `Access.permits` it.
 
@@ -58,7 +59,14 @@ def check_right(
         is_own = is_drawn and plain == _marked(caller, plain[:-_MARK_CHARACTERS])
         is_reply = is_own and plain.startswith(_FOR_REPLIES) and operation is not Operation.WRITE
         needed = Operation.DESCRIBE if is_reply else operation
-        if access.permits(caller, needed, name, keys=keys, by_default_exchange=by_default_exchange):
+        if access.permits(
+            caller,
+            needed,
+            name,
+            keys=keys,
+            by_default_exchange=by_default_exchange,
+            is_exchange=is_exchange,
+        ):
             return True
         if is_own and not access.deciding_rule(caller.principal, operation, Resource.TOPIC, name):
             operation = Operation.CREATE
@@ -70,7 +78,7 @@ def check_right(
             error.message = f"{refusal} {located('topic', name)}"
         user = access.user_of(caller)
         if caller.amqp and user and user.permissions:
-            if access.reaches_job_queue(name):
+            if not is_exchange and access.is_job_queue(name):
                 error.message += ": permissions reach no job queue"
             else:
                 error.message += f" through {DEFAULT_EXCHANGE}" * by_default_exchange
@@ -83,7 +91,8 @@ def check_write(access: Access, caller: Caller, exchange: str, keys: Sequence[st
     """Check a publish to the exchange of this full name. True: the answer may be remembered."""
     check = partial(check_right, access, caller, Operation.WRITE)
     if plain_name(exchange):
-        return check(exchange, keys=keys) and not access.has_topic_permission(caller, exchange)
+        holds = check(exchange, keys=keys, is_exchange=True)
+        return holds and not access.has_topic_permission(caller, exchange)
     allowed = [check(caller.full_name(key), by_default_exchange=True) for key in keys]
     return all(allowed)
 
@@ -110,5 +119,10 @@ def check_queue_settings(
             target = settings.get(DEAD_LETTER_KEY) or DEFAULT_EXCHANGE
         check_right(access, caller, Operation.READ, name)
         check_right(
-            access, caller, Operation.WRITE, beside(name, target), by_default_exchange=is_default
+            access,
+            caller,
+            Operation.WRITE,
+            beside(name, target),
+            by_default_exchange=is_default,
+            is_exchange=not is_default,
         )

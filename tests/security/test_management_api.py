@@ -5,6 +5,7 @@ from logd.management.routes import ROUTES
 from logd.metadata.access import DefineUser
 from logd.model.access import Mode
 from logd.model.topology import Binding
+from logd.model.vhost_access import VhostPermission
 from logd.testing import run
 from tests.support.logins import basic, denials, set_user
 from tests.support.management import Api
@@ -60,7 +61,10 @@ def test_the_tag_monitoring_shows_declared_queues_and_no_job_queue():
         api, services = await as_ann(cluster), services_of(cluster)
         await services.topology.declare_queue(ROOT, services.topology.new_owner(), "declared")
         await services.security.define_user(
-            ROOT, DefineUser("ann", sets_tags=True, tags=("monitoring",))
+            ROOT,
+            DefineUser(
+                "ann", sets_tags=True, tags=("monitoring",), permissions=(VhostPermission("/"),)
+            ),
         )
         await Client(cluster).declare("jobs", {"keep_done": 10, "losses.max": 3})
         assert await api.names("queues?name=declared") == ["declared"]

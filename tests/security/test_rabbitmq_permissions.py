@@ -82,9 +82,7 @@ def test_permissions_reach_no_stream_no_job_queue_and_no_other_port(node, admin)
         call("basic_get", "jobs"),
         call("queue_delete", "jobs"),
         call("queue_bind", "jobs", "amq.fanout"),
-        call("exchange_declare", "detour", arguments={"alternate-exchange": ""}),
         declare("detour", "", "jobs"),
-        declare("detour", ""),
     ):
         assert answer(node.amqp, "root", attempt, vhost="/") == 403, attempt
     for method in ("basic_get", "queue_delete"):
@@ -95,7 +93,12 @@ def test_permissions_reach_no_stream_no_job_queue_and_no_other_port(node, admin)
         for attempt in (
             call("create_topic", "new"),
             call("list_password_hashes"),
-            call("set_policy", "detour", "own", {"dead-letter-exchange": ""}),
+            call(
+                "set_policy",
+                "detour",
+                "own",
+                {"dead-letter-exchange": "", "dead-letter-routing-key": "jobs"},
+            ),
             call("define_user", "root", tags=["impersonator"]),
         ):
             with pytest.raises(AuthError):
@@ -108,7 +111,7 @@ def test_permissions_reach_no_stream_no_job_queue_and_no_other_port(node, admin)
         ("impersonator", "", ""),
         ("management", "a", ""),
         ("policymaker", "a", "a"),
-        ("monitoring", "ab", ""),
+        ("monitoring", "a", ""),
         ("administrator", "ab", "a"),
     ],
 )
@@ -123,7 +126,8 @@ def test_what_a_tag_shows_and_lets_change(node, admin, tag, seen, changed):
                     change(tagged)
             set_policy(admin)
     for route in ("queues", "vhosts", *["policies"] * bool(seen)):
-        assert listed(node, tag, route) & {"a", "b"} == set(seen), route
+        expected = "ab" if (tag, route) == ("monitoring", "vhosts") else seen
+        assert listed(node, tag, route) & {"a", "b"} == set(expected), route
 
 
 def test_a_rule_that_denies_wins_also_in_an_export(node, admin):
@@ -151,6 +155,26 @@ def test_a_pattern_that_cannot_be_matched_allows_nothing(node, admin):
     assert len(plan.omitted) == 2
     attempts = (declare("aa"), publish("amq.topic"), publish("amq.topic", "b"), publish(""))
     assert [answer(node.amqp, "odd", each) for each in attempts] == [403, 403, 403, 200]
+
+
+def test_an_imported_user_cannot_replace_its_password(node, admin):
+    imported(admin, users=[user("leaver")], permissions=[permission("leaver")])
+    with client(node, "leaver") as leaver, pytest.raises(AuthError):
+        leaver.alter_user("leaver", password="one of its own")
+    assert answer(node.amqp, "leaver") == 200
+
+
+def test_a_cleared_password_ends_or_is_reported(node, admin):
+    names = ("hashed", "certified", "changed", "promoted")
+    imported(admin, users=[*map(user, names)], permissions=[*map(permission, names)])
+    admin.alter_user("certified", certificate=True)
+    admin.alter_user("changed", password=PASSWORD)
+    admin.alter_user("promoted", super_user=True)
+    for name, code in zip(names, (403, 403, 200, 200), strict=True):
+        plan = imported(admin, users=[user(name) | {"password_hash": ""}])
+        assert answer(node.amqp, name) == code
+        assert ("can still log in" in str(plan.omitted)) == (code == 200)
+    admin.alter_user("promoted", super_user=False)
 
 
 def test_an_import_keeps_the_logins_of_logd(node, admin):

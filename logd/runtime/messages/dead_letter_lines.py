@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from logd_wire import WireRecord, job_headers
 from logd_wire.errors import ErrorCode, LogdError
 
+from logd.metadata.vhost_rights import dead_letters_spare_jobs
 from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter, dead_letter_targets
 from logd.model.room import Room
@@ -128,7 +129,9 @@ class DeadLetterLines:
         if not (record and (source := topology.queue_by_id(self._queue_id))):
             return []
         reached = self._pending.reached(offset)
-        targets = dead_letter_targets(topology, source, record, self._pending.reason(offset))
+        reason = self._pending.reason(offset)
+        spares_jobs = dead_letters_spare_jobs(self._relay.image(), source)
+        targets = dead_letter_targets(topology, source, record, reason, spares_jobs=spares_jobs)
         return [each for each in targets if each.queue_id not in reached]
 
     async def plan(self) -> Plan | None:
