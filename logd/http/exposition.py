@@ -116,6 +116,7 @@ _OF_QUEUE_TOTALS: Final = {
     "logd_queue_lost_total": "lost",
     "logd_queue_deduplicated_total": "deduplicated",
     "logd_queue_moved_total": "moved",
+    "logd_queue_dropped_letters_total": "dropped_letters",
 }
 
 _FAMILIES: Final[dict[MetricKind, Callable[..., Any]]] = {

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from logd_wire import job_headers
@@ -216,12 +217,15 @@ def dead_letter_targets(
     if letter.with_history is None:
         # Without its history, a cycle would never be noticed.
         return [queue for queue in queues if queue.config.dead_letter_exchange is None]
-    visited = []
-    for death in letter.headers["x-death"]:
-        if death.get("reason") == "rejected":
-            break
-        visited.append(death.get("queue"))
+    visited = letter.visited()
     return [queue for queue in queues if queue.plain_name not in visited]
+
+
+def ends_cycle(topology: Topology, source: QueueRef, record: RecordView, reason: str) -> bool:
+    """Whether the dead letter has routes, and each of them closes a cycle."""
+    letter = _Letter(source, record, reason, 0)
+    names = {queue.plain_name for queue in letter.route(topology)}
+    return bool(names) and names.issubset(letter.visited())
 
 
 def dead_letter(
@@ -288,6 +292,11 @@ class _Letter:
             # A worker of the target finds a job's task by this header.
             task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
             self.with_history = storable(made._replace(headers=(*made.headers, *task)))
+
+    def visited(self) -> list[str]:
+        """The queues in which it has died since its last rejection."""
+        deaths = takewhile(lambda it: it.get("reason") != "rejected", self.headers["x-death"])
+        return [name for death in deaths if isinstance(name := death.get("queue"), str)]
 
     def route(self, topology: Topology, spares_jobs: bool = False) -> tuple[QueueRef, ...]:
         properties = self._message.properties if self.with_history is None else self._properties

@@ -319,6 +319,11 @@ _QUEUES: Final = (
     _counter("logd_queue_lost_total", "Times that a job's worker ended while it held it.", "queue"),
     _counter("logd_queue_deduplicated_total", "Jobs dropped because their id was taken.", "queue"),
     _counter("logd_queue_moved_total", "Messages moved to the dead letter exchange.", "queue"),
+    _counter(
+        "logd_queue_dropped_letters_total",
+        "Moved messages that reached no queue, and were dropped to keep a length limit or TTL.",
+        "queue",
+    ),
     _histogram("logd_queue_turn_seconds", "Time from the decisions of a queue to their commit."),
     _histogram("logd_queue_load_seconds", "Time to load a queue's partition from its log."),
 )

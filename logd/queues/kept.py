@@ -10,10 +10,10 @@ from logd.queues.state import State
 from logd.queues.steps import JobState
 
 
-def reported(state: State, ended: Ended, at_most: int) -> int:
-    """How many of the oldest jobs precede the first child whose report has not moved."""
-    has_report = state.forwards.has_report
-    free = takewhile(lambda offset: not has_report(offset), ended.oldest_first())
+def owing_nothing(state: State, ended: Ended, at_most: int) -> int:
+    """How many of the oldest jobs precede the first whose report or dead letter has not moved."""
+    has_report, pending = state.forwards.has_report, state.pending_dead_letters
+    free = takewhile(lambda at: not (has_report(at) or at in pending), ended.oldest_first())
     return len(list(islice(free, at_most)))
 
 
@@ -22,6 +22,11 @@ def kept_jobs(state: State, config: QueueConfig) -> list[tuple[JobState, Ended, 
     if state.frozen:
         return []
     kept = [(JobState.DONE, state.done, config.keep_done)]
-    if state.failed and not state.pending_dead_letters:
-        kept.append((JobState.FAILED, state.failed, config.keep_failed))
-    return [each for each in kept if reported(state, each[1], 1)] if state.forwards else kept
+    if state.failed and not state.move:
+        keep, pending = config.keep_failed, len(state.pending_dead_letters)
+        if pending and keep.jobs >= 0:
+            # Letters that are about to leave displace no job that stays.
+            keep = Keep(keep.jobs + pending, keep.age_ms)
+        if not pending or owing_nothing(state, state.failed, 1):
+            kept.append((JobState.FAILED, state.failed, keep))
+    return [each for each in kept if owing_nothing(state, each[1], 1)] if state.forwards else kept

@@ -36,7 +36,7 @@ from logd.queues import chains, open_flows, steps
 from logd.queues.arrivals import Options, arrivals
 from logd.queues.decisions import Decisions, cancellations
 from logd.queues.deduplication import IDS_PER_STEP
-from logd.queues.kept import kept_jobs, reported
+from logd.queues.kept import kept_jobs, owing_nothing
 from logd.queues.key_rate import KeyRateLimiter
 from logd.queues.key_search import KeySearch
 from logd.queues.lengths import overflow, without_room
@@ -79,6 +79,8 @@ class Queue(Decisions):
         self._arrived_ms: int | None = None
         #: Times that may not have come yet. Deadlines among them wait for `CONFIRM_MS` more.
         self.doubted = range(0)
+        #: Dead letters without a target that this leader has dropped. The log has them as moved.
+        self.dropped_letters = 0
 
     def lead(self, now_ms: int, wall_ms: int) -> None:
         """The log is replayed: each holder gets its whole timeout to attach."""
@@ -350,6 +352,9 @@ class Queue(Decisions):
     def move(self, step: steps.Moving | steps.Moved) -> None:
         """Begin or end a move. Nothing else changes its jobs in between."""
         self._do(step)
+        if isinstance(step, steps.Moved):
+            # The next move may begin before the next turn.
+            self._drop_surplus(step.at_ms)
 
     def forward(self, step: steps.Ticked | steps.Forwarding | steps.Forwarded) -> None:
         """Advance schedules, or begin or end a move of what is owed."""
@@ -528,8 +533,8 @@ class Queue(Decisions):
             if self.doubted and ended.oldest_ms is not None:
                 sure_ms = certain_ms(self.doubted, ended.oldest_ms + keep.age_ms, wall_ms)
             surplus = ended.surplus(keep, sure_ms, BULK_MAX)
-            if surplus and self.state.forwards:
-                surplus = reported(self.state, ended, min(surplus, BULK_MAX + 1))
+            if surplus and (self.state.forwards or self.state.pending_dead_letters):
+                surplus = owing_nothing(self.state, ended, min(surplus, BULK_MAX + 1))
             if surplus:
                 self._has_surplus |= self.drop(which, surplus) < surplus
 

@@ -23,6 +23,7 @@ from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedErro
 from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
+from logd.model.unroutable import dropped_letters
 from logd.queues.steps import Moved, MoveTarget, Moving
 from logd.runtime.messages.dead_letter_lines import DeadLetterLines, Records
 from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
@@ -141,7 +142,7 @@ class DeadLetterMover:
             if each.queue_id not in self._progress.answered:
                 await self._send(move, each, records)
                 self._progress.answered.add(each.queue_id)
-        await self._finish(move, self._still_waiting(move, records))
+        await self._finish(move, records)
 
     def _still_waiting(self, move: Moving, records: Records) -> set[int]:
         """The letters of a move that a further target is to get."""
@@ -155,7 +156,8 @@ class DeadLetterMover:
             if (target.queue_id, offset) not in sent
         }
 
-    async def _finish(self, move: Moving, waiting: set[int]) -> None:
+    async def _finish(self, move: Moving, records: Records) -> None:
+        waiting = self._still_waiting(move, records)
         queue, taken = self._dispatcher.queue, tuple(self._progress.taken)
         reached = tuple(
             MoveTarget(each.queue_id, some)
@@ -171,9 +173,30 @@ class DeadLetterMover:
             queue.move(move._replace(offsets=rest, targets=taken))
         ended, pending = set(move.offsets) - waiting, self._state.pending_dead_letters
         gone = [at for at in ended - self._lines.refused if at in arrived or pending.reached(at)]
+        if unplaced := ended.difference(gone, self._lines.refused):
+            # A letter whose target was deleted during the move may have another by now.
+            unroutable = unplaced.difference(*(each.offsets for each in move.targets))
+            gone += self._drop({at: records[at] for at in sorted(unroutable)})
         self._lines.refused -= ended
         queue.move(Moved(move.at_ms, tuple(sorted(gone)), reached))
         self._dispatcher.wake()
+
+    def _drop(self, unroutable: Records) -> list[int]:
+        """Count and return the letters that do not stay as failed jobs."""
+        queue, topology = self._dispatcher.queue, self._relay.image().topology
+        if (source := topology.queue_by_id(self._queue_id)) is None:
+            return []
+        reason = self._state.pending_dead_letters.reason
+        letters = [(at, record, reason(at)) for at, record in unroutable.items() if record]
+        dropped = dropped_letters(topology, source, letters)
+        if dropped and not queue.dropped_letters:
+            _logger.warning(
+                "queue %a drops messages beyond its limits: its dead letter exchange leads to no "
+                "queue, or into a cycle; logd_queue_dropped_letters_total counts them",
+                source.name,
+            )
+        queue.dropped_letters += len(dropped)
+        return dropped
 
     async def _send(self, move: Moving, to: MoveTarget, records: Records) -> None:
         """Send one target its batch, and note the result. Raises LogdError to be called again."""

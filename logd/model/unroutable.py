@@ -1,0 +1,40 @@
+"""Which dead letters without a target are dropped; the others stay failed. See decision 159."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from logd_wire.records import RecordView
+
+from logd.model.declarations import declaration_of, queue_arguments
+from logd.model.messages import ends_cycle
+from logd.model.topology import QueueRef, Topology
+
+
+def dropped_letters(
+    topology: Topology, source: QueueRef, letters: Iterable[tuple[int, RecordView, str]]
+) -> list[int]:
+    """The offsets of the letters that would defeat a limit of their queue by staying in it.
+
+    Each letter is an offset, a record and the reason of its death.
+    """
+    if _asks_to_keep(source):
+        return []
+    config = source.config
+    if config.overflow == "drop-head" and max(config.max_length, config.max_length_bytes) >= 0:
+        return [offset for offset, _, reason in letters if reason in ("maxlen", "expired")]
+    return [
+        offset
+        for offset, record, reason in letters
+        if reason == "expired" and ends_cycle(topology, source, record, reason)
+    ]
+
+
+def _asks_to_keep(queue: QueueRef) -> bool:
+    strategies = (
+        queue_arguments(queue).get("x-dead-letter-strategy"),
+        queue.policy.definition.get("dead-letter-strategy") if queue.policy else None,
+    )
+    # A declaration sets it to 0 or not at all, so any other value is an operator's.
+    has_own_bound = dict(queue.overrides).get("queue.keep_failed", "0") != "0"
+    return has_own_bound or "at-least-once" in strategies or not declaration_of(queue).by_amqp
