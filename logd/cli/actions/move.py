@@ -12,7 +12,13 @@ from typing import Final
 
 from logd_client import Admin, Producer, StoredJob
 from logd_wire import WireRecord
-from logd_wire.errors import InvalidTopicNameError, LogdError, NotLeaderError, UnknownTopicError
+from logd_wire.errors import (
+    InvalidTopicNameError,
+    LogdError,
+    NotLeaderError,
+    RecordTooLargeError,
+    UnknownTopicError,
+)
 from logd_wire.limits import MIB
 
 from logd.cli.actions.move_target import Target, size_of
@@ -53,6 +59,7 @@ class Move:
     """The move of the messages that wait in `source` at its start: `to` a queue, or else back.
 
     A target that fails gets no later batch, which keeps the order. The others go on.
+    Dead letters that go back have lost their order already, so they pass one that is too large.
     """
 
     def __init__(self, admin: Admin, source: str, to: str | None) -> None:
@@ -67,6 +74,7 @@ class Move:
             raise UsageProblem("--to names the source: give another queue")
         self._targets = {} if to is None else {to: Target(admin, to)}
         self._failures: dict[str, LogdError] = {}
+        self._size_refusals: dict[str, LogdError] = {}
         #: By target, and by the reason for which they stay.
         self.moved, self.left = Counter[str](), Counter[LogdError]()
         #: Moved messages that something else has taken from the source meanwhile.
@@ -161,7 +169,9 @@ class Move:
             return 0
         copied = []
         for (job, _), outcome in zip(pairs, outcomes, strict=False):
-            if isinstance(outcome, LogdError):
+            if isinstance(outcome, RecordTooLargeError) and self._to is None:
+                self.left[self._size_refusals.setdefault(name, outcome)] += 1
+            elif isinstance(outcome, LogdError):
                 self.left[self._failures.setdefault(name, outcome)] += 1
             elif outcome:
                 copied.append(job)
