@@ -40,7 +40,7 @@ from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topology import Topology
-from logd.model.vhost_access import POLICY_MAKING, VirtualHost
+from logd.model.vhost_access import MOVE_TAG, POLICY_MAKING, VirtualHost
 from logd.model.vhosts import DEFAULT_VHOST
 
 #: So many deletions are remembered, for requests whose answer was lost and that are sent again.
@@ -162,6 +162,11 @@ class AccessImage:
             and (permission.write not in ("", "^$") or POLICY_MAKING.intersection(user.tags))
             and not self.permissions.allows(user.principal, *to_every_queue)
         )
+
+    @cached_property
+    def suspends_expiry(self) -> bool:
+        """Whether a move from another broker is under way, during which consumers are stopped."""
+        return any(MOVE_TAG in user.tags for user in self.users.values())
 
     @property
     def administrators(self) -> list[str]:

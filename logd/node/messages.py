@@ -24,7 +24,7 @@ from logd.model.messages import Message, delayed, to_record
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, not_found
 from logd.model.trailers import TRAILER_BYTES_MIN, trailer_sizes
-from logd.model.vhost_access import IMPERSONATOR
+from logd.model.vhost_access import IMPERSONATOR, MOVE_TAG
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
 from logd.node.access import Access
@@ -140,6 +140,9 @@ class MessageSession:
         """Check a message, and find its queues by `key`."""
         exchange = to_text(message.exchange) if message.exchange else ""
         more_keys = () if handling is USUAL else handling.more_keys
+        if more_keys and not exchange and MOVE_TAG in self._access.tags(self.caller):
+            # The other broker has made the copies, and each comes through its own queue's shovel.
+            more_keys = ()
         destination = (exchange, key, *more_keys) if more_keys else (exchange, key)
         image = self._broker.image
         self._check(destination, image)

@@ -14,6 +14,7 @@ from logd.cli.terminal.output import TitledTable, emit
 from logd.cli.terminal.status_line import StatusLine
 from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, BadDefinitions, Document
+from logd.definitions.expiry import expiry_warning
 from logd.definitions.importing import plan_import
 from logd.definitions.plan import Plan
 from logd.model.levels import POLICY_LEVEL
@@ -27,6 +28,7 @@ def import_file(
             document = Document(read_text("/dev/stdin" if path == "-" else path), vhost)
             image = read_image(admin)
             plan = plan_import(admin, image, document)
+            expiring = expiry_warning(image, document)
         except (BadDefinitions, NotText) as error:
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
         is_refused = strict and bool(plan.omitted)
@@ -41,6 +43,8 @@ def import_file(
         if is_applied:
             _apply(invocation, plan)
     _report(invocation, plan, is_applied=is_applied)
+    if expiring:
+        complain(expiring)
     if is_refused:
         complain("the file cannot be carried over in full, so --strict has changed nothing")
         return ExitCode.FAILED

@@ -197,6 +197,9 @@ impersonator may publish with another user's user_id. In the management API, man
 policymaker see the virtual hosts in which they have permissions, monitoring and administrator all.
 No tag makes a super user.
 
+logd-move is for the shovels of a move from RabbitMQ. While a user has it, no durable queue expires,
+and that user's messages to the default exchange are not routed by CC or BCC.
+
 \b
 Examples:
   logd user tag shovel impersonator
@@ -213,14 +216,16 @@ def tag(
     local: Local = None,
 ) -> None:
     from logd.cli.connection.level_watch import watch_level
-    from logd.model.vhost_access import IMPERSONATOR, MANAGING
+    from logd.model.vhost_access import IMPERSONATOR, MANAGING, MOVE_TAG
 
-    invocation, known = invocation_of(ctx), {IMPERSONATOR, *MANAGING}
+    invocation, known = invocation_of(ctx), {IMPERSONATOR, MOVE_TAG, *MANAGING}
     with admin_for(invocation, local) as admin, watch_level(invocation, admin):
         existing_user(admin, name)
         admin.define_user(name, tags=tags or [])
         user = admin.describe_user(name)
     emit_escaped(invocation, asdict(user), [name], user_table([user]))
+    if MOVE_TAG in user.tags:
+        invocation.say(f"no durable queue expires until you remove the tag {MOVE_TAG}")
     for other in sorted(set(user.tags) - known):
         invocation.say(f"the tag {other} has no effect; these have: {', '.join(sorted(known))}")
 

@@ -17,6 +17,7 @@ class QueueExpiry:
     """The `QueueListener` that has an unused queue deleted.
 
     It repeats `on_unused` until the queue is gone, and calls `forget` when the queue is closed.
+    While `is_suspended`, the queue does not expire, and afterwards its period starts again.
     """
 
     def __init__(
@@ -24,15 +25,17 @@ class QueueExpiry:
         dispatcher: Dispatcher,
         alarms: Alarms,
         *,
+        is_suspended: Callable[[], bool],
         on_unused: Callable[[], None],
         forget: Callable[[QueueExpiry], object],
     ) -> None:
         self._dispatcher = dispatcher
         self._state = dispatcher.queue.state
         self._alarms = alarms
+        self._is_suspended = is_suspended
         self._on_unused = on_unused
         self._forget = forget
-        self._was_in_use = False
+        self._was_kept = False
         self._expires_ms = dispatcher.config.expires_ms
         dispatcher.queue.sessions.used_ms = dispatcher.clock.monotonic_ms()
 
@@ -60,16 +63,17 @@ class QueueExpiry:
         # A queue that cannot commit may have consumers that wait, or another leader.
         is_blocked = self._dispatcher.write_error() is not None
         is_in_use = is_blocked or self._state.frozen or bool(sessions.consumers)
-        if is_in_use or self._was_in_use:
+        is_kept = is_in_use or self._is_suspended()
+        if is_kept or self._was_kept:
             sessions.used_ms = now_ms
-        self._was_in_use = is_in_use
+        self._was_kept = is_kept
         if is_blocked:
             self.check_soon()
         elif not (is_in_use or self._state.pending_dead_letters or self._state.forwards):
             # What it owes is moved first. The turn that ends a move causes another check.
             if config.auto_delete and sessions.had_consumer:
                 self._end_at(sessions.complete_ms, now_ms)
-            elif config.expires_ms >= 0:
+            elif config.expires_ms >= 0 and not is_kept:
                 expiry_ms = sessions.used_ms + config.expires_ms
                 self._end_at(max(sessions.complete_ms, expiry_ms), now_ms)
 

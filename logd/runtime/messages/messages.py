@@ -250,13 +250,15 @@ class Messages:
         self._on_loaded(partition.id.topic_id, dispatcher)
 
     def _on_loaded(self, queue_id: bytes, dispatcher: Dispatcher) -> None:
+        is_durable = queue_id not in self._local.in_memory
         expiry = QueueExpiry(
             dispatcher,
             self._relay.alarms,
+            is_suspended=lambda: is_durable and self._metadata.image.access.suspends_expiry,
             on_unused=partial(self._start_delete, queue_id),
             forget=lambda closed: self._expiries.pop(closed, None),
         )
-        if queue_id not in self._local.in_memory:
+        if is_durable:
             self._expiries[expiry] = None
         dispatcher.add_listener(expiry)
         dispatcher.add_listener(
@@ -265,7 +267,7 @@ class Messages:
         dispatcher.wake()
 
     def _check_expiries(self, _now_ms: int) -> None:
-        """A queue may have lost the replicas that it needs to commit."""
+        """A queue may have lost the replicas that it needs to commit, or a move has ended."""
         for expiry in self._expiries:
             expiry.check_soon()
 
