@@ -216,6 +216,15 @@ def test_a_dead_job_returns_as_a_job(host):
     assert (after.value, after.headers[:-1]) == (before.value, before.headers)
 
 
+def test_dead_letters_pass_those_that_are_too_large(host):
+    host.declare("q", ["a", "m" * 2_000_000, "b", "m" * 2_000_000, "c"], **TO_DEAD)
+    host.reject_all("q")
+    host.cli("move @dead", 1, "2 messages left")
+    assert host.bodies("q") == ["a", "b", "c"]
+    host.admin.alter_topic_config(host.name("q"), {"max.message.bytes": "17MiB"})
+    assert host.cli("move @dead")["moved"] == 2
+
+
 def test_a_refused_move_copies_nothing(host):
     host.publish("dead", ["m" * 2_000, "small"])
     host.cli("create @q -c max.message.bytes=1KiB")
