@@ -9,7 +9,9 @@ from logd_client import Admin
 from logd.definitions import access
 from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, Document
+from logd.definitions.originals import with_originals
 from logd.model import declarations
+from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.queue_config import field_of
 from logd.model.rabbitmq_json import (
     JsonObject,
@@ -31,10 +33,18 @@ class Export(NamedTuple):
     notes: list[str]
 
 
-def export_definitions(admin: Admin, vhost: str | None) -> Export:
-    """Read the definitions of one virtual host, or of all."""
+def export_definitions(admin: Admin, vhost: str | None, *, in_use: bool = False) -> Export:
+    """Read the definitions of one virtual host, or of all. `in_use` leaves out the originals."""
     notes: list[str] = []
-    lists = _of_topology(read_image(admin).topology, vhost, notes) | access.export(admin, notes)
+    image = read_image(admin)
+    lists = _of_topology(image.topology, vhost, notes) | access.export(admin, notes)
+    if not in_use:
+        lists = with_originals(lists, image.topology.originals, notes)
+        if image.level < ORIGINALS_LEVEL and (lists["policies"] or lists["permissions"]):
+            notes.append(
+                f"below cluster level {ORIGINALS_LEVEL}, policies and permissions lack what an "
+                "import did not carry over; on RabbitMQ they replace those of the same names"
+            )
     if vhost is not None:
         lists = _of_vhost(lists, vhost)
     return Export({section: lists.get(section, []) for section in SECTIONS}, notes)

@@ -34,6 +34,7 @@ class Plan:
         self.unchanged: Counter[str] = Counter()
         #: Each entry that is not carried over in full, with the reason.
         self.omitted: list[tuple[str, str]] = []
+        self._omitted_at: set[tuple[str, int]] = set()
 
     def add(self, entry: Entry, action: Action, make: Callable[[], object]) -> None:
         self.changes.append(Change(entry, action, make))
@@ -43,6 +44,11 @@ class Plan:
 
     def omit(self, entry: Entry | str, reason: str) -> None:
         self.omitted.append((str(entry), reason))
+        if isinstance(entry, Entry):
+            self._omitted_at.add((entry.section, entry.index))
+
+    def is_omitted(self, entry: Entry) -> bool:
+        return (entry.section, entry.index) in self._omitted_at
 
     def omit_other_fields(self, entry: Entry, known: Collection[str]) -> None:
         for key in entry.fields:

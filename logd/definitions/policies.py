@@ -9,23 +9,28 @@ from logd_client import Admin
 from logd_wire.errors import InvalidRequestError
 
 from logd.definitions.document import Document, Entry
+from logd.definitions.name_lists import as_name_list
 from logd.definitions.plan import Plan, check_room
+from logd.metadata import ClusterImage
+from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.policies import (
-    ALTERNATE,
     POLICIES_MAX,
     POLICY_KEYS,
     WITHOUT_EFFECT,
     Policy,
     checked_policy,
 )
-from logd.model.topology import Topology
+from logd.model.topology import BUILT_IN, Topology
+from logd.model.vhosts import split_name
 
 _FIELDS: Final = ("vhost", "name", "pattern", "definition", "priority", "apply-to")
-#: RabbitMQ applies a policy with such a key to streams only.
+#: RabbitMQ applies a policy with such a key to no queues but streams.
 _STREAM_KEYS: Final = ("max-age", "stream-", "initial-cluster-size")
 #: A definition without effect, for a policy that only keeps lower ones from its queues.
 _PLACEHOLDER: Final = {"queue-leader-locator": "balanced"}
+#: Its only effect is that the policy passes over quorum queues.
+_NOT_FOR_QUORUM: Final = {"queue-mode": "default"}
 _PARAMETERS: Final = {
     "operator_policy": "logd has no operator policies; add its limits to the queues' policies",
     "shovel": "logd runs no shovels; RabbitMQ's can read from and write to logd",
@@ -35,16 +40,32 @@ _PARAMETERS: Final = {
 _IDENTITY: Final = ("cluster_name", "cluster_tags", "internal_cluster_id")
 
 
-def plan_policies(admin: Admin, topology: Topology, document: Document, plan: Plan) -> None:
-    entries = document.unique("policies", "vhost", "name")
-    lowest = {each.vhost: _priority(each) for each in sorted(entries, key=_priority, reverse=True)}
-    count = sum(map(len, topology.policies.values()))
+def plan_policies(admin: Admin, image: ClusterImage, document: Document, plan: Plan) -> None:
+    """Each queue and exchange gets the policy of the same name as in RabbitMQ."""
+    entries, held = document.unique("policies", "vhost", "name"), image.topology.policies
+    ranks = [(it.vhost, (-it.priority, it.name)) for each in held.values() for it in each.values()]
+    count = len(ranks)
+    last = dict(sorted(ranks + [(each.vhost, _rank(each)) for each in entries]))
     for entry in entries:
         plan.omit_other_fields(entry, _FIELDS)
-        policy = _policy(entry, plan, outranks_others=_priority(entry) > lowest[entry.vhost])
-        if policy is None:
+        current = held.get(entry.vhost, {}).get(entry.get("name", str))
+        is_needed = current is not None or _rank(entry) < last[entry.vhost]
+        # Without its original, an export would replace RabbitMQ's policy with the stand-in.
+        stands_in = is_needed or image.level >= ORIGINALS_LEVEL
+        if not (apply_to := _apply_to(entry, plan)):
             continue
-        current = topology.policies.get(policy.vhost, {}).get(policy.name)
+        pattern = entry.get("pattern", str)
+        if problem := _unsupported(pattern):
+            names = _names(entry.vhost, apply_to, image.topology, document)
+            pattern = as_name_list(pattern, names) if stands_in else None
+            if pattern is None or _unsupported(pattern):
+                if is_needed:
+                    raise entry.error(f"another policy would apply in its place, because {problem}")
+                plan.omit(entry, problem)
+                continue
+            plan.omit(entry, f"it applies only to the names that exist today, because {problem}")
+        if (policy := _policy(entry, plan, pattern, apply_to, stands_in=stands_in)) is None:
+            continue
         if current == policy:
             plan.keep(entry)
         else:
@@ -68,23 +89,50 @@ def _priority(entry: Entry) -> int:
     return int(entry.get("priority", int, 0))
 
 
-def _policy(entry: Entry, plan: Plan, *, outranks_others: bool) -> Policy | None:
+def _rank(entry: Entry) -> tuple[int, str]:
+    """The lowest applies, as in `choose_policy`."""
+    return -_priority(entry), entry.get("name", str)
+
+
+def _apply_to(entry: Entry, plan: Plan) -> str:
+    """Empty: it applies to nothing that logd has."""
+    apply_to: str = entry.get("apply-to", str, "all")
+    keys = entry.get("definition", dict)
+    if apply_to != "streams" and not any(key.startswith(_STREAM_KEYS) for key in keys):
+        return apply_to
+    if apply_to in ("all", "exchanges"):
+        return "exchanges"
+    plan.omit(entry, "it applies only to streams, which are not imported")
+    return ""
+
+
+def _names(vhost: str, apply_to: str, topology: Topology, document: Document) -> set[str]:
+    """The names in the cluster and in the file that a policy may apply to."""
+    found: list[tuple[str, str]] = []
+    for section, held in ("queues", topology.queues), ("exchanges", topology.exchanges):
+        if apply_to.endswith((section, "all")):
+            found += map(split_name, held)
+            found += [(each.vhost, each.get("name", str)) for each in document.entries(section)]
+    if apply_to in ("all", "exchanges"):
+        found += [(vhost, name) for name in BUILT_IN]
+    return {name for its_vhost, name in found if its_vhost == vhost and name}
+
+
+def _policy(
+    entry: Entry, plan: Plan, pattern: str, apply_to: str, *, stands_in: bool
+) -> Policy | None:
     """Return as much of the policy as logd supports."""
-    given, apply_to = entry.get("definition", dict), entry.get("apply-to", str, "all")
-    if apply_to == "streams" or any(key.startswith(_STREAM_KEYS) for key in given):
-        plan.omit(entry, "it applies only to streams, which are not imported")
-        return None
-    if problem := _unsupported(pattern := entry.get("pattern", str)):
-        plan.omit(entry, problem + "; lower policies apply in its place" * outranks_others)
-        return None
-    definition = _supported_keys(entry, plan)
+    given, definition = entry.get("definition", dict), _supported_keys(entry, plan)
     if given and not definition:
-        if not outranks_others:
+        if not stands_in:
             return None
         definition = _PLACEHOLDER
-    if "ha-mode" in given and apply_to in ("all", "queues") and ALTERNATE not in given:
-        # RabbitMQ does not apply a mirroring policy to quorum queues.
-        apply_to = "classic_queues"
+    # RabbitMQ does not apply a mirroring policy to quorum queues.
+    if any(key.startswith("ha-") for key in given):
+        if apply_to == "queues":
+            apply_to = "classic_queues"
+        elif apply_to in ("all", "quorum_queues"):
+            definition = _NOT_FOR_QUORUM | definition
     with entry.checking():
         name = entry.get("name", str)
         return checked_policy(entry.vhost, name, pattern, definition, _priority(entry), apply_to)

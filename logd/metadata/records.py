@@ -26,12 +26,14 @@ from logd.model.levels import (
     DELAY_LEVEL,
     EVICTION_LEVEL,
     GROUP_CONFIG_LEVEL,
+    ORIGINALS_LEVEL,
     PERMISSIONS_LEVEL,
     POLICY_LEVEL,
     QUEUE_LEVEL,
     VACANCY_LEVEL,
     VHOST_LEVEL,
 )
+from logd.model.originals import Original
 from logd.model.policies import Policy
 from logd.model.queue_config import QUEUE_NAME, QUEUE_TYPE, is_queue
 from logd.model.topology import Binding, Declaration, Exchange
@@ -476,6 +478,15 @@ class PolicyDeleted:
 
 
 @dataclass(frozen=True, slots=True)
+class OriginalSet:
+    """The original of an imported entry was stored or forgotten."""
+
+    version: ClassVar[int] = ORIGINALS_LEVEL
+
+    original: Original
+
+
+@dataclass(frozen=True, slots=True)
 class BindingAdded:
     """A queue or an exchange was bound to an exchange."""
 
@@ -515,6 +526,7 @@ TopologyRecord = (
     | DeclarationKept
     | PolicySet
     | PolicyDeleted
+    | OriginalSet
 )
 AccessRecord = UserSet | UserRemoved | AclsChanged | AccessModeSet
 MetadataRecord = (

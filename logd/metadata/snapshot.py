@@ -20,6 +20,7 @@ from logd.metadata.records import (
     LevelRaised,
     MemoryQueueDeclared,
     MetadataRecord,
+    OriginalSet,
     PartitionsAdded,
     PolicySet,
     ProducerIdsAllocated,
@@ -83,6 +84,7 @@ def _of_topology(topology: Topology) -> Iterator[MetadataRecord]:
             yield DeclarationKept(queue.queue_id, queue.declaration)
     for source in topology.outgoing:
         yield from map(BindingAdded, topology.bindings_from(source))
+    yield from map(OriginalSet, topology.originals.values())
 
 
 def _of_access(access: AccessImage) -> Iterator[MetadataRecord]:

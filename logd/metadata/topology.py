@@ -23,6 +23,7 @@ from logd.metadata.records import (
     MemoryQueueDeclared,
     MemoryQueueDeleted,
     MetadataRecord,
+    OriginalSet,
     PolicyDeleted,
     PolicySet,
     RequestDone,
@@ -36,6 +37,7 @@ from logd.model.amqp_values import check_table
 from logd.model.declarations import check_binding, check_exchange, implied_declaration
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
 from logd.model.levels import POLICY_LEVEL
+from logd.model.originals import CHANGE_BYTES_MAX, ORIGINALS_BYTES_MAX, Original
 from logd.model.policies import POLICIES_MAX, Policy, checked_policy
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import QUEUE, QUEUE_NAME
@@ -153,6 +155,16 @@ class DeletePolicy(Command[TopologyChange]):
     repeatable = True
 
 
+@dataclass(frozen=True, slots=True)
+class SetOriginals(Command[TopologyChange]):
+    """Store or forget originals of imported entries."""
+
+    originals: tuple[Original, ...]
+    request_id: bytes
+
+    repeatable = True
+
+
 TopologyCommand = (
     DeclareExchange
     | DeleteExchange
@@ -162,10 +174,11 @@ TopologyCommand = (
     | ChangeBinding
     | SetPolicy
     | DeletePolicy
+    | SetOriginals
 )
 
 
-def change_topology(
+def change_topology(  # noqa: C901 - dispatch
     image: ClusterImage, settings: MetadataSettings, command: TopologyCommand
 ) -> Outcome[TopologyChange]:
     is_queue = isinstance(command, DeclareQueue)
@@ -191,9 +204,24 @@ def change_topology(
         case DeletePolicy(vhost, name):
             exists = name in image.topology.policies.get(vhost, ())
             records = (PolicyDeleted(vhost, name),) if exists else ()
+        case SetOriginals():
+            records = _set_originals(image.topology.originals, command.originals)
         case _:
             assert_never(command)
     return Outcome(noted(records, request_id, _NO_TOPIC), TopologyChange(bool(records)))
+
+
+def _set_originals(held: Mapping[str, Original], asked: tuple[Original, ...]) -> _Records:
+    if sum(each.size for each in asked) > CHANGE_BYTES_MAX:
+        raise InvalidRequestError(
+            f"the originals have more than {CHANGE_BYTES_MAX} bytes", hint="send fewer at once"
+        )
+    for each in asked:
+        each.check()
+    new = {each.key: each for each in asked}
+    size = sum(each.size for each in {**held, **new}.values() if each.fields_json)
+    _check_room("bytes of originals", size, ORIGINALS_BYTES_MAX)
+    return tuple(OriginalSet(it) for key, it in new.items() if it != held.get(key, Original(key)))
 
 
 def _set_policy(topology: Topology, asked: Policy) -> _Records:

@@ -18,6 +18,7 @@ from logd.metadata.records import (
     ExchangeDeleted,
     MemoryQueueDeclared,
     MemoryQueueDeleted,
+    OriginalSet,
     PolicyDeleted,
     PolicySet,
     TopologyRecord,
@@ -25,6 +26,7 @@ from logd.metadata.records import (
 from logd.model.declarations import config_of, declaration_of, queue_type
 from logd.model.edits import with_edit
 from logd.model.ids import NodeId
+from logd.model.originals import Original
 from logd.model.policies import Policy, choose_policy, policy_settings
 from logd.model.queue_config import QUEUE
 from logd.model.topology import Binding, Exchange, QueueRef, Topology, built_in, pattern_prefixes
@@ -75,7 +77,7 @@ class TopologyDraft:
         edits = with_edit(self._before.queue_edits, self._changed_queues)
         return Topology(**self._parts, queue_edits=edits)
 
-    def apply(self, record: TopologyRecord) -> None:
+    def apply(self, record: TopologyRecord) -> None:  # noqa: C901 - dispatch
         """Raises KeyError for a record that contradicts the topology."""
         match record:
             case ExchangeDeclared():
@@ -98,6 +100,8 @@ class TopologyDraft:
             case PolicyDeleted(vhost, name):
                 self._remove("policies", vhost, name)
                 self._follow_policy(vhost, name)
+            case OriginalSet(original):
+                self._set_original(original)
             case BindingAdded():
                 self._bind(record.binding)
             case BindingRemoved():
@@ -139,6 +143,12 @@ class TopologyDraft:
     def drop_queues_of(self, node_id: NodeId) -> None:
         for queue_id in [each for ids in self._at("in_memory", node_id).values() for each in ids]:
             self.drop_queue(queue_id)
+
+    def _set_original(self, original: Original) -> None:
+        if original.fields_json:
+            self._own("originals")[original.key] = original
+        else:
+            self._own("originals").pop(original.key, None)
 
     def _follow_policy(self, vhost: str, name: str) -> None:
         """Only the queues that had the changed policy are matched against all the others."""

@@ -80,6 +80,8 @@ TRAILER_LEVEL: Final = 18
 
 #: Every new queue is stored with its kind.
 QUEUE_KIND_LEVEL: Final = 19
+#: The originals of imported definitions.
+ORIGINALS_LEVEL: Final = 19
 
 #: The highest level, which this release's nodes report when they register.
 METADATA_VERSION: Final = 19

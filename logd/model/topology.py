@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field
 from itertools import chain
-from typing import Final, NamedTuple, NewType
+from typing import TYPE_CHECKING, Final, NamedTuple, NewType
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import UnknownTopicError
@@ -18,6 +18,9 @@ from logd.model.ids import NO_NODE, NodeId
 from logd.model.policies import ALTERNATE, EXCHANGE, Policy, choose_policy
 from logd.model.queue_config import DEFAULT_EXCHANGE, QueueConfig
 from logd.model.vhosts import located, plain_name, split_name
+
+if TYPE_CHECKING:
+    from logd.model.originals import Original
 
 EXCHANGE_KINDS: Final = ("direct", "fanout", "topic", "headers")
 #: The type of an exchange that honours `x-delay`.
@@ -160,6 +163,8 @@ class Topology:
     memory_queue_count: int = 0
     #: By virtual host and name.
     policies: Mapping[str, Mapping[str, Policy]] = field(default_factory=dict)
+    #: By key. Only those who may export definitions may see them.
+    originals: Mapping[str, Original] = field(default_factory=dict)
     routes: RouteCache = field(default_factory=RouteCache, compare=False, repr=False)
     queue_edits: Edits[bytes] = field(default=(), compare=False, repr=False)
     _by_vhost: dict[str, list[str]] = field(

@@ -11,9 +11,11 @@ from logd_wire.limits import BATCH_BYTES_MAX, MIB
 from logd.groups import Commit, OffsetToCommit
 from logd.metadata import ClusterImage, CreateTopic
 from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
+from logd.metadata.topology import SetOriginals
 from logd.model.access import NO_SECRET
-from logd.model.ids import TopicId, TopicPartitionId, format_id
+from logd.model.ids import ID_BYTES, TopicId, TopicPartitionId, format_id
 from logd.model.names import GROUP_TOPIC, check_group_id
+from logd.model.originals import Original
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.node import limits
 from logd.node.access import Access
@@ -64,6 +66,13 @@ class BackupService:
         self._audit.read(caller, "read the metadata for a backup or a restore, with all users")
         image = self._broker.image
         return replace(image, access=replace(image.access, secret=NO_SECRET))
+
+    async def set_originals(self, caller: Caller, originals: tuple[Original, ...]) -> None:
+        """They may hold passwords, so only `read_metadata` returns them."""
+        self._access.check_backup(caller, "import definitions")
+        command = SetOriginals(originals, self._broker.random_bytes(ID_BYTES))
+        if (await self._broker.submit(command)).changed:
+            self._audit.changed(caller, "changed the originals of imported definitions")
 
     async def read_log(
         self, caller: Caller, topic_id: bytes, partition: int, offset: int, bytes_max: int

@@ -13,6 +13,7 @@ from logd.groups import OffsetToCommit
 from logd.metadata import CreateTopic, InconsistentLogError
 from logd.metadata.restore import Restore, RestoreStep
 from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.originals import Original
 from logd.node.backups import LogWrite
 from logd.node.caller import Caller
 from logd.node.checks import check_range
@@ -36,6 +37,13 @@ class BackupHandlers:
     ) -> pb.ReadMetadataResponse:
         image = await self._backups.read_metadata(caller)
         return pb.ReadMetadataResponse(image=await self._offload(partial(encode_image, image)))
+
+    async def set_originals(
+        self, request: pb.SetOriginalsRequest, caller: Caller
+    ) -> pb.SetOriginalsResponse:
+        originals = (Original(it.key, it.fields_json, it.imported_as) for it in request.originals)
+        await self._backups.set_originals(caller, tuple(originals))
+        return pb.SetOriginalsResponse()
 
     async def read_log(self, request: pb.ReadLogRequest, caller: Caller) -> pb.ReadLogResponse:
         part = await self._backups.read_log(

@@ -207,6 +207,9 @@ def _backup(edge: Edge) -> dict[str, UnaryMethod]:
     backup = BackupHandlers(edge)
     return {
         "ReadMetadata": UnaryMethod(backup_pb2.ReadMetadataRequest, backup.read_metadata),
+        "SetOriginals": UnaryMethod(
+            backup_pb2.SetOriginalsRequest, backup.set_originals, waits=True
+        ),
         "ReadLog": UnaryMethod(backup_pb2.ReadLogRequest, backup.read_log),
         "RestoreMetadata": UnaryMethod(backup_pb2.RestoreMetadataRequest, backup.restore_metadata),
         "RestoreTopic": UnaryMethod(backup_pb2.RestoreTopicRequest, backup.restore_topic),

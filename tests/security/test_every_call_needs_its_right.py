@@ -194,6 +194,7 @@ GRPC = {
     "Access/DescribeSecurity": needs("DESCRIBE cluster"),
     "Access/ListDenials": needs("DESCRIBE cluster"),
     "Backup/ReadMetadata": needs(SUPER),
+    "Backup/SetOriginals": needs(SUPER),
     "Backup/ReadLog": needs(SUPER, **T, bytes_max=1),
     "Backup/RestoreMetadata": needs(
         SUPER, "TOPIC_ALREADY_EXISTS", backup_id=ID, source_id=ID, request_id=ID, step="begin"

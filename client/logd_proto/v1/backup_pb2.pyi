@@ -1,3 +1,4 @@
+from logd_proto.v1 import exchange_pb2 as _exchange_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -139,5 +140,15 @@ class RestoreOffsetsRequest(_message.Message):
     def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ...) -> None: ...
 
 class RestoreOffsetsResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class SetOriginalsRequest(_message.Message):
+    __slots__ = ("originals",)
+    ORIGINALS_FIELD_NUMBER: _ClassVar[int]
+    originals: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Original]
+    def __init__(self, originals: _Optional[_Iterable[_Union[_exchange_pb2.Original, _Mapping]]] = ...) -> None: ...
+
+class SetOriginalsResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

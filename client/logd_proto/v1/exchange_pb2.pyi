@@ -61,3 +61,13 @@ class Binding(_message.Message):
     arguments: bytes
     to_exchange: bool
     def __init__(self, source: _Optional[str] = ..., destination: _Optional[str] = ..., key: _Optional[str] = ..., arguments: _Optional[bytes] = ..., to_exchange: bool = ...) -> None: ...
+
+class Original(_message.Message):
+    __slots__ = ("key", "fields_json", "imported_as")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_JSON_FIELD_NUMBER: _ClassVar[int]
+    IMPORTED_AS_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    fields_json: str
+    imported_as: str
+    def __init__(self, key: _Optional[str] = ..., fields_json: _Optional[str] = ..., imported_as: _Optional[str] = ...) -> None: ...

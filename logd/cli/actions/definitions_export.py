@@ -15,9 +15,11 @@ from logd.cli.options import Invocation
 from logd.definitions.exporting import export_definitions
 
 
-def export_file(invocation: Invocation, path: str, vhost: str | None) -> None:
+def export_file(
+    invocation: Invocation, path: str, vhost: str | None, *, in_use: bool = False
+) -> None:
     with open_admin(invocation) as admin:
-        lists, notes = export_definitions(admin, vhost)
+        lists, notes = export_definitions(admin, vhost, in_use=in_use)
     text = json.dumps(lists, indent=2) + "\n"
     if path == "-":
         print(text, end="")

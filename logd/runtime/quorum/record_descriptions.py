@@ -33,6 +33,7 @@ from logd.metadata.records import (
     NodeRegistered,
     NodeRemoved,
     NodeUnfenced,
+    OriginalSet,
     PartitionChanged,
     PartitionsAdded,
     PolicyDeleted,
@@ -256,6 +257,11 @@ def _policy_deleted(record: PolicyDeleted) -> str:
     return f"policy {record.name!r} in vhost {record.vhost!r} is deleted"
 
 
+def _original_set(record: OriginalSet) -> str:
+    original = record.original
+    return f"the original {original.key!r} is {'kept' if original.fields_json else 'forgotten'}"
+
+
 def _binding_changed(record: BindingAdded | BindingRemoved) -> str:
     source, destination, key, _, to_exchange = record.binding
     kind = "exchange" if to_exchange else "queue"
@@ -349,6 +355,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     DeclarationKept: _declaration_kept,
     PolicySet: _policy_set,
     PolicyDeleted: _policy_deleted,
+    OriginalSet: _original_set,
     BindingAdded: _binding_changed,
     BindingRemoved: _binding_changed,
     SchemaAdded: _schema_added,

@@ -90,6 +90,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),
         topology.SetPolicy(Policy("/", "p", "", '{"expires": 1}'), id_of("r")),
+        topology.SetOriginals((), id_of("r")),
         topology.DeletePolicy("/", "p", id_of("r")),
         topology.DeclareQueue(id_of("q"), "q", {}),
         topology.DeleteQueue(id_of("q")),

@@ -26,6 +26,7 @@ from logd.metadata.records import (
     NodeRegistered,
     NodeRemoved,
     NodeUnfenced,
+    OriginalSet,
     PartitionChanged,
     PartitionsAdded,
     PolicyDeleted,
@@ -42,6 +43,7 @@ from logd.metadata.records import (
 )
 from logd.model.access import Mode, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, format_id
+from logd.model.originals import Original
 from logd.model.policies import Policy
 from logd.model.topology import Binding, Declaration, Exchange
 from logd.model.vhost_access import VirtualHost
@@ -138,6 +140,7 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         "policy-set",
         """policy 'p' in vhost '/': {"expires": 1} for queues that match '^a', priority 2""",
     ),
+    (OriginalSet(Original("k", '{"uri": "secret"}')), "original-set", "the original 'k' is kept"),
     (PolicyDeleted("/", "p"), "policy-deleted", "policy 'p' in vhost '/' is deleted"),
     (ExchangeDeleted("x"), "exchange-deleted", "exchange x is deleted"),
     (
