@@ -36,6 +36,7 @@ from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
 from logd.metadata.restore import RestoreStep
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
+from logd.model.declarations import declaration_of
 from logd.model.ids import TopicId
 from logd.model.levels import TOPIC_RESTORE_LEVEL, level_notice
 from logd.model.names import GROUP_TOPIC, check_topic_name
@@ -310,7 +311,7 @@ class _TopicRestoration:
             return
         if saved.declaration:
             yield DeclarationKept(topic_id, saved.declaration)
-        if saved.policy != queue.policy:
+        if declaration_of(saved).by_amqp and saved.policy != queue.policy:
             say(f"the policy that applies to {queue.name} differs from that in the backup")
         bindings = list(topology.incoming.get((saved.name, False), ()))
         if bindings and queue.name != saved.name:

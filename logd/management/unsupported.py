@@ -12,7 +12,7 @@ COMMANDS: Final = (
     (r"\w+ queues/[^/]+/[^/]+/contents$", "queue purge"),
     (r"\w+ queues/[^/]+/[^/]+/get$", "queue jobs"),
     (r"\w+ (queues/quorum/[^/]+/replicas|rebalance)", "cluster balance"),
-    (r"PUT queues", "queue create"),
+    (r"PUT queues", "queue create -c queue.kind=amqp"),
     (r"DELETE queues", "queue delete"),
     (r"\w+ (queues|consumers)", "queue describe"),
     (r"\w+ exchanges/[^/]+/[^/]+/publish$", "exchange publish"),

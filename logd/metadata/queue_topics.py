@@ -15,11 +15,12 @@ from logd_wire.errors import (
 
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import can_reach
-from logd.metadata.records import DeclarationKept
-from logd.model.declarations import DECLARED, implied_declaration
+from logd.metadata.records import DeclarationKept, Overrides
+from logd.model.declarations import implied_declaration, queue_kind, with_amqp_defaults
 from logd.model.levels import POLICY_LEVEL
-from logd.model.names import INTERNAL_PREFIX, check_topic_name, collision_key
-from logd.model.queue_config import QUEUE_NAME, is_queue, parse_queue_config
+from logd.model.names import INTERNAL_PREFIX, RESTORE_TOPIC, check_topic_name, collision_key
+from logd.model.queue_config import AMQP_KIND, QUEUE_KIND, QUEUE_NAME, is_queue, parse_queue_config
+from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.vhosts import STORED_PREFIX, STORED_VHOST_PREFIX, VHOST_PREFIX
 
 
@@ -82,20 +83,52 @@ def check_queue_topic(image: ClusterImage, topic: TopicImage, before: TopicImage
         raise TopicExistsError(f"queue {name!r} already exists: an AMQP client declared it")
     is_routed = (name, False) in image.topology.incoming or config.dead_letter_exchange is not None
     is_temporary = config.auto_delete or config.expires_ms >= 0
-    if len(topic.partitions) > 1 and (config.name or is_routed or is_temporary):
+    needs_one = config.name or config.kind == AMQP_KIND or is_routed or is_temporary
+    if len(topic.partitions) > 1 and needs_one:
         raise InvalidConfigError(
             f"queue {name!r} cannot have {len(topic.partitions)} partitions",
-            hint="bindings, queue.name, queue.dead_letter.exchange, queue.auto_delete and "
-            "queue.expires.ms need a queue of one partition",
+            hint="bindings, queue.name, queue.kind=amqp, queue.dead_letter.exchange, "
+            "queue.auto_delete and queue.expires.ms need a queue of one partition",
         )
-    grows = before is not None and len(before.partitions) == 1 < len(topic.partitions)
-    if grows and DECLARED.items() <= topic.config.items():
+    queue = image.topology.queue_by_id(topic.topic_id)
+    if queue is None or not queue.partitions == 1 < len(topic.partitions):
+        return
+    if (
+        queue_kind(replace(queue, config=config)) == AMQP_KIND
+        and "queue.losses.max" in topic.config
+    ):
         raise InvalidConfigError(
-            f"queue {name!r} cannot have {len(topic.partitions)} partitions: it has the settings "
-            "of a queue that an AMQP client declared, and AMQP's consumers need one partition",
+            f"queue {name!r} cannot have {len(topic.partitions)} partitions: it is an AMQP "
+            "queue, and AMQP's consumers need one partition",
             hint="spread the messages over more queues; if it has no such consumers, delete its "
             "setting queue.losses.max first",
         )
+
+
+def initial_settings(image: ClusterImage, overrides: Overrides) -> Overrides:
+    """A queue that is created with `queue.kind=amqp` starts like one that a client declares."""
+    if (QUEUE_KIND, AMQP_KIND) not in overrides or not _is_new_queue(image, overrides):
+        return overrides
+    return tuple(sorted(with_amqp_defaults(dict(overrides), durable=True).items()))
+
+
+def kept_kind(image: ClusterImage, topic: TopicImage) -> tuple[DeclarationKept, ...]:
+    """Store the kind of a queue that is created as a topic, unless its settings imply it.
+
+    That never raises the level. See decision 156.
+    """
+    if image.level < POLICY_LEVEL or not _is_new_queue(image, topic.overrides):
+        return ()
+    implied = implied_declaration(topic.overrides)
+    declaration = implied._replace(by_amqp=(QUEUE_KIND, AMQP_KIND) in topic.overrides)
+    return () if declaration == implied else (DeclarationKept(topic.topic_id, declaration),)
+
+
+def _is_new_queue(image: ClusterImage, overrides: Overrides) -> bool:
+    """False for a restored queue, whose kind and settings are those of the backup."""
+    config = dict(overrides)
+    is_restored = RESTORE_TOPIC in image.topic_ids or config.get(RESTORE_SOURCE.name)
+    return is_queue(config) and not is_restored
 
 
 def kept_declaration(image: ClusterImage, altered: TopicImage) -> tuple[DeclarationKept, ...]:

@@ -22,7 +22,12 @@ from logd.metadata.elections import without_eligible
 from logd.metadata.image import ClusterImage, NodeImage, TopicImage
 from logd.metadata.levels import within_level
 from logd.metadata.placement import Assignment, assigned_partitions, place_partitions
-from logd.metadata.queue_topics import check_queue_topic, kept_declaration
+from logd.metadata.queue_topics import (
+    check_queue_topic,
+    initial_settings,
+    kept_declaration,
+    kept_kind,
+)
 from logd.metadata.reassignment import unblocked
 from logd.metadata.records import (
     MetadataRecord,
@@ -65,8 +70,13 @@ def create_topic(
     settings: MetadataSettings,
     command: CreateTopic,
     assignment: Assignment = (),
+    *,
+    is_declared: bool = False,
 ) -> Outcome[TopicImage]:
-    """Place a new topic on the assigned nodes, or else on any, rather on those in service."""
+    """Place a new topic on the assigned nodes, or else on any, rather on those in service.
+
+    `is_declared`: it is the queue of an AMQP declaration, which the caller stores.
+    """
     check_topic_name(command.name.removeprefix(INTERNAL_PREFIX * command.internal))
     if command.topic_id in image.deleted:
         # It was created as asked, and has been deleted since.
@@ -92,11 +102,13 @@ def create_topic(
     if epoch := LeaderEpoch(command.leader_epoch):
         placed = tuple(replace(state, leader_epoch=epoch) for state in placed)
     overrides = canonical_topic_config({**settings.agreed_defaults(replicas), **command.config})
+    overrides = initial_settings(image, overrides)
     _check_config(settings, overrides, replicas)
     topic = TopicImage(command.topic_id, command.name, placed, overrides)
     check_queue_topic(image, topic, None)
     created = TopicCreated(command.topic_id, command.name, placed, overrides)
-    outcome = Outcome((*level_for(image, settings, topic), created), topic)
+    kind = () if is_declared else kept_kind(image, topic)
+    outcome = Outcome((*level_for(image, settings, topic), created, *kind), topic)
     if command.validate_only:
         within_level(image, outcome)
         return Outcome((), TopicImage(TopicId(b""), command.name, placed, overrides))

@@ -279,7 +279,7 @@ def _declare_queue(
         if topic_name != name:
             config[QUEUE_NAME] = name
         creation = CreateTopic(TopicId(queue_id), topic_name, 1, config=config)
-        return create_topic(image, settings, creation).records
+        return create_topic(image, settings, creation, is_declared=True).records
     node = image.nodes.get(command.node_id)
     if node is None or node.fenced or node.node_epoch != command.node_epoch:
         raise NotLeaderError(

@@ -14,8 +14,10 @@ from logd_wire.errors import InvalidConfigError, InvalidRequestError
 from logd.model.amqp_values import SHORT_BYTES_MAX, decode_table, encode_table, plain, to_bytes
 from logd.model.names import check_amqp_name
 from logd.model.queue_config import (
+    AMQP_KIND,
     DEAD_LETTER_EXCHANGE,
     DEFAULT_EXCHANGE,
+    JOB_KIND,
     QUEUE,
     QUORUM,
     QueueConfig,
@@ -75,7 +77,7 @@ def queue_settings(
 def _settings(
     what: str, arguments: Mapping[str, Any], *, durable: bool, auto_delete: bool
 ) -> dict[str, str]:
-    settings = dict(DECLARED)
+    settings = {}
     for argument, (setting, kind) in QUEUE_ARGUMENTS.items():
         if argument not in arguments:
             continue
@@ -92,11 +94,15 @@ def _settings(
         except InvalidConfigError as error:
             reason = error.message.removeprefix(f"{setting}: ")
             raise _invalid(argument, what, reason, error.hint.partition(", or -1")[0]) from None
-    if not (durable and DEAD_LETTER_EXCHANGE in settings):
-        settings["queue.keep_failed"] = "0"
     if auto_delete:
         settings["queue.auto_delete"] = "true"
-    return settings
+    return with_amqp_defaults(settings, durable=durable)
+
+
+def with_amqp_defaults(settings: Mapping[str, str], *, durable: bool) -> dict[str, str]:
+    """Add the settings that every AMQP queue starts with."""
+    keeps_failed = durable and DEAD_LETTER_EXCHANGE in settings
+    return {**DECLARED, **({} if keeps_failed else {"queue.keep_failed": "0"}), **settings}
 
 
 def _check_queue_type(what: str, kind: object, is_lasting: bool) -> None:
@@ -118,7 +124,10 @@ def config_of(settings: tuple[tuple[str, str], ...]) -> QueueConfig:
 
 @lru_cache(maxsize=1_024)
 def implied_declaration(overrides: tuple[tuple[str, str], ...]) -> Declaration:
-    """The declaration that leads to these settings."""
+    """The declaration of a queue that has these settings and no stored one.
+
+    This rule is a part of the stored format: every release has to replay it alike.
+    """
     own, config = dict(overrides), config_of(overrides)
     arguments = {
         argument: value
@@ -132,8 +141,15 @@ def implied_declaration(overrides: tuple[tuple[str, str], ...]) -> Declaration:
 
 
 def declaration_of(queue: QueueRef) -> Declaration:
-    """A declaration is stored only once the queue's settings no longer imply it."""
-    return queue.declaration or implied_declaration(queue.overrides)
+    """A declaration is stored unless the queue's settings imply it. `queue.kind` prevails."""
+    declaration = queue.declaration or implied_declaration(queue.overrides)
+    kind = queue.config.kind
+    return declaration._replace(by_amqp=kind == AMQP_KIND) if kind else declaration
+
+
+def queue_kind(queue: QueueRef) -> str:
+    """`amqp` or `job`."""
+    return AMQP_KIND if declaration_of(queue).by_amqp else JOB_KIND
 
 
 def queue_arguments(queue: QueueRef) -> dict[str, Any]:

@@ -78,7 +78,7 @@ TOPIC_RESTORE_LEVEL: Final = 18
 #: Large AMQP properties. An older node would deliver their trailer as a part of the body.
 TRAILER_LEVEL: Final = 18
 
-#: Every new queue is stored with its kind.
+#: The setting `queue.kind`.
 QUEUE_KIND_LEVEL: Final = 19
 #: The originals of imported definitions.
 ORIGINALS_LEVEL: Final = 19

@@ -10,13 +10,22 @@ from typing import Any, Final, NamedTuple
 from logd_wire import deferred
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
-from logd.model.levels import CONSUMER_TIMEOUT_LEVEL, DELAY_LEVEL, FAIRNESS_LEVEL, QUEUE_LEVEL
+from logd.model.levels import (
+    CONSUMER_TIMEOUT_LEVEL,
+    DELAY_LEVEL,
+    FAIRNESS_LEVEL,
+    QUEUE_KIND_LEVEL,
+    QUEUE_LEVEL,
+)
 from logd.model.names import check_amqp_name
 from logd.model.settings import Kind, StoredSetting, Value
 from logd.model.units import INT64_MAX, format_duration, parse_duration_ms, parse_integer
 from logd.model.vhosts import check_full_name
 
 QUEUE: Final = "queue"
+QUEUE_KIND: Final = "queue.kind"
+AMQP_KIND: Final = "amqp"
+JOB_KIND: Final = "job"
 QUEUE_NAME: Final = "queue.name"
 QUEUE_TYPE: Final = "queue.type"
 CONSUMER_TIMEOUT: Final = "queue.consumer_timeout.ms"
@@ -99,6 +108,8 @@ class QueueConfig:
     fair: bool = False
     rate_per_key: Rate | None = None
     consumer_timeout_ms: int = -1
+    #: None unless an operator has chosen it. `declarations.declaration_of` has the kind in force.
+    kind: str | None = None
 
     @property
     def limits_keys(self) -> bool:
@@ -259,6 +270,15 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         syntax=_parse_keep,
     ),
     QueueSetting(
+        QUEUE_KIND,
+        Kind.CHOICE,
+        JOB_KIND,
+        "Policies and RabbitMQ's permissions apply to an `amqp` queue. That is the default for a "
+        "queue that an AMQP client declares or an import creates.",
+        level=QUEUE_KIND_LEVEL,
+        choices=(JOB_KIND, AMQP_KIND),
+    ),
+    QueueSetting(
         "queue.losses.max",
         Kind.INTEGER,
         "5",
@@ -386,8 +406,9 @@ def parse_queue_config(overrides: Mapping[str, str]) -> QueueConfig | None:
         }
         exchange = values["dead_letter_exchange"] or None
         values["dead_letter_exchange"] = "" if exchange == DEFAULT_EXCHANGE else exchange
-        if DEAD_LETTER_KEY not in overrides:
-            values["dead_letter_routing_key"] = None
+        for name in (DEAD_LETTER_KEY, QUEUE_KIND):
+            if name not in overrides:
+                values[field_of(name)] = None
         return QueueConfig(**values)
     for setting in _FIELDS:
         if setting.name in overrides:

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from logd.model.declarations import declaration_of, declared_settings, queue_arguments, queue_type
+from logd.model.declarations import (
+    declaration_of,
+    declared_settings,
+    queue_arguments,
+    queue_kind,
+    queue_type,
+)
 from logd.model.policies import policy_settings
-from logd.model.queue_config import CONSUMER_TIMEOUT, QUEUE_NAME, QUEUE_TYPE
+from logd.model.queue_config import AMQP_KIND, CONSUMER_TIMEOUT, QUEUE_KIND, QUEUE_NAME, QUEUE_TYPE
 from logd.model.topic_config import TopicConfigEntry
 from logd.model.topology import QueueRef
 
@@ -23,6 +29,8 @@ def with_origins(
         if policy and name in from_policy:
             origin = f"policy {policy.name}"
             yield entry._replace(value=from_policy[name], source="policy", origin=origin)
+        elif name == QUEUE_KIND and name not in own and queue_kind(queue) == AMQP_KIND:
+            yield entry._replace(value=AMQP_KIND, origin="declaration")
         elif declared and name in own and name.startswith("queue"):
             is_declared = name in (QUEUE_NAME, QUEUE_TYPE) or declared.get(name) == own[name]
             yield entry._replace(origin="declaration" if is_declared else "operator")

@@ -43,7 +43,7 @@ from logd.model.ids import (
 from logd.model.ignored_settings import unmet_settings
 from logd.model.levels import KAFKA_TOPICS_LEVEL
 from logd.model.protection import ProtectedError
-from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY
+from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, QUEUE_KIND
 from logd.model.setting_origins import restored_settings, with_origins
 from logd.model.topic_config import TopicConfig, TopicConfigEntry, topic_config_entries
 from logd.node import limits
@@ -290,6 +290,10 @@ class TopicService:
         about_settings = about_settings or bool(set_config or delete_config)
         if about_settings:
             self._access.check_topic(caller, Operation.ALTER_CONFIGS, name)
+        if QUEUE_KIND in set_config or QUEUE_KIND in delete_config:
+            # The kind decides whether permissions in a virtual host reach the jobs.
+            self._access.check_topic(caller, Operation.READ, name)
+            self._access.check_topic(caller, Operation.WRITE, name)
         if partitions or not about_settings:
             self._access.check_topic(caller, Operation.ALTER, name)
         check_partitions(partitions, self._broker.config.limits.partitions_per_topic)

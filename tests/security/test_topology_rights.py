@@ -42,6 +42,8 @@ def calls(services):
         ),
         ("ALTER_CONFIGS t,READ t,WRITE b", lambda: alter({KEY: "b"})),
         ("ALTER_CONFIGS t,READ t,WRITE amq.default", lambda: alter({}, KEY)),
+        ("ALTER_CONFIGS t,READ t,WRITE t", lambda: alter({"queue.kind": "amqp"})),
+        ("ALTER_CONFIGS t,READ t,WRITE t", lambda: alter({}, "queue.kind")),
         ("ALTER_CONFIGS t,READ t,WRITE x", lambda: alter({DLX: "x"})),
         ("DESCRIBE a", lambda: service.queue(*ann, "a")),
         ("DESCRIBE x", lambda: service.exchange(ANN, "x")),

@@ -64,13 +64,16 @@ CREATE_HELP = """Create one or more queues.
 `logd topic alter QUEUE -c K=V` changes a setting later. A queue of one partition may have any name
 that an AMQP client can declare.
 
+The result is a job queue. For AMQP clients, add -c queue.kind=amqp, so that policies and
+RabbitMQ's permissions apply to it.
+
 \b
 Examples:
   logd queue create emails
   logd queue create emails -c queue.rate=50/s -c queue.keep_done=100
   logd queue create orders -c queue.per_key=1    one job of a key at a time, in order
   logd queue create exports -c queue.fair=true -c queue.rate_per_key=2/s
-  logd queue create mail:high amq.vhost/shop/orders
+  logd queue create mail:high amq.vhost/shop/orders -c queue.kind=amqp
 """
 
 

@@ -116,13 +116,13 @@ def _holding_limits(
 
 
 async def _settings(request: PageRequest, name: str) -> list[ConfigEntry]:
-    """The queue's settings that are not defaults. The page can do without them."""
+    """The queue's kind, and its settings that are not defaults. The page can do without them."""
     try:
         topic = await asyncio.wait_for(request.admin.describe_topic(name), _COUNTS_S)
     except (LogdError, TimeoutError):
         return []
     of_queue = (each for each in topic.config_entries if each.name.startswith("queue."))
-    return [each for each in of_queue if each.source != "default"]
+    return [each for each in of_queue if each.source != "default" or each.name == "queue.kind"]
 
 
 async def _contents(

@@ -103,10 +103,11 @@ def test_definitions_are_shown_with_their_policy():
 
 def test_the_commands_in_refusals_exist():
     known = {path for path, _ in commands(typer.main.get_command(app), "logd")}
-    assert not {f"logd {each}".removesuffix(" --help") for _, each in COMMANDS} - known
+    assert not {f"logd {each}".partition(" -")[0] for _, each in COMMANDS} - known
 
 
 REFUSALS = {
+    "PUT queues/%2F/mail": (405, "logd queue create -c queue.kind=amqp"),
     "GET queues/%2F/missing": (404, "no queue 'missing' in vhost '/'"),
     "GET exchanges/shop/missing": (404, "no exchange 'missing' in vhost 'shop'"),
     "GET nodes/rabbit@old": (404, "no node"),
