@@ -102,6 +102,7 @@ nav:
       - operating/console.md
       - operating/console-streams.md
       - operating/console-jobs.md
+      - operating/queue-kinds.md
       - operating/moving-messages.md
       - operating/proxies.md
       - operating/links.md
