@@ -73,7 +73,8 @@ async def delete_acls(call: KafkaCall, request: Fields) -> Fields:
     check_count("filters", len(filters), RULES_MAX)
     matches: list[list[Rule]] = []
     try:
-        security.require(call.caller, Operation.ALTER)
+        # After an empty change, this node has every rule that the filters may match.
+        await security.change_acls(call.caller)
         rules, count = security.rules(call.caller), 0
         for each in filters:
             matches.append(list(filter(_matcher(each), rules)))

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from logd.metadata.image import ClusterImage
-from logd.model.access import Operation, User
+from logd.model.access import Operation, Resource, User
 from logd.model.policies import Policy
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, DEFAULT_EXCHANGE
 from logd.model.routing import is_job_queue
 from logd.model.topology import QueueRef
 from logd.model.vhost_access import VhostPermission
-from logd.model.vhosts import beside, full_name, split_name
+from logd.model.vhosts import DEFAULT_VHOST, beside, full_name, split_name
 
 _KINDS: Final = {
     Operation.CREATE: "configure",
@@ -83,6 +83,21 @@ def policy_target(policy: Policy) -> str:
     key = policy.definition.get("dead-letter-routing-key")
     is_default = policy.definition.get("dead-letter-exchange") in ("", DEFAULT_EXCHANGE)
     return full_name(policy.vhost, key) if is_default and key and isinstance(key, str) else ""
+
+
+def unchecked_route(image: ClusterImage, name: str) -> QueueRef | Policy | None:
+    """What would send a new job queue of this name the messages of a user without a right to it."""
+    access, topology = image.access, image.topology
+    to_write = (Operation.WRITE, Resource.TOPIC, name)
+    if split_name(name)[0] != DEFAULT_VHOST or name in topology.queues:
+        return None
+    if all(access.permissions.allows(each, *to_write) for each in access.kept_from_jobs):
+        return None
+    for policy in topology.policies.get(DEFAULT_VHOST, {}).values():
+        if policy_target(policy) == name:
+            return policy
+    sources = (each for each in topology.queues.values() if fixed_target(each) == name)
+    return next((each for each in sources if not is_job_queue(each)), None)
 
 
 def vhost_names(image: ClusterImage) -> set[str]:

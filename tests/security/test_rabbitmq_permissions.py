@@ -223,6 +223,13 @@ def test_an_open_node_refuses_a_misspelt_host_only_to_imported_users():
         assert [answer(node.amqp, name, vhost=vhost) for name, vhost in logins] == [530, 200, 200]
 
 
+def test_an_import_says_when_permissions_limit_nobody(tmp_path):
+    (file := tmp_path / "rabbitmq.json").write_text(json.dumps(DEFINITIONS), encoding="utf-8")
+    with serve() as node:
+        shell = Shell(clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc})
+        assert b"limit nobody" in shell.run("definitions", "import", str(file)).stderr
+
+
 def test_commands_show_and_remove_permissions(node, admin, tmp_path):
     login = {"LOGD_SASL_USERNAME": "admin", "LOGD_SASL_PASSWORD": PASSWORD}
     shell = Shell(clean_environ(tmp_path) | login | {"LOGD_BOOTSTRAP": node.grpc})

@@ -31,6 +31,11 @@ def import_file(
             expiring = expiry_warning(image, document)
         except (BadDefinitions, NotText) as error:
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
+        if document.entries("users") and (mode := admin.describe_security().mode) != "enforced":
+            invocation.say(
+                f"the security mode is {mode}, so the file's permissions limit nobody "
+                "(see `logd security --help`)"
+            )
         is_refused = strict and bool(plan.omitted)
         is_applied = not (dry_run or is_refused)
         if plan.changes and image.level < POLICY_LEVEL:

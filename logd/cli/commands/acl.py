@@ -194,6 +194,7 @@ def remove(
     principal, permission = principal_of(user), "DENY" if deny else "ALLOW"
     named = [] if every else rules_of(ctx.params, permission)
     with admin_for(invocation, local) as admin:
+        acl_permissions.catch_up(admin)
         rules = [
             rule
             for rule in admin.list_acls()

@@ -25,6 +25,11 @@ Exchange = Annotated[
 ]
 
 
+def catch_up(admin: Admin) -> None:
+    """Make the next reads current: a node answers an empty change once it has all earlier ones."""
+    admin.delete_acls([])
+
+
 def of_user(admin: Admin, user: str) -> tuple[VhostPermission, ...]:
     """Empty for `*`, and for a certificate's name that is no user."""
     try:
@@ -114,6 +119,7 @@ def revoke(
 ) -> None:
     invocation = invocation_of(ctx)
     with admin_for(invocation, local) as admin:
+        catch_up(admin)
         user = existing_user(admin, name)
         revoked = tuple(
             each
