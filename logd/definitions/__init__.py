@@ -6,5 +6,6 @@ access, policies, topology   each compares its lists with the cluster, and adds 
 plan                         the changes, which are made only when all lists have passed
 originals                    what logd cannot use, kept by an import and given back by an export
 name_lists                   replaces a policy's unsupported pattern
+expiry                       the warning of queues that can expire during a move
 cluster                      the calls that `Admin` has no method for
 """
