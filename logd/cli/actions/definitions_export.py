@@ -15,9 +15,7 @@ from logd.cli.options import Invocation
 from logd.definitions.exporting import export_definitions
 
 
-def export_file(
-    invocation: Invocation, path: str, vhost: str | None, *, in_use: bool = False
-) -> None:
+def export_file(invocation: Invocation, path: str, vhost: str | None, *, in_use: bool) -> None:
     with open_admin(invocation) as admin:
         lists, notes = export_definitions(admin, vhost, in_use=in_use)
     text = json.dumps(lists, indent=2) + "\n"

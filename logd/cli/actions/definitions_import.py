@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
 
-from logd_wire.words import counted
+from logd_wire.words import counted, printable
 
 from logd.cli.connection.connect import open_admin
 from logd.cli.exits import ExitCode, UsageProblem, complain
@@ -15,13 +18,26 @@ from logd.cli.terminal.status_line import StatusLine
 from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, BadDefinitions, Document
 from logd.definitions.expiry import expiry_warning
-from logd.definitions.importing import plan_import
+from logd.definitions.importing import keep_originals, plan_import
 from logd.definitions.plan import Plan
-from logd.model.levels import POLICY_LEVEL
+from logd.metadata.commands import RaiseLevel
+from logd.metadata.levels import raise_level, within_level
+from logd.model.levels import ORIGINALS_LEVEL, POLICY_LEVEL
+
+_NOT_KEPT: Final = (
+    "an export will lack what is not carried over; to keep it, run "
+    f"`logd cluster level --raise-to {ORIGINALS_LEVEL}` and import again"
+)
 
 
 def import_file(
-    invocation: Invocation, path: str, vhost: str | None, *, dry_run: bool, strict: bool
+    invocation: Invocation,
+    path: str,
+    vhost: str | None,
+    *,
+    dry_run: bool,
+    strict: bool,
+    forget_others: bool,
 ) -> ExitCode:
     with open_admin(invocation) as admin:
         try:
@@ -36,9 +52,13 @@ def import_file(
                 f"the security mode is {mode}, so the file's permissions limit nobody "
                 "(see `logd security --help`)"
             )
+        notes = [_NOT_KEPT] if plan.omitted and image.level < ORIGINALS_LEVEL else []
         is_refused = strict and bool(plan.omitted)
         is_applied = not (dry_run or is_refused)
         if plan.changes and image.level < POLICY_LEVEL:
+            if dry_run and not is_refused:
+                # The controller's own decision, which refuses beside an older node.
+                within_level(image, raise_level(image, RaiseLevel(POLICY_LEVEL)))
             invocation.say(
                 f"the import raises the cluster's level to {POLICY_LEVEL}, which rules out a "
                 "rollback to a release below that level"
@@ -46,10 +66,15 @@ def import_file(
             if is_applied:
                 admin.raise_level(POLICY_LEVEL)
         if is_applied:
-            _apply(invocation, plan)
+            with _progress(invocation) as line:
+                plan.apply(line.write)
+                if image.level >= ORIGINALS_LEVEL and (plan.omitted or image.topology.originals):
+                    notes += keep_originals(
+                        admin, document, plan, vhost, forget_others=forget_others
+                    )
     _report(invocation, plan, is_applied=is_applied)
-    if expiring:
-        complain(expiring)
+    for note in filter(None, [expiring, *notes]):
+        complain(printable(note))
     if is_refused:
         complain("the file cannot be carried over in full, so --strict has changed nothing")
         return ExitCode.FAILED
@@ -58,10 +83,11 @@ def import_file(
     return ExitCode.OK
 
 
-def _apply(invocation: Invocation, plan: Plan) -> None:
+@contextmanager
+def _progress(invocation: Invocation) -> Iterator[StatusLine]:
     line = StatusLine(invocation, tells=True)
     try:
-        plan.apply(line.write)
+        yield line
     except BaseException:
         line.clear()
         complain("the import is incomplete; run the same command again to continue")

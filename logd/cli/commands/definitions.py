@@ -33,15 +33,21 @@ Examples:
 def import_definitions(
     ctx: typer.Context,
     file: Annotated[str, typer.Argument(metavar="FILE")],
+    *,
     vhost: Vhost = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check, and change nothing.")] = False,
     strict: Annotated[
         bool, typer.Option("--strict", help="Fail unless everything can be carried over.")
     ] = False,
+    forget_others: Annotated[
+        bool, typer.Option("--forget-others", help="Forget kept originals that FILE lacks.")
+    ] = False,
 ) -> None:
     from logd.cli.actions.definitions_import import import_file
 
-    if code := import_file(invocation_of(ctx), file, vhost, dry_run=dry_run, strict=strict):
+    if code := import_file(
+        invocation_of(ctx), file, vhost, dry_run=dry_run, strict=strict, forget_others=forget_others
+    ):
         raise typer.Exit(code)
 
 
@@ -62,6 +68,9 @@ def export_definitions(
     ctx: typer.Context,
     file: Annotated[str | None, typer.Argument(metavar="[FILE]")] = None,
     vhost: Vhost = None,
+    in_use: Annotated[
+        bool, typer.Option("--in-use", help="Leave out what imports did not carry over.")
+    ] = False,
 ) -> None:
     import sys
 
@@ -71,4 +80,4 @@ def export_definitions(
         raise UsageProblem(
             "definitions have the hashes of passwords; give a FILE, or - to see them"
         )
-    export_file(invocation_of(ctx), file or "-", vhost)
+    export_file(invocation_of(ctx), file or "-", vhost, in_use=in_use)

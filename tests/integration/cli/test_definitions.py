@@ -244,7 +244,7 @@ def test_what_is_not_carried_over_is_listed_with_its_reason(shell, host):
     reasons = {each["entry"].split()[0]: each["reason"] for each in listed}
     assert reasons.keys() == expected.keys()
     assert [entry for entry, part in expected.items() if part not in reasons[entry]] == []
-    found = exported(shell, "--vhost", host)
+    found = exported(shell, "--vhost", host, "--in-use")
     assert [each["name"] for each in found["queues"]] == ["lazy", "plain"]
     # The first one still keeps the TTL of the second from the queues.
     assert [each["name"] for each in found["policies"]] == ["federated", "mirrored"]
@@ -278,6 +278,63 @@ def test_a_permission_of_rabbitmqs_default_user_creates_no_user(shell, host):
     given["permissions"].append(given["permissions"][0] | {"user": "guest"})
     assert omitted_entries(imported(shell, given)) == ["permissions[1]"]
     assert "guest" not in [each["name"] for each in exported(shell)["users"]]
+
+
+def unsupported(host):
+    given = shop(host)
+    given["users"][0]["limits"] = {"max-connections": 3}
+    given["permissions"][0]["read"] = r"(.)\1"
+    topic = {"user": host, "vhost": host, "exchange": "orders", "write": r"(.)\1", "read": ""}
+    given["topic_permissions"] = [topic]
+    given["parameters"] = [{"vhost": host, "name": "s", "component": "shovel", "value": HASH}]
+    given["policies"] = [
+        policy(host, "abroad", {"federation-upstream-set": "all"}),
+        policy(host, "double", {"max-length": 1}) | {"pattern": r"(.)\1"},
+        policy(host, "mirrored", {"ha-mode": "all", "overflow": "reject-publish-dlx"}),
+        policy(host, "streams", {"max-age": "1D"}),
+    ]
+    given["exchanges"].append(exchange(host, "shards", "x-consistent-hash"))
+    given["queues"].append(queue(host, "log", "stream"))
+    given["bindings"].append(binding(host, "shards", "urgent"))
+    return given
+
+
+def test_the_export_gives_back_what_logd_cannot_use(shell, host):
+    given = unsupported(host)
+    of_exclusive = [*given["bindings"], binding(host, "orders", "exclusive")]
+    imported(shell, given | {"rabbit_version": "4.2.5", "bindings": of_exclusive})
+    found = exported(shell, "--vhost", host)
+    assert {name: found[name] for name in given} == given
+    assert imported(shell, found)["changes"] == []
+    assert exported(shell, "--vhost", host) == found
+
+
+def test_a_change_in_logd_prevails_over_the_original(served, shell, host):
+    imported(shell, given := unsupported(host))
+    with connected(served, host) as connection:
+        connection.channel().queue_delete("urgent")
+    shell.out("policy", "delete", "abroad", "--vhost", host, "--yes")
+    shell.out("policy", "set", "mirrored", "", '{"max-length": 5}', "--vhost", host)
+    shell.out("user", "tag", host, "management")
+    done = shell.run("definitions", "export", "--vhost", host)
+    found = json.loads(done.stdout)
+    assert [each["name"] for each in found["policies"]] == ["double", "mirrored", "streams"]
+    assert found["policies"][1]["definition"] == {"max-length": 5}
+    assert f"'mirrored' in vhost '{host}' has changed" in done.stderr.decode()
+    assert found["users"] == [given["users"][0] | {"tags": ["management"]}]
+    assert "urgent" not in json.dumps(found)
+
+
+def test_originals_stay_until_they_are_forgotten(shell, host):
+    shovel = {"vhost": host, "name": "s", "component": "shovel", "value": "x" * 40_000}
+    other, huge = shovel | {"vhost": f"{host}2"}, shovel | {"name": "h", "value": "x" * 70_000}
+    done = run_import(shell, {"parameters": [shovel, other, huge]})
+    assert done.returncode == 0 and done.stderr.count(b"no room for its original") == 1
+    imported(shell, shop(host))
+    assert exported(shell, "--vhost", host)["parameters"] == [shovel]
+    imported(shell, shop(host), "--vhost", host, "--forget-others")
+    left = exported(shell)["parameters"]
+    assert shovel not in left and other in left
 
 
 def test_the_export_of_one_virtual_host_goes_to_the_host_that_is_named(shell, host):

@@ -21,6 +21,10 @@ from logd.runtime.cluster import formation
 formation.METADATA_VERSION = 6
 runpy.run_module("logd", run_name="__main__")
 """
+READS_17 = "from logd.model import levels; levels.METADATA_VERSION = 17"
+DEFINITIONS = b"""{"policies": [
+  {"vhost": "/", "name": "p", "pattern": "", "definition": {"ha-mode": "all", "max-length": 1}}
+]}"""
 
 
 @pytest.fixture
@@ -31,10 +35,11 @@ def data_dir():
 
 
 @pytest.fixture
-def upgraded(shell, data_dir):
+def upgraded(shell, data_dir, request):
     """Starts the node with which `shell` talks, and yields its AMQP port."""
     port = free_port()
-    command = [sys.executable, "-c", UPGRADED, "serve", "-q", "--port", "0", "--data-dir", data_dir]
+    script = getattr(request, "param", "") + UPGRADED
+    command = [sys.executable, "-c", script, "serve", "-q", "--port", "0", "--data-dir", data_dir]
     environ = shell.environ | {
         "LOGD__LISTENERS__AMQP": f"127.0.0.1:{port}",
         "LOGD__LISTENERS__ADMIN": "",
@@ -100,3 +105,22 @@ def test_looking_at_the_level_is_never_a_denial(shell, data_dir):
     shell.out("acl", "allow", "ann", "--operation", "describe", "--cluster")
     command = "topic alter jobs -c queue.fair=true -X sasl.username=ann"
     assert notices(shell, command) == [level_notice(10, 18)]
+
+
+@pytest.mark.usefixtures("upgraded")
+@pytest.mark.parametrize("upgraded", [READS_17], indirect=True, ids=["17"])
+def test_a_dry_run_predicts_that_an_older_node_stops_the_import(shell):
+    dry = shell.run("definitions", "import", "-", "--dry-run", stdin=DEFINITIONS)
+    real = shell.run("definitions", "import", "-", stdin=DEFINITIONS)
+    assert dry.returncode == real.returncode != 0
+    assert b"reads metadata versions up to 17" in dry.stderr
+
+
+@pytest.mark.usefixtures("upgraded")
+def test_an_import_does_not_raise_the_level_for_originals(shell):
+    done = shell.run("definitions", "import", "-", stdin=DEFINITIONS)
+    assert done.returncode == 0 and b"--raise-to 19" in done.stderr
+    assert b"below cluster level 19" in shell.run("definitions", "export").stderr
+    shell.out("cluster", "level", "--raise-to", "19")
+    shell.run("definitions", "import", "-", stdin=DEFINITIONS)
+    assert b"ha-mode" in shell.out("definitions", "export")
