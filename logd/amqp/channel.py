@@ -22,6 +22,7 @@ from logd.amqp.errors import AmqpError, Code, translated
 from logd.amqp.methods import PUBLISH
 from logd.amqp.publishing import PUBLISH_ID, Publishing
 from logd.amqp.transactions import Transactions
+from logd.model.node_status import ChannelStatus
 
 _ANSWERS: Final = frozenset({"basic.ack", "basic.nack", "basic.reject"})
 #: Stands in the backlog for the node's own channel.close.
@@ -94,6 +95,13 @@ class Channel:
     @property
     def subscriptions(self) -> int:
         return self._consuming.subscriptions
+
+    @property
+    def is_open(self) -> bool:
+        return self._state is _State.OPEN
+
+    def status(self) -> ChannelStatus:
+        return self._consuming.status(self._publishing)
 
     def halt(self) -> None:
         self._consuming.halt()

@@ -21,7 +21,9 @@ from logd.amqp.frames import HEARTBEAT, PROTOCOL_HEADER, Assembler
 from logd.amqp.handshake import Handshake
 from logd.amqp.memory import SMALL_BYTES
 from logd.amqp.wire import Wire
-from logd.node.logins.origin import Origin
+from logd.model.access import ANONYMOUS, USER_PREFIX
+from logd.model.node_status import ConnectionStatus, ListenerStatus
+from logd.node.logins.origin import Origin, peer_name
 from logd.node.scheduler import Share
 from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS, LOGIN_TIMEOUT_MS, STOP_TIMEOUT_MS
 from logd.runtime.pacing import Pacer
@@ -50,7 +52,9 @@ class AmqpConnection:
         self._ending = asyncio.Event()
         #: It follows the last confirm.
         self._last_frame = b""
-        self._is_stopping = False
+        self._is_stopping = self._is_blocked = False
+        self._listener: ListenerStatus | None = None
+        self._connected_ms = edge.clock.wall_ms()
         #: When the last frame was sent, or the client was lost.
         self._closed_ms: int | None = None
         now_ms = edge.clock.monotonic_ms()
@@ -72,8 +76,8 @@ class AmqpConnection:
             await pacer.count(1 + channel.subscriptions)
         await asyncio.gather(*finishing)
 
-    async def run(self, origin: Origin) -> None:
-        self.is_running = True
+    async def run(self, origin: Origin, listener: ListenerStatus) -> None:
+        self.is_running, self._listener = True, listener
         control = asyncio.create_task(self.share.run(self._control, origin))
         try:
             await self._ending.wait()
@@ -103,8 +107,9 @@ class AmqpConnection:
             self._assembler.usual_bytes = min(MIB, self._edge.limits.amqp_message_bytes)
             self._assembler.body_bytes_max = messages.body_bytes_max
             self.rights_changed()
-            while True:
-                await self._handshake.update_secret(origin, negotiated)
+            with self._edge.services.status.listed(self):
+                while True:
+                    await self._handshake.update_secret(origin, negotiated)
         except Exception as error:
             self.fail(translated(error))
 
@@ -192,6 +197,38 @@ class AmqpConnection:
 
     # --- called by the node ------------------------------------------------------------------
 
+    @property
+    def channel_count(self) -> int:
+        return sum(each.is_open for each in self.channels.values())
+
+    def status(self, *, with_channels: bool) -> ConnectionStatus:
+        assert self._session and self._listener, "it is listed after its handshake"
+        agreed, share = self._session.negotiated, self.share
+        caller = agreed.login.caller
+        is_verified = caller.principal != ANONYMOUS
+        rate_in, rate_out = self._edge.services.status.byte_rates(share)
+        channels = self.channels.values() if with_channels else ()
+        return ConnectionStatus(
+            client=self._peer.partition(":")[2],
+            server=peer_name(self._listener.host, self._listener.port).partition(":")[2],
+            user=caller.principal.removeprefix(USER_PREFIX) if is_verified else _shown(agreed.user),
+            vhost=caller.vhost,
+            software=_shown(agreed.software),
+            label="" if agreed.name == agreed.software else _shown(agreed.name),
+            tls=self._listener.tls,
+            blocked=self._is_blocked,
+            connected_ms=self._connected_ms,
+            heartbeat_s=agreed.heartbeat_s,
+            channel_max=agreed.channel_max,
+            frame_max=agreed.frame_max,
+            bytes_in=share.bytes_in,
+            bytes_out=share.bytes_out,
+            bytes_in_per_second=rate_in,
+            bytes_out_per_second=rate_out,
+            channel_count=self.channel_count,
+            channels=tuple(each.status() for each in channels if each.is_open),
+        )
+
     def rights_changed(self) -> None:
         if self._session and not self._session.negotiated.login.holds():
             text = "the user or the cluster's mode has changed: log in again"
@@ -200,6 +237,7 @@ class AmqpConnection:
             channel.check_rights()
 
     def blocked(self, low_on: str | None) -> None:
+        self._is_blocked = bool(low_on)
         if low_on:
             text = f"the AMQP connection from {self._who} is blocked: a queue is low on {low_on}"
             self._edge.warn((self._host, low_on), text)
@@ -329,6 +367,11 @@ class AmqpConnection:
             text = "the client does not complete its messages, and others wait for their memory"
             return AmqpError(Code.RESOURCE_ERROR, text)
         return None
+
+
+def _shown(text: str) -> str:
+    """A client's text may be long, and need not be UTF-8."""
+    return text[:255].encode(errors="replace").decode()
 
 
 def _shutdown() -> AmqpError:

@@ -19,9 +19,11 @@ from logd.amqp.edge import REPLY_TO, Context, Handlers
 from logd.amqp.errors import AmqpError, Code
 from logd.amqp.frames import with_content
 from logd.amqp.prefetch import Prefetch
+from logd.amqp.publishing import Publishing
 from logd.amqp.unacked import Settle, Source, Unacked
 from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table, plain, to_text
+from logd.model.node_status import ChannelStatus, ConsumerStatus
 from logd.model.topology import QueueRef
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
@@ -101,6 +103,30 @@ class Consuming:
     @property
     def subscriptions(self) -> int:
         return len(self._sources)
+
+    def status(self, publishing: Publishing) -> ChannelStatus:
+        return ChannelStatus(
+            number=self._context.number,
+            confirms=publishing.confirms,
+            transactional=publishing.is_transactional,
+            prefetch=self._next_prefetch,
+            global_prefetch=self._prefetch.limit,
+            unacknowledged=sum(each.unacked for each in self._sources),
+            unconfirmed=publishing.unconfirmed,
+            consumers=tuple(map(self._consumer_status, self._consumers.values())),
+        )
+
+    def _consumer_status(self, source: Source) -> ConsumerStatus:
+        return ConsumerStatus(
+            tag=source.tag.decode(errors="replace"),
+            queue=source.queue.name,
+            no_ack=source.no_ack,
+            exclusive=source.exclusive,
+            prefetch=source.prefetch,
+            timeout_ms=source.timeout_ms or self._timeouts.of(source.queue.queue_id) or 0,
+            priority=source.priority,
+            active=bool(source.unacked) or not source.queue.config.single_active_consumer,
+        )
 
     def halt(self) -> None:
         """Deliver nothing more."""
@@ -192,6 +218,7 @@ class Consuming:
         warn_of_unused(self._context, "basic.consume", queue.plain_name, given, used)
         source.tag = tag or f"amq.ctag-{secrets.token_urlsafe(16)}".encode()
         source.no_ack, source.prefetch = no_ack, 0 if no_ack else self._next_prefetch
+        source.exclusive, source.priority = exclusive, options.priority
         self._context.reply("basic.consume-ok", source.tag, unless=no_wait)
         if self._delivers:
             self._consumers[source.tag] = source

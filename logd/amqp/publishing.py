@@ -57,6 +57,10 @@ class Publishing:
         self._returns: list[bytes] = []
         self._transaction_bytes = 0
 
+    @property
+    def unconfirmed(self) -> int:
+        return len(self._unconfirmed)
+
     def handlers(self) -> Handlers:
         return {methods.PUBLISH: self._publish, "confirm.select": self._select}
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from logd.amqp.connection import AmqpConnection
 from logd.amqp.edge import AmqpEdge
 from logd.model.node_config import LimitsSection
+from logd.model.node_status import ListenerStatus
 from logd.node.logins.origin import Origin
 from logd.node.scheduler import Scheduler
 from logd.node.services import Services
@@ -41,6 +42,7 @@ class AmqpServer:
         insecure: bool = False,
     ) -> None:
         self._edge = AmqpEdge(services, clock, limits)
+        self._has_tls = tls is not None
         self._listener: TcpListener[AmqpConnection] = TcpListener(
             name=name,
             noun="an AMQP connection",
@@ -91,7 +93,13 @@ class AmqpServer:
 
     def serve(self, sockets: Iterable[socket.socket]) -> None:
         """Accept from non-blocking sockets that listen already; `stop` closes them."""
+        sockets = list(sockets)
+        self._edge.services.status.listeners += map(self._local_end, sockets)
         self._listener.open(sockets)
+
+    def _local_end(self, bound: socket.socket) -> ListenerStatus:
+        host, port = bound.getsockname()[:2]
+        return ListenerStatus(host, port, self._has_tls)
 
     async def stop(self, grace_s: float) -> None:
         """Refuse new connections, confirm what is under way for `grace_s`, and close all."""
@@ -120,6 +128,6 @@ class AmqpServer:
     async def _serve(
         self, connection: AmqpConnection, accepted: socket.socket, origin: Origin
     ) -> None:
-        wire, share = connection.wire, connection.share
+        wire, share, local = connection.wire, connection.share, self._local_end(accepted)
         if verified := await self._listener.connect(accepted, origin, wire, share):
-            await connection.run(verified)
+            await connection.run(verified, local)

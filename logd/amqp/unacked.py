@@ -29,6 +29,8 @@ class Source:
     #: The consumer's tag; empty for gets.
     tag: bytes = b""
     no_ack: bool = False
+    exclusive: bool = False
+    priority: int = 0
     #: 0: no limit.
     prefetch: int = 0
     unacked: int = 0

@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl
 
 from logd_wire.errors import ErrorCode
 
-from logd.http.guard import CHALLENGE, FOREIGN_HOST, may_be_rebound
+from logd.http.guard import FOREIGN_HOST, may_be_rebound
 from logd.http.messages import JSON, Request, Response, json_response
 from logd.http.watch import NodeWatch
 from logd.management.api import answer
@@ -23,7 +23,9 @@ _STATUSES: Final = {
     ErrorCode.UNKNOWN_TOPIC: 404,
     ErrorCode.OVERLOADED: 429,
 }
-_HEADERS: Final = {401: (CHALLENGE,), 405: (("Allow", "GET, HEAD"),)}
+#: Some tools send their password only for RabbitMQ's realm.
+_CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="RabbitMQ Management", charset="UTF-8"')
+_HEADERS: Final = {401: (_CHALLENGE,), 405: (("Allow", "GET, HEAD"),)}
 
 
 async def respond(watch: NodeWatch, request: Request) -> Response:

@@ -30,7 +30,11 @@ async def answer(call: Call, method: str, path: str) -> bytes:
             if vhost := parts.get("vhost"):
                 check_vhost(vhost)
             if route not in PAGED and call.parameters.keys() & {"page", "name"}:
-                raise RefusalError(400, "only lists of queues and exchanges take `page` and `name`")
+                raise RefusalError(
+                    400,
+                    "only lists of queues and exchanges, connections and channels "
+                    "take `page` and `name`",
+                )
             if route not in CHECKS.values():
                 call.services.monitoring.check_current()
             return await route(replace(call, vhost=vhost, name=parts.get("name", "")))

@@ -34,6 +34,9 @@ class Call:
         return check_full_name(full_name(self.vhost, self.name))
 
 
+Route = Callable[[Call], Awaitable[bytes]]
+
+
 class RefusalError(Exception):
     """An answer other than 200. Its body has `error`, `reason` and the `details`."""
 
@@ -42,3 +45,7 @@ class RefusalError(Exception):
         self.status = status
         error = "not_authorized" if status in (401, 403) else HTTPStatus(status).name.lower()
         self.document = {"error": error, "reason": reason, **(details or {})}
+
+    @classmethod
+    def missing(cls, what: str, name: str) -> RefusalError:
+        return cls(404, f"no {what} {name[:255]!r}")

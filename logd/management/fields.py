@@ -6,6 +6,7 @@ import time
 from typing import Final
 
 from logd.model.ids import NO_NODE, NodeId
+from logd.model.node_status import NodeStatus
 from logd.model.queue_stats import QueueStats
 from logd.model.rabbitmq_json import JsonObject, queue_json
 from logd.model.topology import QueueRef
@@ -15,6 +16,21 @@ _IDLE_MS: Final = 5_000
 
 def node_name(node_id: NodeId) -> str:
     return f"logd@{node_id}"
+
+
+def node_fields(status: NodeStatus) -> JsonObject:
+    fields = {
+        "uptime": status.uptime_ms,
+        "mem_used": status.resident_bytes,
+        "fd_used": status.open_files,
+        "fd_total": status.open_files_max,
+        "disk_free": status.free_bytes,
+        "disk_free_limit": status.free_bytes_min,
+        "disk_free_alarm": status.free_bytes is None or status.free_bytes < status.free_bytes_min,
+        # logd has budgets in place of this alarm.
+        "mem_alarm": False,
+    }
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def queue_fields(

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from logd.management.calls import Call, RefusalError
+from logd.management.calls import Call, RefusalError, Route
 from logd.management.fields import node_name
-from logd.management.routes import Route
 
 _FAILED: Final = {"status": "failed"}
 
@@ -29,6 +28,14 @@ async def cluster_has_no_alarm(call: Call) -> bytes:
     return await node_is_ready(call)
 
 
+async def node_may_stop(call: Call) -> bytes:
+    call.services.monitoring.check_current()
+    if await call.services.monitoring.is_quorum_critical():
+        reason = "without this node, too few replicas or voters are left; see `logd cluster health`"
+        raise RefusalError(503, reason, _FAILED)
+    return _verdict([])
+
+
 def _verdict(reasons: list[str]) -> bytes:
     if reasons:
         reason = f"this node is not ready: {', '.join(reasons)}; see `logd cluster health`"
@@ -42,6 +49,7 @@ CHECKS: Final[Mapping[str, Route]] = {
     "health/checks/is-in-service": node_is_in_service,
     "health/checks/ready-to-serve-clients": node_is_in_service,
     "health/checks/virtual-hosts": node_is_in_service,
+    "health/checks/node-is-quorum-critical": node_may_stop,
     "healthchecks/node": node_is_ready,
     "aliveness-test/{vhost}": node_is_ready,
 }

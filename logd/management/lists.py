@@ -27,15 +27,20 @@ class _Named(Protocol):
     def name(self) -> str: ...
 
 
+T = TypeVar("T")
 N = TypeVar("N", bound=_Named)
 
 
 async def select(call: Call, items: Sequence[N]) -> tuple[Sequence[N], JsonObject | None]:
     """The items that the parameters ask for, and the numbers of their page, if it is one."""
+    if call.parameters.get("sort", "name") not in ("name", "vhost"):
+        raise RefusalError(400, "this list cannot be sorted by that field; leave out `sort`")
+    return page_of(call, await filtered(call, items), len(items))
+
+
+def page_of(call: Call, matching: Sequence[T], total: int) -> tuple[Sequence[T], JsonObject | None]:
+    """As `select`, for items that are filtered and sorted."""
     parameters = call.parameters
-    if parameters.get("sort", "name") not in ("name", "vhost"):
-        raise RefusalError(400, "lists are sorted by virtual host and name; leave out `sort`")
-    matching = await _matching(call, items) if "name" in parameters else items
     if parameters.get("sort_reverse") == "true":
         matching = matching[::-1]
     if "page" not in parameters:
@@ -50,7 +55,7 @@ async def select(call: Call, items: Sequence[N]) -> tuple[Sequence[N], JsonObjec
         "page": page,
         "page_count": count,
         "page_size": size,
-        "total_count": len(items),
+        "total_count": total,
     }
 
 
@@ -70,8 +75,10 @@ def _name_filter(call: Call) -> Callable[[str], bool]:
     return lambda name: wanted in name.lower()
 
 
-async def _matching(call: Call, items: Sequence[N]) -> list[N]:
+async def filtered(call: Call, items: Sequence[N]) -> Sequence[N]:
     """Timed and not counted, because one pattern takes a thousand times as long as another."""
+    if "name" not in call.parameters:
+        return items
     matches, clock, found = _name_filter(call), call.clock, []
     spent_ns, resumed_ns = 0, clock.monotonic_ns()
     for item in items:

@@ -14,6 +14,7 @@ backups                            the same for backups and restores
 schemas, schema_intake             the same for the schema registry
 topology, policies                 the same for exchanges, bindings, declared queues and policies
 monitoring                         what monitoring tools may see of queues, exchanges and nodes
+status                             the status of all nodes and of their AMQP connections
 logins                             who a caller is: passwords, certificates, SASL
 encoded_topics, topic_finder       metadata as bytes, for edges; the topics that a caller may see
 cluster                            operations on the nodes, the quorum and this node's settings

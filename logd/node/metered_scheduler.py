@@ -96,6 +96,13 @@ class MeteredScheduler(Scheduler):
             yield
         return scaled
 
+    def byte_rates(self, share: Share) -> tuple[int, int]:
+        """What a connection receives and sends in a second; nothing once its socket is closed."""
+        if (history := self._histories.get(share)) is None:
+            return 0, 0
+        usage = _usage(share, history, monotonic_ns())
+        return round(usage.bytes_in_per_second), round(usage.bytes_out_per_second)
+
     def register(self, fileno: int, share: Share) -> None:
         super().register(fileno, share)
         self._histories[share] = _History(_Sample(monotonic_ns()))

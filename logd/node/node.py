@@ -346,6 +346,7 @@ class Node:
         self.services = Services(self.broker, ports.clock, ports.hashing, self.scheduler)
         self.peers.serve(
             queues=self.broker.messages,
+            status=self.services.status.tell,
             denials=self.services.security.own_denials,
             transactions=self.broker.transaction_gate.answer,
         )

@@ -19,6 +19,7 @@ from logd.node.queues import QueueService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
 from logd.node.security import SecurityService
+from logd.node.status import StatusService
 from logd.node.topics import TopicService
 from logd.node.topology import TopologyService
 from logd.node.transactions import TransactionService
@@ -39,6 +40,7 @@ class Services:
         hashing: Disk | None = None,
         scheduler: MeteredScheduler | None = None,
     ) -> None:
+        scheduler = scheduler or MeteredScheduler()
         audit = Audit(clock)
         access = Access(broker, audit)
         self.connections = Connections(broker.config.limits.connections, access)
@@ -61,6 +63,7 @@ class Services:
             access,
             audit,
             clock,
-            scheduler or MeteredScheduler(),
+            scheduler,
             connections=self.connections,
         )
+        self.status = StatusService(broker, access, clock, self.cluster, scheduler)

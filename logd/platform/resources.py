@@ -1,9 +1,11 @@
-"""This process's limit of open files."""
+"""This process's open files and memory."""
 
 from __future__ import annotations
 
+import os
 import resource
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 #: OPEN_MAX of macOS. Its hard limit reads "unlimited", but the kernel grants far fewer.
@@ -23,3 +25,24 @@ def allow_open_files() -> None:
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             return
+
+
+def open_files_max() -> int | None:
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return None if soft == resource.RLIM_INFINITY else soft
+
+
+def open_files() -> int | None:
+    try:
+        with os.scandir("/dev/fd") as entries:
+            return sum(1 for _ in entries)
+    except OSError:
+        return None
+
+
+def resident_bytes() -> int | None:
+    """None on a system without /proc."""
+    try:
+        return int(Path("/proc/self/statm").read_bytes().split()[1]) * resource.getpagesize()
+    except OSError:
+        return None

@@ -19,6 +19,7 @@ from logd.model.access import Denial
 from logd.model.clocks import ClockReading
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term, TopicPartitionId
 from logd.model.levels import METADATA_VERSION
+from logd.model.node_status import ConnectionStatus, NodeStatus
 from logd.model.queue_stats import QueueStats
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
 from logd.model.vitals import Vitals
@@ -221,6 +222,31 @@ class AskQueues(Call[QueuesTold]):
 
 
 @dataclass(frozen=True, slots=True)
+class StatusTold(PeerAnswer):
+    status: NodeStatus
+
+
+@dataclass(frozen=True, slots=True)
+class AskStatus(Call[StatusTold]):
+    """A call for a node's memory, disk and AMQP listeners."""
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionsTold(PeerAnswer):
+    connections: tuple[ConnectionStatus, ...]
+    #: The `after` of the next page; 0: this is the last.
+    more_after: int
+
+
+@dataclass(frozen=True, slots=True)
+class AskConnections(Call[ConnectionsTold]):
+    """A call for a page of a node's AMQP connections."""
+
+    after: int
+    with_channels: bool
+
+
+@dataclass(frozen=True, slots=True)
 class RangeRead(PeerAnswer):
     """The fields of `ReadRangeResponse`."""
 
@@ -312,7 +338,8 @@ class AskTransactions(Call[TransactionOutcomes]):
 
 
 TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
-DataCall = AskBounds | AskDenials | AskQueues | ReadRange | TransactionCall
+StatusCall = AskStatus | AskConnections
+DataCall = AskBounds | AskDenials | AskQueues | StatusCall | ReadRange | TransactionCall
 #: Every call, so that mypy finds one that a handler does not answer.
 PeerCall = Identify | Submit[Reply] | NodeHeartbeat | SnapshotChunk | DataCall
 

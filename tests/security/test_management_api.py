@@ -12,7 +12,7 @@ from tests.support.management import Api
 from tests.support.message_client import Client
 from tests.support.rights import ROOT, secure, services_of
 
-TARGETS = [path.format(vhost="%2F", name="mine") for path in (*ROUTES, *CHECKS, "users")]
+TARGETS = [path.format(vhost="%2F", name="mine") for path in (*ROUTES, *CHECKS, "shovels")]
 
 
 async def as_ann(cluster, *rights, **options):
@@ -68,13 +68,34 @@ def test_the_tag_monitoring_shows_declared_queues_and_no_job_queue():
         )
         await Client(cluster).declare("jobs", {"keep_done": 10, "losses.max": 3})
         assert await api.names("queues?name=declared") == ["declared"]
-        assert await api.names("queues?name=jobs") == []
+        assert await api.status("queues?name=jobs") == 403
         for target, status in {
             "queues/%2F/declared": 200,
             "nodes": 200,
             "queues/%2F/jobs": 403,
         }.items():
             assert await api.status(target) == status
+
+    run(scenario)
+
+
+def test_a_refusal_is_no_empty_list():
+    async def scenario(cluster):
+        api = await as_ann(cluster)
+        lists = ("queues", "exchanges", "bindings", "policies", "consumers")
+        targets = [each + host for each in lists for host in ("", "/%2F", "/secret", "/shpo")]
+        assert {await api.status(each) for each in (*targets, "overview", "channels")} == {403}
+
+        tagged = DefineUser("ann", sets_tags=True, tags=("monitoring",))
+        await services_of(cluster).security.define_user(ROOT, tagged)
+        assert {await api.status(each) for each in targets} == {403}
+        assert await api.status("overview") == 200
+
+        await secure(cluster, "DESCRIBE topic mine")
+        assert await api.names("queues/%2F?page=1&name=mi") == ["mine"]
+        hidden = await api.ask("queues/%2F?page=1&name=sec")
+        assert hidden[0] == 403 and hidden == await api.ask("queues/%2F?page=1&name=other")
+        assert await api.status("queues/secret") == await api.status("consumers/secret") == 403
 
     run(scenario)
 

@@ -59,6 +59,13 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
+from logd.model.node_status import (
+    ChannelStatus,
+    ConnectionStatus,
+    ConsumerStatus,
+    ListenerStatus,
+    NodeStatus,
+)
 from logd.model.queue_stats import QueueStats
 from logd.model.schemas import Compatibility, SchemaType
 from logd.model.topology import Arguments, Binding, Exchange
@@ -361,6 +368,11 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     ),
     LogPoint: _points,
     User: _users,
+    NodeStatus: lambda how: _named_tuple(NodeStatus, how),
+    ListenerStatus: lambda how: _named_tuple(ListenerStatus, how),
+    ConnectionStatus: lambda how: _named_tuple(ConnectionStatus, how),
+    ChannelStatus: lambda how: _named_tuple(ChannelStatus, how),
+    ConsumerStatus: lambda how: _named_tuple(ConsumerStatus, how),
     VhostPermission: lambda how: _named_tuple(VhostPermission, how),
     VirtualHost: lambda how: _named_tuple(VirtualHost, how),
     Rule: _rules,

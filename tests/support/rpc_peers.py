@@ -13,6 +13,7 @@ from logd_wire.errors import ErrorCode, LogdError
 from logd.consensus.messages import Body, HeartbeatRequest, Message
 from logd.metadata import ProducerIdBlock
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
+from logd.model.node_status import NodeStatus
 from logd.model.transactions import Serial, Verdict
 from logd.rpc.api import Methods
 from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
@@ -23,12 +24,15 @@ from logd.runtime.adapters import SystemClock, SystemRng
 from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
+    AskConnections,
     AskDenials,
     AskQueues,
+    AskStatus,
     AskTransactions,
     Bounds,
     BoundsTold,
     ChunkTaken,
+    ConnectionsTold,
     DenialsTold,
     Identified,
     Identify,
@@ -43,6 +47,7 @@ from logd.runtime.peers import (
     RangeRead,
     ReadRange,
     SnapshotChunk,
+    StatusTold,
     Submit,
     Submitted,
     TransactionOutcomes,
@@ -110,7 +115,7 @@ class FakePeerHandler:
             return await self.answers(call)
         return self._usual_answer(call)
 
-    def _usual_answer(self, call: PeerCall) -> PeerAnswer:  # noqa: C901
+    def _usual_answer(self, call: PeerCall) -> PeerAnswer:  # noqa: C901, PLR0912
         match call:
             case Identify():
                 return Identified(self.me, Term(1), NO_NODE, "")
@@ -124,6 +129,10 @@ class FakePeerHandler:
                 return RangeRead(call.end_offset)
             case AskDenials():
                 return DenialsTold(())
+            case AskStatus():
+                return StatusTold(NodeStatus(1, 0, 0, 0, None, None, None, None, ()))
+            case AskConnections():
+                return ConnectionsTold((), 0)
             case AskQueues():
                 return QueuesTold((None,) * len(call.parts))
             case WriteMarkers():

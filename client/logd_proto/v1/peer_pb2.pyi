@@ -1213,6 +1213,142 @@ class AskDenialsResponse(_message.Message):
     denials: _containers.RepeatedCompositeFieldContainer[_access_pb2.Denial]
     def __init__(self, denials: _Optional[_Iterable[_Union[_access_pb2.Denial, _Mapping]]] = ...) -> None: ...
 
+class AskStatusRequest(_message.Message):
+    __slots__ = ("sender",)
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
+
+class AskStatusResponse(_message.Message):
+    __slots__ = ("uptime_ms", "connection_count", "channel_count", "free_bytes_min", "free_bytes", "resident_bytes", "open_files", "open_files_max", "listeners")
+    UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
+    CONNECTION_COUNT_FIELD_NUMBER: _ClassVar[int]
+    CHANNEL_COUNT_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_MIN_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RESIDENT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OPEN_FILES_FIELD_NUMBER: _ClassVar[int]
+    OPEN_FILES_MAX_FIELD_NUMBER: _ClassVar[int]
+    LISTENERS_FIELD_NUMBER: _ClassVar[int]
+    uptime_ms: int
+    connection_count: int
+    channel_count: int
+    free_bytes_min: int
+    free_bytes: int
+    resident_bytes: int
+    open_files: int
+    open_files_max: int
+    listeners: _containers.RepeatedCompositeFieldContainer[AmqpListener]
+    def __init__(self, uptime_ms: _Optional[int] = ..., connection_count: _Optional[int] = ..., channel_count: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., free_bytes: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[AmqpListener, _Mapping]]] = ...) -> None: ...
+
+class AmqpListener(_message.Message):
+    __slots__ = ("host", "port", "tls")
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    TLS_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    port: int
+    tls: bool
+    def __init__(self, host: _Optional[str] = ..., port: _Optional[int] = ..., tls: bool = ...) -> None: ...
+
+class AskConnectionsRequest(_message.Message):
+    __slots__ = ("sender", "after", "with_channels")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    WITH_CHANNELS_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    after: int
+    with_channels: bool
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., after: _Optional[int] = ..., with_channels: bool = ...) -> None: ...
+
+class AskConnectionsResponse(_message.Message):
+    __slots__ = ("connections", "more_after")
+    CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
+    MORE_AFTER_FIELD_NUMBER: _ClassVar[int]
+    connections: _containers.RepeatedCompositeFieldContainer[AmqpConnection]
+    more_after: int
+    def __init__(self, connections: _Optional[_Iterable[_Union[AmqpConnection, _Mapping]]] = ..., more_after: _Optional[int] = ...) -> None: ...
+
+class AmqpConnection(_message.Message):
+    __slots__ = ("client", "server", "user", "vhost", "software", "label", "tls", "blocked", "connected_ms", "heartbeat_s", "channel_max", "frame_max", "bytes_in", "bytes_out", "bytes_in_per_second", "bytes_out_per_second", "channel_count", "channels")
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    SERVER_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    SOFTWARE_FIELD_NUMBER: _ClassVar[int]
+    LABEL_FIELD_NUMBER: _ClassVar[int]
+    TLS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_FIELD_NUMBER: _ClassVar[int]
+    CONNECTED_MS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_S_FIELD_NUMBER: _ClassVar[int]
+    CHANNEL_MAX_FIELD_NUMBER: _ClassVar[int]
+    FRAME_MAX_FIELD_NUMBER: _ClassVar[int]
+    BYTES_IN_FIELD_NUMBER: _ClassVar[int]
+    BYTES_OUT_FIELD_NUMBER: _ClassVar[int]
+    BYTES_IN_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    BYTES_OUT_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    CHANNEL_COUNT_FIELD_NUMBER: _ClassVar[int]
+    CHANNELS_FIELD_NUMBER: _ClassVar[int]
+    client: str
+    server: str
+    user: str
+    vhost: str
+    software: str
+    label: str
+    tls: bool
+    blocked: bool
+    connected_ms: int
+    heartbeat_s: int
+    channel_max: int
+    frame_max: int
+    bytes_in: int
+    bytes_out: int
+    bytes_in_per_second: int
+    bytes_out_per_second: int
+    channel_count: int
+    channels: _containers.RepeatedCompositeFieldContainer[AmqpChannel]
+    def __init__(self, client: _Optional[str] = ..., server: _Optional[str] = ..., user: _Optional[str] = ..., vhost: _Optional[str] = ..., software: _Optional[str] = ..., label: _Optional[str] = ..., tls: bool = ..., blocked: bool = ..., connected_ms: _Optional[int] = ..., heartbeat_s: _Optional[int] = ..., channel_max: _Optional[int] = ..., frame_max: _Optional[int] = ..., bytes_in: _Optional[int] = ..., bytes_out: _Optional[int] = ..., bytes_in_per_second: _Optional[int] = ..., bytes_out_per_second: _Optional[int] = ..., channel_count: _Optional[int] = ..., channels: _Optional[_Iterable[_Union[AmqpChannel, _Mapping]]] = ...) -> None: ...
+
+class AmqpChannel(_message.Message):
+    __slots__ = ("number", "confirms", "transactional", "prefetch", "global_prefetch", "unacknowledged", "unconfirmed", "consumers")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMS_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONAL_FIELD_NUMBER: _ClassVar[int]
+    PREFETCH_FIELD_NUMBER: _ClassVar[int]
+    GLOBAL_PREFETCH_FIELD_NUMBER: _ClassVar[int]
+    UNACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    confirms: bool
+    transactional: bool
+    prefetch: int
+    global_prefetch: int
+    unacknowledged: int
+    unconfirmed: int
+    consumers: _containers.RepeatedCompositeFieldContainer[AmqpConsumer]
+    def __init__(self, number: _Optional[int] = ..., confirms: bool = ..., transactional: bool = ..., prefetch: _Optional[int] = ..., global_prefetch: _Optional[int] = ..., unacknowledged: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ...) -> None: ...
+
+class AmqpConsumer(_message.Message):
+    __slots__ = ("tag", "queue", "no_ack", "exclusive", "prefetch", "timeout_ms", "priority", "active")
+    TAG_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    NO_ACK_FIELD_NUMBER: _ClassVar[int]
+    EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
+    PREFETCH_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    ACTIVE_FIELD_NUMBER: _ClassVar[int]
+    tag: str
+    queue: str
+    no_ack: bool
+    exclusive: bool
+    prefetch: int
+    timeout_ms: int
+    priority: int
+    active: bool
+    def __init__(self, tag: _Optional[str] = ..., queue: _Optional[str] = ..., no_ack: bool = ..., exclusive: bool = ..., prefetch: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., priority: _Optional[int] = ..., active: bool = ...) -> None: ...
+
 class AskQueuesRequest(_message.Message):
     __slots__ = ("sender", "queue_ids", "partitions")
     SENDER_FIELD_NUMBER: _ClassVar[int]

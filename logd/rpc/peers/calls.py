@@ -122,6 +122,22 @@ _TABLE: Final = (
         decode_answer=status_codec.decode_queues_answer,
     ),
     PeerMethod(
+        "AskStatus",
+        peers.AskStatus,
+        encode_call=status_codec.encode_status_call,
+        decode_call=status_codec.decode_status_call,
+        encode_answer=status_codec.encode_status_answer,
+        decode_answer=status_codec.decode_status_answer,
+    ),
+    PeerMethod(
+        "AskConnections",
+        peers.AskConnections,
+        encode_call=status_codec.encode_connections_call,
+        decode_call=status_codec.decode_connections_call,
+        encode_answer=status_codec.encode_connections_answer,
+        decode_answer=status_codec.decode_connections_answer,
+    ),
+    PeerMethod(
         "ReadRange",
         peers.ReadRange,
         encode_call=range_codec.encode_call,

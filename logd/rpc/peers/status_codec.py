@@ -1,20 +1,43 @@
-"""The calls for a node's denials and for the stats of its queues ⇄ protobuf."""
+"""The calls for a node's denials, queues, status and connections ⇄ protobuf."""
 
 from __future__ import annotations
 
 import math
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 
 from logd_proto.v1 import peer_pb2 as pb
 
 from logd.model.access import Denial
+from logd.model.node_status import (
+    ChannelStatus,
+    ConnectionStatus,
+    ConsumerStatus,
+    ListenerStatus,
+    NodeStatus,
+)
 from logd.model.queue_stats import QueueStats
 from logd.rpc.peers import values
-from logd.runtime.peers import ASKED_QUEUES_MAX, AskDenials, AskQueues, DenialsTold, QueuesTold
+from logd.runtime.peers import (
+    ASKED_QUEUES_MAX,
+    AskConnections,
+    AskDenials,
+    AskQueues,
+    AskStatus,
+    ConnectionsTold,
+    DenialsTold,
+    QueuesTold,
+    StatusTold,
+)
 
 _denial_fields: Final = attrgetter(*Denial._fields)
 _stats_fields: Final = attrgetter(*QueueStats._fields)
+#: The fields of a status that are lists, and the type of their items.
+_LISTS: Final = {
+    "listeners": ListenerStatus,
+    "channels": ChannelStatus,
+    "consumers": ConsumerStatus,
+}
 
 
 def encode_denials_call(sender: pb.PeerSender, _call: AskDenials) -> pb.AskDenialsRequest:
@@ -64,3 +87,59 @@ def _decode_stats(message: pb.AskQueuesResponse.Stats) -> QueueStats | None:
     if min(stats) < 0 or not math.isfinite(sum(stats)):
         values.malformed("a queue's count or rate that is negative or not finite")
     return stats if message.known else None
+
+
+def encode_status_call(sender: pb.PeerSender, _call: AskStatus) -> pb.AskStatusRequest:
+    return pb.AskStatusRequest(sender=sender)
+
+
+def decode_status_call(_request: pb.AskStatusRequest) -> AskStatus:
+    return AskStatus()
+
+
+def encode_status_answer(answer: StatusTold) -> pb.AskStatusResponse:
+    return pb.AskStatusResponse(**_encode_status(answer.status))
+
+
+def decode_status_answer(response: pb.AskStatusResponse) -> StatusTold:
+    return StatusTold(_decode_status(NodeStatus, response))
+
+
+def encode_connections_call(
+    sender: pb.PeerSender, call: AskConnections
+) -> pb.AskConnectionsRequest:
+    return pb.AskConnectionsRequest(
+        sender=sender, after=call.after, with_channels=call.with_channels
+    )
+
+
+def decode_connections_call(request: pb.AskConnectionsRequest) -> AskConnections:
+    return AskConnections(request.after, request.with_channels)
+
+
+def encode_connections_answer(answer: ConnectionsTold) -> pb.AskConnectionsResponse:
+    connections = [_encode_status(each) for each in answer.connections]
+    return pb.AskConnectionsResponse(connections=connections, more_after=answer.more_after)
+
+
+def decode_connections_answer(response: pb.AskConnectionsResponse) -> ConnectionsTold:
+    connections = tuple(_decode_status(ConnectionStatus, each) for each in response.connections)
+    return ConnectionsTold(connections, response.more_after)
+
+
+def _encode_status(status: Any) -> dict[str, Any]:
+    """Each tuple of `node_status` has a message with the same fields."""
+    return {
+        name: [_encode_status(each) for each in value] if name in _LISTS else value
+        for name, value in status._asdict().items()
+    }
+
+
+def _decode_status(kind: Any, message: Any) -> Any:
+    found = {}
+    for field in message.DESCRIPTOR.fields:
+        name, value = field.name, getattr(message, field.name)
+        if name in _LISTS:
+            value = tuple(_decode_status(_LISTS[name], each) for each in value)
+        found[name] = None if field.has_presence and not message.HasField(name) else value
+    return kind(**found)

@@ -45,8 +45,10 @@ from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import (
     AddToTransaction,
     AskBounds,
+    AskConnections,
     AskDenials,
     AskQueues,
+    AskStatus,
     AskTransactions,
     BoundsAnswer,
     BoundsQuery,
@@ -63,6 +65,7 @@ from logd.runtime.peers import (
     RangeRead,
     ReadRange,
     SnapshotChunk,
+    StatusCall,
     Submit,
     TransactionCall,
     WriteMarkers,
@@ -124,6 +127,7 @@ class PeerService:
         self.timekeeper: Timekeeper | None = None
         self._denials: Callable[[], tuple[Denial, ...]] = tuple
         self._queues: QueuesHere | None = None
+        self._status: Callable[[StatusCall], Awaitable[PeerAnswer]] | None = None
         self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
 
     def introduce(self, identity: PeerIdentity) -> None:
@@ -138,12 +142,14 @@ class PeerService:
         self,
         *,
         queues: QueuesHere,
+        status: Callable[[StatusCall], Awaitable[PeerAnswer]],
         denials: Callable[[], tuple[Denial, ...]],
         transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]],
     ) -> None:
         """The node serves clients: accept relays and transactions, and report denied calls."""
         self._transactions = transactions
         self._queues = queues
+        self._status = status
         self._denials = denials
 
     def leave(self) -> None:
@@ -201,6 +207,10 @@ class PeerService:
                 return DenialsTold(self._denials())
             case AskQueues():
                 return self._served_queues().tell(call)
+            case AskStatus() | AskConnections():
+                if self._status is None:
+                    raise self._not_yet("is starting")
+                return await self._status(call)
             case WriteMarkers() | AddToTransaction() | AskTransactions():
                 if self._transactions is None:
                     raise self._not_yet("is starting")

@@ -77,6 +77,8 @@ def test_a_failover_gives_an_error_or_the_true_counts(fault):
         down = [each["name"] for each in await api.get("nodes") if not each["running"]]
         assert down == [f"logd@{leader}"]
         assert await api.get("health/checks/alarms") == {"status": "ok"}
+        assert await api.status(f"nodes/logd@{leader}/memory") == 503
+        assert await api.status("health/checks/node-is-quorum-critical") == 503
         if fault == "isolate":
             for target in ("queues", "queues/%2F/missing", "health/checks/is-in-service"):
                 assert await Api(cluster, leader).status(target) == 503
@@ -96,7 +98,9 @@ def test_a_silent_node_leaves_its_counts_unknown_within_flowers_timeout():
         assert (far["state"], counts(far)) == ("down", [None] * 4)
         assert [await api.status(each) for each in (BY_NAME, BY_PATTERN)] == [503, 503]
         assert await api.names("queues?page=1&name=near") == ["near"]
-        assert "queue_totals" not in await api.get("overview")
+        for target in ("overview", "queues?sort=messages"):
+            assert await api.status(target) == 503
+        assert await api.get("overview?columns=product_name") == {"product_name": "logd"}
 
     run(scenario, nodes=3)
 

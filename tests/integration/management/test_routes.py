@@ -58,6 +58,19 @@ def test_lists_are_filtered_and_paged():
     run(scenario)
 
 
+def test_queues_are_sorted_by_a_count_before_they_are_paged():
+    async def scenario(cluster):
+        client = Client(cluster)
+        for name, count in {"a": 2, "b": 3, "c": 1}.items():
+            queue = await client.declare(name, in_memory=True)
+            for _ in range(count):
+                await client.send(queue, b"m")
+        target = "queues?sort=messages&sort_reverse=true&page=1&page_size=2"
+        assert await Api(cluster).names(target) == ["b", "a"]
+
+    run(scenario)
+
+
 async def test_a_slow_pattern_pauses_and_is_given_up():
     pauses = []
 
@@ -91,6 +104,8 @@ def test_definitions_are_shown_with_their_policy():
         assert {"", "amq.topic", "x"} < set(await api.names("exchanges/shop"))
         assert (await api.get("exchanges/shop/x"))["type"] == "topic"
         assert (await api.get("exchanges/shop/amq.default"))["name"] == ""
+        assert len(await api.get("exchanges/shop/x/bindings/source")) == 1
+        assert await api.get("exchanges/shop/x/bindings/destination") == []
         for target in ("bindings", "bindings/shop", "queues/shop/q/bindings"):
             found = await api.get(target)
             assert [(each["source"], each["routing_key"], each["arguments"]) for each in found] == [
@@ -117,10 +132,13 @@ REFUSALS = {
     "GET queues?page=1&page_size=0": (400, "page_size has to be"),
     f"GET queues?page={'9' * 5000}": (400, "page has to be"),
     "GET queues?use_regex=true&name=(": (400, "parentheses"),
-    "GET queues?sort=messages": (400, "leave out `sort`"),
+    "GET queues?sort=memory": (400, "leave out `sort`"),
     "GET bindings?page=1": (400, "only lists of queues and exchanges"),
     "GET definitions": (501, "`logd definitions export`"),
-    "GET connections": (501, "`logd cluster clients`"),
+    "DELETE connections/x": (405, "`logd cluster clients`"),
+    "GET connections/x": (404, "no connection"),
+    "GET queues/shpo?page=1": (404, "no virtual host 'shpo'"),
+    "GET vhosts/shpo/channels": (404, "no virtual host 'shpo'"),
     "GET ": (501, "`logd --help`"),
     "PUT policies/%2F/p": (405, "`logd policy set`"),
     "POST definitions": (405, "`logd definitions import`"),

@@ -1,0 +1,168 @@
+"""Collects the status of the cluster's nodes and of their AMQP connections, on request."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import count
+from typing import Protocol
+
+from logd_wire.errors import LogdError, NotLeaderError
+
+from logd.model.access import CLUSTER_NAME, USER_PREFIX, Operation, Resource
+from logd.model.ids import NodeId
+from logd.model.node_status import ConnectionStatus, ListenerStatus, NodeStatus
+from logd.model.vhost_access import MANAGING, MONITORING
+from logd.node.access import Access
+from logd.node.broker import Broker
+from logd.node.caller import Caller
+from logd.node.cluster import ClusterService
+from logd.node.metered_scheduler import MeteredScheduler
+from logd.platform import resources
+from logd.runtime.messages.census import PATIENCE_MS
+from logd.runtime.pacing import ITEMS_AT_ONCE, REST_MS
+from logd.runtime.peers import AskConnections, AskStatus, ConnectionsTold, StatusCall, StatusTold
+from logd.runtime.ports import Clock
+
+
+class ListedConnection(Protocol):
+    """An AMQP connection, as a listing reads it."""
+
+    @property
+    def channel_count(self) -> int: ...
+
+    def status(self, *, with_channels: bool) -> ConnectionStatus: ...
+
+
+class StatusService:
+    """The status of nodes and connections: it answers for this node, and asks the others."""
+
+    def __init__(
+        self,
+        broker: Broker,
+        access: Access,
+        clock: Clock,
+        cluster: ClusterService,
+        scheduler: MeteredScheduler,
+    ) -> None:
+        self._broker = broker
+        self._access = access
+        self._clock = clock
+        self._cluster = cluster
+        self._started_ms = clock.monotonic_ms()
+        #: By a rising serial number, after which a listing goes on whatever has closed meanwhile.
+        self._connections: dict[int, ListedConnection] = {}
+        self._serials = count(1)
+        self.listeners: list[ListenerStatus] = []
+        self.byte_rates = scheduler.byte_rates
+
+    # --- this node ---------------------------------------------------------------------------
+
+    @contextmanager
+    def listed(self, connection: ListedConnection) -> Iterator[None]:
+        serial = next(self._serials)
+        self._connections[serial] = connection
+        try:
+            yield
+        finally:
+            del self._connections[serial]
+
+    async def tell(self, call: StatusCall) -> StatusTold | ConnectionsTold:
+        """Answer another node."""
+        if isinstance(call, AskConnections):
+            return self._own_connections(call)
+        return StatusTold(await self._own_status())
+
+    def _own_connections(self, call: AskConnections) -> ConnectionsTold:
+        found, items = [], 0
+        for serial, connection in self._connections.items():
+            if serial > call.after:
+                status = connection.status(with_channels=call.with_channels)
+                found.append(status)
+                items += 1 + sum(1 + len(each.consumers) for each in status.channels)
+                if items >= ITEMS_AT_ONCE:
+                    return ConnectionsTold(tuple(found), serial)
+        return ConnectionsTold(tuple(found), 0)
+
+    async def _own_status(self) -> NodeStatus:
+        free_bytes = None
+        if self._cluster.find_condition:
+            # A disk that hangs must not hide the other figures.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PATIENCE_MS / 2_000):
+                    free_bytes = (await self._cluster.find_condition()).free_bytes
+        return NodeStatus(
+            uptime_ms=self._clock.monotonic_ms() - self._started_ms,
+            connection_count=len(self._connections),
+            channel_count=sum(each.channel_count for each in self._connections.values()),
+            free_bytes_min=self._broker.config.log.free_bytes_min,
+            free_bytes=free_bytes,
+            resident_bytes=resources.resident_bytes(),
+            open_files=resources.open_files(),
+            open_files_max=resources.open_files_max(),
+            listeners=tuple(self.listeners),
+        )
+
+    # --- the cluster -------------------------------------------------------------------------
+
+    def sees_all(self, caller: Caller) -> bool:
+        """Whether the caller may see the nodes, and the connections of other users."""
+        return not MONITORING.isdisjoint(self._access.tags(caller)) or self._access.may(
+            caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME
+        )
+
+    async def nodes(self, node_ids: Iterable[NodeId]) -> dict[NodeId, NodeStatus | None]:
+        """For nodes that `MonitoringService.nodes` has returned, as far as they are in service.
+
+        None: the node does not answer, or runs an older release.
+        """
+        asked = [each for each in node_ids if each in self._broker.image.nodes_in_service]
+        return dict(zip(asked, await asyncio.gather(*map(self._status_of, asked)), strict=True))
+
+    async def _status_of(self, node_id: NodeId) -> NodeStatus | None:
+        if node_id == self._broker.identity.node_id:
+            return await self._own_status()
+        try:
+            return (await self._broker.ask(node_id, AskStatus(), timeout_ms=PATIENCE_MS)).status
+        except (LogdError, TimeoutError):
+            return None
+
+    async def connections(
+        self, caller: Caller, *, with_channels: bool = False
+    ) -> list[tuple[NodeId, ConnectionStatus]]:
+        """As in RabbitMQ, the tags `management` and `policymaker` show a user its own."""
+        if MANAGING.isdisjoint(self._access.tags(caller)):
+            self._access.check_cluster(caller, Operation.DESCRIBE)
+        found = await self.all_connections(with_channels=with_channels)
+        if self.sees_all(caller):
+            return found
+        return [each for each in found if USER_PREFIX + each[1].user == caller.principal]
+
+    async def all_connections(
+        self, *, with_channels: bool
+    ) -> list[tuple[NodeId, ConnectionStatus]]:
+        """For an edge that authorizes each item. Raises unless every node in service answers."""
+        found: list[tuple[NodeId, ConnectionStatus]] = []
+        for node_id in sorted(self._broker.image.nodes_in_service):
+            after = 0
+            while True:
+                told = await self._connections_of(node_id, AskConnections(after, with_channels))
+                found += ((node_id, each) for each in told.connections)
+                if told.more_after <= after:
+                    break
+                after = told.more_after
+                await self._clock.sleep_ms(REST_MS)
+        return found
+
+    async def _connections_of(self, node_id: NodeId, call: AskConnections) -> ConnectionsTold:
+        if node_id == self._broker.identity.node_id:
+            return self._own_connections(call)
+        try:
+            return await self._broker.ask(node_id, call, timeout_ms=PATIENCE_MS)
+        except (LogdError, TimeoutError) as error:
+            raise NotLeaderError(
+                f"the connections of node {node_id} are unknown: it does not answer, "
+                "or runs an older release",
+                hint="try again, and see `logd cluster health`",
+            ) from error
