@@ -302,6 +302,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/acceptance/test_management_api.py"),
     ),
     Proof(
+        "monitoring-tools",
+        "Debian's Nagios checks and rabbitmqadmin 1 log in to a secured node, and read its queues, "
+        "connections, channels and consumers",
+        tests("tests/acceptance/test_monitoring_tools.py"),
+    ),
+    Proof(
         "rabbitmq-permissions",
         "RabbitMQ 4 imports logd's export of limited users, and answers their calls as logd does",
         tests("tests/acceptance/test_rabbitmq_permissions.py"),

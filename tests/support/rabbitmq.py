@@ -21,6 +21,13 @@ _PREFIX = Path(os.environ.get("RABBITMQ_PREFIX", "/opt/rabbitmq"))
 _PLUGINS = "rabbitmq_management,rabbitmq_shovel,rabbitmq_shovel_management"
 
 
+def rabbitmqadmin():
+    """The path of version 1, a Python script that the management plugin ships."""
+    path = next(_PREFIX.glob("lib/rabbitmq/plugins/*/priv/www/cli/rabbitmqadmin"), None)
+    need(path, f"there is no RabbitMQ in {_PREFIX}: run .ci/install --proofs")
+    return path
+
+
 @dataclass(frozen=True)
 class RabbitMQ:
     """A running server. Its administrator is `guest`, with the password `guest`."""
