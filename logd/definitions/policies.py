@@ -15,6 +15,7 @@ from logd.metadata import ClusterImage
 from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.policies import (
+    AT_LEAST_ONCE,
     POLICIES_MAX,
     POLICY_KEYS,
     WITHOUT_EFFECT,
@@ -160,7 +161,7 @@ def _supported_keys(entry: Entry, plan: Plan) -> dict[str, Any]:
             plan.omit(entry, f"{value} becomes reject-publish: refusals are not dead-lettered")
         else:
             definition[key] = value
-            if key in WITHOUT_EFFECT:
+            if key in WITHOUT_EFFECT and value != AT_LEAST_ONCE:
                 plan.omit(entry, f"the key {key!r} has no effect")
     return definition
 

@@ -27,7 +27,12 @@ from logd.model.vhosts import check_full_name, full_name, plain_name
 
 _COMMON: Final = ("vhost", "name", "type", "durable", "auto_delete", "arguments")
 _OF_BINDING: Final = ("source", "destination", "destination_type", "routing_key")
-_WITH_EFFECT: Final = (*declarations.QUEUE_ARGUMENTS, "x-queue-type", "x-consumer-timeout")
+_WITH_EFFECT: Final = (
+    *declarations.QUEUE_ARGUMENTS,
+    "x-queue-type",
+    "x-consumer-timeout",
+    "x-dead-letter-strategy",
+)
 _RESERVED: Final = f"names that begin with {RESERVED_PREFIX} are reserved"
 #: Every `rabbitmqctl export_definitions` may list them. Only a binding shows that one is used.
 _RABBITMQS_OWN: Final = ("amq.rabbitmq.log", "amq.rabbitmq.trace")

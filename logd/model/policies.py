@@ -52,9 +52,10 @@ _TEXTS: Final = {
     "overflow": "queue.overflow",
 }
 _COUNTS: Final = range(2**63)
-#: They tune how RabbitMQ stores or places a queue. These values are kept, and have no effect.
+AT_LEAST_ONCE: Final = "at-least-once"
+#: They tune how RabbitMQ stores or places a queue. Of these values, only `AT_LEAST_ONCE` acts.
 WITHOUT_EFFECT: Final[Mapping[str, range | tuple[str, ...]]] = {
-    "dead-letter-strategy": ("at-most-once", "at-least-once"),
+    "dead-letter-strategy": ("at-most-once", AT_LEAST_ONCE),
     "max-in-memory-bytes": _COUNTS,
     "max-in-memory-length": _COUNTS,
     "queue-leader-locator": ("client-local", "balanced", "random", "least-leaders"),
@@ -146,8 +147,8 @@ def policy_settings(
 
 def caveats(policy: Policy) -> Iterator[str]:
     """Sentences on where a valid policy does less than it seems to."""
-    for key in policy.definition:
-        if key in WITHOUT_EFFECT:
+    for key, value in policy.definition.items():
+        if key in WITHOUT_EFFECT and value != AT_LEAST_ONCE:
             yield f"{key} is kept, and has no effect"
         for target in _TARGETS[policy.apply_to]:
             if key in _FOREIGN_KEYS[target]:

@@ -8,6 +8,7 @@ from logd_wire.records import RecordView
 
 from logd.model.declarations import declaration_of, queue_arguments
 from logd.model.messages import ends_cycle
+from logd.model.policies import AT_LEAST_ONCE
 from logd.model.topology import QueueRef, Topology
 
 
@@ -21,7 +22,7 @@ def dropped_letters(
     if _asks_to_keep(source):
         return []
     config = source.config
-    if config.overflow == "drop-head" and max(config.max_length, config.max_length_bytes) >= 0:
+    if max(config.max_length, config.max_length_bytes) >= 0:
         return [offset for offset, _, reason in letters if reason in ("maxlen", "expired")]
     return [
         offset
@@ -31,10 +32,13 @@ def dropped_letters(
 
 
 def _asks_to_keep(queue: QueueRef) -> bool:
+    if queue.config.overflow == "reject-publish":
+        # RabbitMQ requires it for at-least-once, and queues from before level 18 show no more.
+        return True
     strategies = (
         queue_arguments(queue).get("x-dead-letter-strategy"),
         queue.policy.definition.get("dead-letter-strategy") if queue.policy else None,
     )
     # A declaration sets it to 0 or not at all, so any other value is an operator's.
     has_own_bound = dict(queue.overrides).get("queue.keep_failed", "0") != "0"
-    return has_own_bound or "at-least-once" in strategies or not declaration_of(queue).by_amqp
+    return has_own_bound or AT_LEAST_ONCE in strategies or not declaration_of(queue).by_amqp

@@ -162,4 +162,4 @@ class QueueWatch:
 
 
 def _totals(queue: Queue) -> Counter[str]:
-    return Counter(asdict(queue.state.totals), dropped_letters=queue.dropped_letters)
+    return Counter(asdict(queue.state.totals) | {"dropped_letters": queue.dropped_letters})

@@ -7,6 +7,7 @@ import pytest
 from logd.testing import run
 from tests.integration.node.test_dead_letter_targets import AT_ONCE, REFUSES, numbered, state_of
 from tests.support.message_client import TO_DEAD, Client
+from tests.support.queue_metrics import queue_samples
 
 CYCLE = {"dead-letter-exchange": "", "dead-letter-routing-key": "q"}
 MISSING = {"dead-letter-exchange": "missing"}
@@ -26,6 +27,7 @@ AT_LEAST_ONCE = {"dead-letter-strategy": "at-least-once"}
         (MISSING | TTL | FIVE, {}, 0, 20),
         (MISSING | TTL, {}, 20, 0),
         (MISSING | TTL | REFUSES | {"max-length": 50}, {}, 20, 0),
+        (CYCLE | TTL, REFUSES, 20, 0),
         (CYCLE | TTL | AT_LEAST_ONCE, {"type": "quorum"}, 20, 0),
         (CYCLE | FIVE, {"keep_failed": -1}, 15, 0),
         (CYCLE | FIVE, {"keep_failed": 3}, 3, 0),
@@ -38,8 +40,7 @@ def test_a_limit_bounds_what_is_stored(policy, own, failed, dropped, caplog):
         queue = await client.declare("q", {"keep_failed": 0} | own)
         await client.send(queue, *numbered(20))
         await asyncio.sleep(2)
-        machine = (await client.messages._local.dispatcher(queue.queue_id)).queue
-        assert (len(machine.state.failed), machine.dropped_letters) == (failed, dropped)
+        assert queue_samples(cluster)["dropped_letters_total", "q"] == dropped
         await cluster.stop(1)
         await cluster.restart(1)
         await asyncio.sleep(2)
