@@ -1,5 +1,7 @@
 """The management API needs a login, and shows only what its user may see."""
 
+import asyncio
+
 from logd.management.health import CHECKS
 from logd.management.routes import ROUTES
 from logd.metadata.access import DefineUser
@@ -7,8 +9,8 @@ from logd.model.access import Mode
 from logd.model.topology import Binding
 from logd.model.vhost_access import VhostPermission
 from logd.testing import run
-from tests.support.logins import basic, denials, set_user
-from tests.support.management import Api
+from tests.support.logins import basic, denials, node_at, set_user
+from tests.support.management import Api, over_http
 from tests.support.message_client import Client
 from tests.support.rights import ROOT, secure, services_of
 
@@ -37,6 +39,13 @@ def test_every_route_needs_a_login():
             assert {await api.status(target) for target in TARGETS} == {401}
 
     run(scenario)
+
+
+async def test_the_challenge_names_rabbitmqs_realm(tmp_path):
+    async with node_at(tmp_path) as node:
+        # `over_http` checks the header.
+        status, _ = await asyncio.to_thread(over_http, node.config.listeners.admin, "overview")
+        assert status == 401
 
 
 def test_a_user_sees_only_what_it_may_describe():

@@ -10,13 +10,16 @@ from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.node.logins.origin import Origin
 
+CHALLENGE = 'Basic realm="RabbitMQ Management", charset="UTF-8"'
+
 
 def over_http(address, target, method="GET", body=None, **headers):
     """The status and the document of `/api/TARGET`."""
     with closing(HTTPConnection(address, timeout=60)) as client:
         client.request(method, f"/api/{target}", body, headers)
         response = client.getresponse()
-        assert ("WWW-Authenticate" in response.headers) == (response.status == 401)
+        challenge = response.headers.get("WWW-Authenticate")
+        assert challenge == (CHALLENGE if response.status == 401 else None)
         return response.status, json.load(response)
 
 
