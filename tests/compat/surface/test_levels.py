@@ -24,6 +24,7 @@ ADVICE = f"give it a level above {RELEASED_LEVEL} in logd/model/levels.py; see d
 #: New stored fields, enum values and policy keys -> the level that their writer requires first.
 #: None, with the reason in a comment: older nodes may ignore it. A release empties this table.
 UNRELEASED: dict[str, int | None] = {
+    "MetadataRecord.original_set": 19,
     # An older leader keeps time as its release did, without these corrections.
     "QueueTurn.clock_lag_ms": None,
     "QueueTurn.clock_steps": None,
