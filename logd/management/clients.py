@@ -59,7 +59,7 @@ async def consumers(call: Call) -> bytes:
     queues = {each.name for each in await call.services.monitoring.queues(call.caller, call.vhost)}
     if call.vhost and not queues:
         await call.services.monitoring.check_sees_every_queue(call.caller, call.vhost)
-    found = await call.services.status.all_connections(with_channels=True)
+    found = await call.services.status.all_connections(call.caller, with_channels=True)
     fields = (
         _consumer_fields(node_id, connection, channel, each)
         for node_id, connection in found
@@ -78,7 +78,7 @@ async def _visible(
     found = [each for each in found if call.vhost in (None, each[1].vhost)]
     if call.vhost and not found:
         if status.sees_all(call.caller):
-            monitoring.check_exists(call.vhost)
+            monitoring.check_exists(call.caller, call.vhost)
         else:
             monitoring.check_may_list(call.caller, call.vhost)
     return found

@@ -30,7 +30,7 @@ async def cluster_has_no_alarm(call: Call) -> bytes:
 
 async def node_may_stop(call: Call) -> bytes:
     call.services.monitoring.check_current()
-    if await call.services.monitoring.is_quorum_critical():
+    if await call.services.monitoring.is_quorum_critical(call.caller):
         reason = "without this node, too few replicas or voters are left; see `logd cluster health`"
         raise RefusalError(503, reason, _FAILED)
     return _verdict([])

@@ -200,7 +200,7 @@ async def _of_nodes(call: Call) -> tuple[JsonObject, list[JsonObject]]:
     """The totals of connections and channels if all nodes tell theirs, and the listeners."""
     if not call.services.status.sees_all(call.caller):
         return {}, []
-    asked = await call.services.status.nodes(each.node_id for each in _nodes(call))
+    asked = await call.services.status.nodes(call.caller, [each.node_id for each in _nodes(call)])
     told = {node_id: status for node_id, status in asked.items() if status}
     listeners = [
         {
@@ -240,7 +240,7 @@ def _nodes(call: Call) -> list[NodeImage]:
 
 async def nodes(call: Call) -> bytes:
     chosen = _nodes(call)
-    told = await call.services.status.nodes(each.node_id for each in chosen)
+    told = await call.services.status.nodes(call.caller, [each.node_id for each in chosen])
     found = [
         {"name": node_name(each.node_id), "type": "disc", "running": not each.fenced}
         | (node_fields(status) if (status := told.get(each.node_id)) else {})
@@ -251,7 +251,7 @@ async def nodes(call: Call) -> bytes:
 
 async def node_memory(call: Call) -> bytes:
     node_id = _nodes(call)[0].node_id
-    if (status := (await call.services.status.nodes([node_id])).get(node_id)) is None:
+    if (status := (await call.services.status.nodes(call.caller, [node_id])).get(node_id)) is None:
         raise RefusalError(503, f"node {node_id} is down or older; see `logd cluster health`")
     memory = {"strategy": "rss", "total": {"rss": status.resident_bytes}}
     return encode_one(call, {"memory": memory if status.resident_bytes else None})

@@ -61,8 +61,9 @@ class MonitoringService:
         nodes, causes = self._broker.image.nodes, (Sickness.DISK_FULL, Sickness.DISK_HUNG)
         return sorted(node.node_id for node in nodes.values() if node.evicted_for in causes)
 
-    async def is_quorum_critical(self) -> bool:
+    async def is_quorum_critical(self, caller: Caller) -> bool:
         """Whether the metadata log or a replicated partition would stop without this node."""
+        self._access.check_login(caller)
         image, own_id = self._broker.image, self.identity.node_id
         voters = {each.node_id for each in image.voters}
         left = voters.intersection(image.nodes_in_service) - {own_id}
@@ -155,7 +156,8 @@ class MonitoringService:
 
     # --- rights ------------------------------------------------------------------------------
 
-    def check_exists(self, vhost: str) -> None:
+    def check_exists(self, caller: Caller, vhost: str) -> None:
+        self._access.check_login(caller)
         image = self._broker.image
         is_defined = vhost == DEFAULT_VHOST or vhost in image.access.vhosts
         if not (is_defined or vhost in vhost_names(image)):
@@ -175,10 +177,11 @@ class MonitoringService:
                 hint="give it a tag with `logd user tag`, and a permission with `logd acl permit`",
             )
         if vhost:
-            self.check_exists(vhost)
+            self.check_exists(caller, vhost)
 
     async def check_sees_every_queue(self, caller: Caller, vhost: str | None) -> None:
         """For an empty answer. It ignores filters, which could spell out hidden names."""
+        self._access.check_login(caller)
         async for name in Pacer(self._clock).each(self._broker.image.topology.queues):
             if vhost in (None, split_name(name)[0]) and not self._may_see(caller, name):
                 raise ForbiddenError(

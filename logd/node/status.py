@@ -108,15 +108,17 @@ class StatusService:
 
     def sees_all(self, caller: Caller) -> bool:
         """Whether the caller may see the nodes, and the connections of other users."""
+        self._access.check_login(caller)
         return not MONITORING.isdisjoint(self._access.tags(caller)) or self._access.may(
             caller, Operation.DESCRIBE, Resource.CLUSTER, CLUSTER_NAME
         )
 
-    async def nodes(self, node_ids: Iterable[NodeId]) -> dict[NodeId, NodeStatus | None]:
-        """For nodes that `MonitoringService.nodes` has returned, as far as they are in service.
-
-        None: the node does not answer, or runs an older release.
-        """
+    async def nodes(
+        self, caller: Caller, node_ids: Iterable[NodeId]
+    ) -> dict[NodeId, NodeStatus | None]:
+        """Of those that are in service. None: the node does not answer, or is too old."""
+        if not self.sees_all(caller):
+            self._access.check_cluster(caller, Operation.DESCRIBE)
         asked = [each for each in node_ids if each in self._broker.image.nodes_in_service]
         return dict(zip(asked, await asyncio.gather(*map(self._status_of, asked)), strict=True))
 
@@ -134,15 +136,16 @@ class StatusService:
         """As in RabbitMQ, the tags `management` and `policymaker` show a user its own."""
         if MANAGING.isdisjoint(self._access.tags(caller)):
             self._access.check_cluster(caller, Operation.DESCRIBE)
-        found = await self.all_connections(with_channels=with_channels)
+        found = await self.all_connections(caller, with_channels=with_channels)
         if self.sees_all(caller):
             return found
         return [each for each in found if USER_PREFIX + each[1].user == caller.principal]
 
     async def all_connections(
-        self, *, with_channels: bool
+        self, caller: Caller, *, with_channels: bool
     ) -> list[tuple[NodeId, ConnectionStatus]]:
         """For an edge that authorizes each item. Raises unless every node in service answers."""
+        self._access.check_login(caller)
         found: list[tuple[NodeId, ConnectionStatus]] = []
         for node_id in sorted(self._broker.image.nodes_in_service):
             after = 0

@@ -9,6 +9,7 @@ from logd_wire.errors import AuthError
 
 from logd.groups import Commit, Heartbeat
 from logd.metadata import SetUser
+from logd.model.policies import checked_policy
 from logd.model.topology import Binding
 from logd.node.topics import Move
 from logd.testing import run
@@ -68,6 +69,8 @@ DETAILS = {
 STREAMS = {"writer", "reader", "poller", "session"}
 #: Details of the management API, whose login tests/security/test_management_api.py checks.
 AFTER_HTTP_LOGIN = {"check_current", "disk_alarms", "stats", "tags"}
+#: The AMQP edge and other nodes call these, for no client.
+FOR_THE_NODE = {"listed", "byte_rates", "tell"}
 IN_GROUP = SimpleNamespace(group_id="g")
 #: Arguments that are looked at before the right is; "t" does for all others.
 ARGUMENTS = {
@@ -85,7 +88,7 @@ ARGUMENTS = {
     "arguments": {},
     "assignment": (),
     "config": {},
-    "policy": SimpleNamespace(vhost="/"),
+    "policy": checked_policy("/", "p", "t", {"max-length": 1}),
 }
 
 
@@ -115,6 +118,7 @@ def test_every_operation_refuses_a_caller_without_rights():
             if (kind, name) != ("topology", "counts")  # a detail, unlike that of the queues
             if (kind, name) != ("policies", "counts")  # a detail of `visible`
             if kind != "monitoring" or name not in AFTER_HTTP_LOGIN
+            if kind != "status" or name not in FOR_THE_NODE
             if (kind, name) != ("schemas", "close")  # the node calls it at its stop
         ]
         assert operations
