@@ -27,11 +27,22 @@ from tools.processes import HOST, Processes, kill_group
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800)]
 
 PAGE = (ROOT / "docs/migrating/rabbitmq-move.md").read_text()
-#: The parts of the page, between which the applications act.
-STEPS = r"## 2\.|## 3\.|When every count is 0|## The way back|Restart the consumers and then"
 TASKS = MORE = 100
 QUORUM = {"x-queue-type": "quorum"}
 ORDERS, MAIL = "orders:tea%20time", "mail:p%C3%A4ssword"
+EXPIRES_S = 5
+#: Those without the argument get it from the policy for `.*`.
+EXPIRING = {
+    "reports.classic": {"x-expires": EXPIRES_S * 1000},
+    "reports.quorum": {"x-expires": EXPIRES_S * 1000, **QUORUM},
+    "reports.classic-by-policy": {},
+    "reports.quorum-by-policy": QUORUM,
+}
+
+
+def outlast_expiry():
+    """The operator takes a break. RabbitMQ checks its quorum queues only every five seconds."""
+    time.sleep(EXPIRES_S + 7)
 
 
 def set_up(rabbit):
@@ -39,17 +50,26 @@ def set_up(rabbit):
         return dict.fromkeys(("configure", "write", "read"), pattern)
 
     failed = {"dead-letter-exchange": "", "dead-letter-routing-key": "orders.failed"}
+    tidy = {"expires": EXPIRES_S * 1000}
+    federated = {"federation-upstream-set": "all"}
+    refusing = {"max-length": 9, "overflow": "reject-publish-dlx"}
+    enable = ["rabbitmq-plugins", "enable", "rabbitmq_federation"]
+    subprocess.run(enable, env=os.environ | rabbit.environment, check=True)
     for *path, body in (
         ("vhosts", "shop", {}),
         # logd has a super user of this name, whose export must not lock this one out.
         ("users", "admin", {"password": "carrots", "tags": "administrator"}),
         ("users", "orders", {"password": "tea time", "tags": ""}),
         ("users", "mail", {"password": "pässword", "tags": "monitoring"}),
-        ("permissions", "shop", "orders", rights(r"^orders(\..*)?$")),
+        ("permissions", "shop", "orders", rights(r"^(orders|reports)(\..*)?$")),
         ("permissions", "/", "mail", rights(r"celery|^amq\.default$")),
         ("policies", "shop", "failed", {"pattern": r"\.new$", "definition": failed, "priority": 1}),
         ("policies", "shop", "short", {"pattern": "^orders", "definition": {"max-length": 3}}),
         ("policies", "/", "day", {"pattern": "^celery$", "definition": {"message-ttl": 86400000}}),
+        ("policies", "shop", "tidy", {"pattern": ".*", "definition": tidy, "priority": -1}),
+        # logd supports neither. The first must still keep `tidy` from the unused queue.
+        ("policies", "shop", "federated", {"pattern": "^payroll$", "definition": federated}),
+        ("policies", "shop", "refusing", {"pattern": "^refunds$", "definition": refusing}),
         ("queues", "shop", "payroll", {"durable": True}),
     ):
         assert rabbit.api("PUT", *path, body=body)[0] == 201
@@ -113,6 +133,50 @@ def order(number):
     return b"%0100d" % number, properties
 
 
+class Reports:
+    """A pika application whose queues expire. Each of them gets every report."""
+
+    def __init__(self):
+        self._waiting = []
+
+    def send(self, url):
+        self._waiting = [b"%d" % number for number in range(MORE)]
+        with pika.BlockingConnection(pika.URLParameters(url)) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            for body in self._waiting:
+                channel.basic_publish(
+                    "reports", "daily", body, pika.BasicProperties(delivery_mode=2)
+                )
+
+    @contextmanager
+    def consuming(self, url):
+        """Receives what was sent, and stays subscribed."""
+        parameters = pika.URLParameters(url)
+        parameters.heartbeat = 0
+        with pika.BlockingConnection(parameters) as connection:
+            channel = connection.channel()
+            channel.exchange_declare("reports", "direct", durable=True)
+            channel.queue_declare("reports.live", exclusive=True)
+            received = {name: [] for name in EXPIRING}
+
+            def receive(_channel, delivery, _properties, body):
+                received[delivery.consumer_tag].append(body)
+
+            def has_all():
+                connection.process_data_events()
+                return received == dict.fromkeys(EXPIRING, self._waiting)
+
+            channel.queue_bind("reports.live", "reports")
+            channel.basic_consume("reports.live", receive)
+            for name, arguments in EXPIRING.items():
+                channel.queue_declare(name, durable=True, arguments=arguments)
+                channel.basic_consume(name, receive, auto_ack=True, consumer_tag=name)
+                channel.queue_bind(name, "reports", "daily")
+            wait_for("every report has come once and in order", has_all)
+            yield
+
+
 class Mail:
     """Runs the Celery application's sender and worker."""
 
@@ -134,11 +198,14 @@ class Mail:
         assert self._start(url, "celery_mail", str(self.sent), str(self.sent + TASKS)).wait() == 0
         self.sent += TASKS
 
-    def work_off(self, url):
+    @contextmanager
+    def working(self, url):
+        """Runs every task that was sent, and stays connected."""
         worker = self._start(url, "celery", "-q", "-A", "celery_mail", "worker", "-c", "1")
         try:
             done = self._folder / "done"
             wait_for("every task has run", lambda: len(os.listdir(done)) == self.sent)
+            yield
             worker.terminate()
             worker.wait(PATIENCE_S)
         finally:
@@ -161,62 +228,108 @@ def secured_nodes(folder):
     assert not [log for log in folder.glob("*.log") if "Traceback" in log.read_text()]
 
 
+def urls_on_logd(nodes, ca):
+    tls = quote(repr({"ca_certs": ca}))
+    return f"amqps://{ORDERS}@{nodes[1]}/shop?ssl_options={tls}", f"amqps://{MAIL}@{nodes[2]}//"
+
+
 def definitions_of(rabbit):
     """Every entry of its export, in a form that compares."""
     found = rabbit.api("GET", "definitions")[1]
-    lists = ("vhosts", "users", "permissions", "policies", "exchanges", "queues", "bindings")
-    return {json.dumps(each, sort_keys=True) for name in lists for each in found[name]}
+    lists = {name: entries for name, entries in found.items() if isinstance(entries, list)}
+    return {(name, json.dumps(each, sort_keys=True)) for name in lists for each in lists[name]}
+
+
+def check_second_import(shell, file):
+    """It changes nothing, and shows that both applications were connected during the export."""
+    report = json.loads(shell.out("definitions", "import", str(file), "-Fjson"))
+    assert report["changes"] == []
+    omitted = str(report["not_carried_over"])
+    assert "reports.live" in omitted and "pidbox" in omitted
+
+
+def delete_some_definitions(rabbit):
+    """The way back must bring these from logd's export."""
+    for path in ("vhosts", "shop"), ("users", "orders"), ("policies", "/", "day"):
+        assert rabbit.api("DELETE", *path)[0] == 204
+
+
+class Operator:
+    """Follows the guide, one section at a time."""
+
+    def __init__(self, reader, nodes, ca):
+        page = PAGE.replace('["logd-1.example.com:5671"]', repr(nodes))
+        page = page.replace("/etc/rabbitmq/logd-ca.pem", ca)
+        parts = re.split(r"^##+ (.*)$", page, flags=re.MULTILINE)
+        self._reader, self._sections = reader, dict(zip(parts[1::2], parts[2::2], strict=True))
+
+    def follow(self, *headings):
+        for heading in headings:
+            self._reader.follow(self._sections[heading])
+        return self._reader.printed
+
+    def finds_backlog_on(self, broker):
+        return f"the backlog is on {broker}" in self.follow("Count them on logd")
+
+    def finds_rabbitmq_empty(self):
+        return {line.split()[-1] for line in self.follow("3. The switch").splitlines()} == {"0"}
 
 
 @pytest.mark.parametrize("backlog", [1_000, 100_000])
-def test_the_guide_moves_two_applications_and_back(tmp_path, backlog, record_figure):
-    def is_rabbitmq_empty():
-        reader.follow(counting)
-        return {line.split()[-1] for line in reader.printed.splitlines()} == {"0"}
-
+def test_the_guide_moves_running_applications_and_back(tmp_path, backlog, record_figure):
     with ExitStack() as stack:
         rabbit = stack.enter_context(rabbitmq(tmp_path / "rabbitmq"))
         nodes, login = stack.enter_context(secured_nodes(tmp_path / "logd"))
         environ, ca = clean_environ(tmp_path) | rabbit.environment | login, login["LOGD_SSL_CAFILE"]
-        shop, mail = Shop(), Mail(tmp_path, ca)
-        reader = stack.enter_context(Reader(tmp_path, environ))
-        page = PAGE.replace('["logd-1.example.com:5671"]', repr(nodes))
-        page = page.replace("/etc/rabbitmq/logd-ca.pem", ca)
-        importing, shovelling, counting, finishing, returning, ending = re.split(STEPS, page)
+        shop, mail, reports = Shop(), Mail(tmp_path, ca), Reports()
+        operator = Operator(stack.enter_context(Reader(tmp_path, environ)), nodes, ca)
         old_shop, old_mail = rabbit.url("shop", ORDERS), rabbit.url("/", MAIL)
-        new_shop = f"amqps://{ORDERS}@{nodes[1]}/shop?ssl_options={quote(repr({'ca_certs': ca}))}"
-        new_mail = f"amqps://{MAIL}@{nodes[2]}//"
+        new_shop, new_mail = urls_on_logd(nodes, ca)
 
         set_up(rabbit)
         shop.check_policy_and_rights(old_shop)
         shop.send(old_shop, backlog)
         mail.send(old_mail)
-        original = definitions_of(rabbit)
+        with mail.working(old_mail), reports.consuming(old_shop):
+            original = definitions_of(rabbit)
+            operator.follow("1. Definitions")
+            check_second_import(Shell(environ), tmp_path / "rabbitmq.json")
+            operator.follow("2. The backlog", "Keep RabbitMQ's queues from expiring")
+        mail.send(old_mail)
+        reports.send(old_shop)
+        outlast_expiry()
 
-        reader.follow(importing)
-        again = Shell(environ).out("definitions", "import", f"{tmp_path}/rabbitmq.json", "-Fjson")
-        assert json.loads(again)["changes"] == []
         began = time.monotonic()
-        reader.follow(shovelling)
+        operator.follow("Move the messages")
         shop.send(old_shop, MORE)
-        wait_for("RabbitMQ is empty", is_rabbitmq_empty, 600)
-        record_figure(f"step 2 with {backlog} messages, s", round(time.monotonic() - began))
+        wait_for("RabbitMQ is empty", operator.finds_rabbitmq_empty, 600)
+        record_figure(f"shovelling {backlog} messages, s", round(time.monotonic() - began))
+        outlast_expiry()
+        assert operator.finds_backlog_on("logd")
         shop.send(new_shop, MORE)
         mail.send(new_mail)
-        reader.follow(finishing)
-        shop.receive_all(new_shop)
-        mail.work_off(new_mail)
-        shop.check_policy_and_rights(new_shop)
-
-        # The way back must bring these from logd's export.
-        for path in ("vhosts", "shop"), ("users", "orders"), ("policies", "/", "day"):
-            assert rabbit.api("DELETE", *path)[0] == 204
+        with mail.working(new_mail), reports.consuming(new_shop):
+            assert not operator.finds_backlog_on("logd"), "the count overlooks missing messages"
+            operator.follow("Finish")
+            shop.receive_all(new_shop)
+            shop.check_policy_and_rights(new_shop)
+            delete_some_definitions(rabbit)
+            operator.follow("The way back")
         shop.send(new_shop, 10 * MORE)
         mail.send(new_mail)
-        reader.follow(returning)
-        shop.receive_all(old_shop)
-        mail.work_off(old_mail)
-        reader.follow(ending)
-        shop.check_policy_and_rights(old_shop)
-        assert original - definitions_of(rabbit) == set()
+        reports.send(new_shop)
+        outlast_expiry()
+
+        operator.follow("Move the messages back")
+        outlast_expiry()
+        wait_for("the backlog is back", lambda: operator.finds_backlog_on("rabbitmq"))
+        with mail.working(old_mail), reports.consuming(old_shop):
+            shop.receive_all(old_shop)
+            operator.follow("Switch back")
+            shop.check_policy_and_rights(old_shop)
+            assert definitions_of(rabbit) == original
+        wait_for(
+            "RabbitMQ's queues expire again",
+            lambda: all(rabbit.api("GET", "queues", "shop", name)[0] == 404 for name in EXPIRING),
+        )
     record_figure(f"orders received once and in order, backlog of {backlog}", shop.received)
