@@ -136,7 +136,9 @@ class ClockGuard:
         state = before._replace(apart_ms=calendar_ms - before.steady_ms)
         if state.resumed_ms:
             state = _with_corrected_downtime(state)
-        if abs(state.apart_ms) <= SKEW_MS_MAX:
+        if self.counts_steps and _undoes_recent_steps(state):
+            state = _stepped(state)
+        elif abs(state.apart_ms) <= SKEW_MS_MAX:
             state = _slewed(state._replace(braked=False, braked_for_ms=0), slew_ms)
         elif boot_ms < self._corrects_until_ms and _may_be_correction(state):
             state = _stepped(state)
@@ -187,6 +189,16 @@ def _with_corrected_downtime(state: ClockState) -> ClockState:
         is_downtime_doubted=False,
     )
     return _trusted_from_now(state) if back_ms > SKEW_MS_MAX else state
+
+
+def _undoes_recent_steps(state: ClockState) -> bool:
+    """Whether a small jump returns the calendar to where the clock ran before it was set.
+
+    The setting then caught the calendar halfway, and slewing would take days to make up for it.
+    """
+    is_recent = state.steps > 0 and state.steady_ms - state.trusted_since_ms < CORRECTION_MS
+    is_small = 4 * NOISE_MS < abs(state.apart_ms) <= SKEW_MS_MAX
+    return is_recent and is_small and abs(state.apart_ms + state.stepped_ms) <= NOISE_MS
 
 
 def _may_be_correction(state: ClockState) -> bool:

@@ -233,3 +233,13 @@ def test_a_full_disk_keeps_the_file_before() -> None:
     store_clock(files, SavedClock("a", 9, ClockState(9)))
     loaded = load_clock(files)
     assert loaded is not None and loaded.boot_ms == 1
+
+
+def test_a_clock_that_was_set_halfway_follows_the_calendar_back():
+    start_ms = 1_800_000_000_000
+    guard = ClockGuard(wall_ms=start_ms, boot_ms=0, boot_id="a")
+    guard.resume(start_ms, 0)
+    for boot_ms, wrong_by_ms in ((1_000, -7_200_000), (2_000, -60_000), (3_000, 0)):
+        guard.observe(start_ms + boot_ms + wrong_by_ms, boot_ms)
+    assert guard.now_ms() == guard.state.trusted_since_ms == start_ms + 3_000
+    assert guard.state.stepped_ms == 0
