@@ -179,18 +179,18 @@ async def overview(call: Call) -> bytes:
 
 
 async def _totals(call: Call) -> JsonObject:
-    """They are whole or refused, because Nagios reads an absent sum as 0."""
+    """The sums are absent while a part of them is unknown. An error would fail probes."""
     monitoring = call.services.monitoring
     counted, exchange_count = await monitoring.counted(call.caller)
     stats, total = await monitoring.stats(counted), QueueStats()
-    if down := _down(call, counted, stats):
-        raise _unknown(down)
+    objects = {"queues": len(counted), "exchanges": exchange_count}
+    if _down(call, counted, stats):
+        return {"object_totals": objects}
     for some in slices(stats.values(), SMALL_ITEMS_AT_ONCE):
         total = summed([total, *some])
         await call.clock.sleep_ms(0)
-    objects = {"queues": len(counted), "exchanges": exchange_count, "consumers": total.consumers}
     return {
-        "object_totals": objects,
+        "object_totals": objects | {"consumers": total.consumers},
         "queue_totals": counts(total),
         "message_stats": message_stats(total),
     }

@@ -98,8 +98,12 @@ def test_a_silent_node_leaves_its_counts_unknown_within_flowers_timeout():
         assert (far["state"], counts(far)) == ("down", [None] * 4)
         assert [await api.status(each) for each in (BY_NAME, BY_PATTERN)] == [503, 503]
         assert await api.names("queues?page=1&name=near") == ["near"]
-        for target in ("overview", "queues?sort=messages"):
-            assert await api.status(target) == 503
+        assert await api.status("queues?sort=messages") == 503
+        assert await api.status("overview") == 200
+        overview = await api.get("overview")
+        assert not overview.keys() & {"queue_totals", "message_stats"}
+        totals = overview["object_totals"]
+        assert totals["queues"] == 2 and "consumers" not in totals
         assert await api.get("overview?columns=product_name") == {"product_name": "logd"}
 
     run(scenario, nodes=3)
