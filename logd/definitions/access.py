@@ -65,13 +65,13 @@ def _vhost(entry: Entry, plan: Plan) -> VirtualHost:
     if (queue_type := merged.get("default_queue_type", str, "")) not in ("", *model.QUEUE_TYPES):
         plan.omit(entry, f"the default queue type {queue_type[:64]!r} is not offered")
         queue_type = ""
-    vhost = model.VirtualHost(name, merged.get("description", str, ""), _tags(merged), queue_type)
+    vhost = model.VirtualHost(name, merged.get("description", str, ""), tags_of(merged), queue_type)
     with entry.checking():
         vhost.check()
     return VirtualHost(*vhost)
 
 
-def _tags(entry: Entry) -> tuple[str, ...]:
+def tags_of(entry: Entry) -> tuple[str, ...]:
     tags = entry.get("tags", (list, str), [])
     tags = tags.split(",") if isinstance(tags, str) else tags
     if not all(isinstance(each, str) for each in tags):
@@ -106,7 +106,7 @@ class _Users:
         self._omitted: set[str] = set()
 
     def add(self, entry: Entry) -> None:
-        name, tags = entry.get("name", str), _tags(entry)
+        name, tags = entry.get("name", str), tags_of(entry)
         try:
             check_user_name(name)
         except InvalidRequestError as error:
@@ -144,6 +144,8 @@ class _Users:
                     entry,
                     f"{obstacle}, but can still log in with the one that it has in logd; "
                     "`logd user passwd` or `logd user remove` ends that",
+                    # An export writes each user with a password of logd this way.
+                    fails_strict=False,
                 )
             return None
         if obstacle:

@@ -27,6 +27,8 @@ IN_VHOST: Final = (
     "bindings",
 )
 SECTIONS: Final = ("vhosts", "users", "global_parameters", *IN_VHOST)
+#: In logd's export, the digests of the entries that are given back as originals.
+ORIGINALS_FIELD: Final = "logd_originals"
 #: Fields that describe the file itself.
 _HEADER: Final = re.compile(r".*_version|product_name|original_.*_name|.*_format|explanation")
 #: The export of one virtual host has these fields of the host at its top.
@@ -104,7 +106,7 @@ class Document:
     def __init__(self, source: str | dict[str, Any], vhost: str | None = None) -> None:
         top = _parsed(source) if isinstance(source, str) else source
         self._entries = {section: _entries(section, top.get(section)) for section in SECTIONS}
-        known = set(SECTIONS)
+        known = {*SECTIONS, ORIGINALS_FIELD}
         placed = [entry for section in IN_VHOST for entry in self._entries[section]]
         if top.get("vhosts") or any("vhost" in entry.fields for entry in placed):
             if vhost is not None:
@@ -120,6 +122,10 @@ class Document:
         self.unknown = [key for key in top if key not in known and not _HEADER.fullmatch(key)]
         #: RabbitMQ wrote the file.
         self.is_export = "rabbit_version" in top or "rabbitmq_version" in top
+        digests = top.get(ORIGINALS_FIELD, [])
+        if not (isinstance(digests, list) and all(isinstance(each, str) for each in digests)):
+            raise BadDefinitions(f'"{ORIGINALS_FIELD}" must be a list of strings; remove it')
+        self.original_digests = frozenset(digests)
 
     def entries(self, section: str) -> list[Entry]:
         return self._entries[section]

@@ -1,13 +1,14 @@
-"""The warning that imported queues can expire before their consumers have moved."""
+"""The warning that queues can expire during a move, or that an import changes whether they do."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from logd.definitions.access import tags_of
 from logd.definitions.document import Document
 from logd.metadata import ClusterImage
 from logd.model.levels import QUEUE_KIND_LEVEL
-from logd.model.vhost_access import MOVE_TAG
+from logd.model.names import MOVE_TAG
 
 _NAMED_MAX: Final = 3
 #: The list, the field and the key that make a queue expire.
@@ -15,7 +16,20 @@ _CAUSES: Final = (("policies", "definition", "expires"), ("queues", "arguments",
 
 
 def expiry_warning(image: ClusterImage, document: Document) -> str:
-    """Empty if the file lets no queue expire, or if the cluster has suspended expiry."""
+    """Empty if there is nothing to warn of. The file's tags replace those of the cluster."""
+    tags = {name: user.tags for name, user in image.access.users.items()}
+    tags |= {entry.get("name", str): tags_of(entry) for entry in document.entries("users")}
+    movers = sorted(name for name, held in tags.items() if MOVE_TAG in held)
+    if movers and not image.access.suspends_expiry:
+        return (
+            f"the file gives the tag {MOVE_TAG} to {', '.join(movers)}, so no durable queue "
+            "expires until you remove it with `logd user tag`"
+        )
+    if image.access.suspends_expiry and not movers:
+        return (
+            f"the file takes the tag {MOVE_TAG} from its user, so unused queues expire again with "
+            "their messages; during a move, put it back with `logd user tag` and add it to the file"
+        )
     causes = [
         str(entry)
         for section, field, key in _CAUSES
@@ -26,7 +40,7 @@ def expiry_warning(image: ClusterImage, document: Document) -> str:
     # The tag needs no level, but the releases below this one ignore it.
     if any(node.reads < QUEUE_KIND_LEVEL for node in image.nodes.values()):
         cures.append("upgrade every node")
-    if not image.access.suspends_expiry:
+    if not movers:
         cures.append(f"run `logd user tag SHOVEL_USER impersonator {MOVE_TAG}`")
     if not (causes and cures):
         return ""

@@ -9,7 +9,7 @@ from logd_client import Admin
 from logd.definitions import access
 from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, Document
-from logd.definitions.originals import with_originals
+from logd.definitions.originals import original_digests, with_originals
 from logd.model import declarations
 from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.queue_config import field_of
@@ -31,13 +31,14 @@ class Export(NamedTuple):
     #: All sections, in the order of the file.
     lists: dict[str, list[JsonObject]]
     notes: list[str]
+    original_digests: list[str]
 
 
 def export_definitions(admin: Admin, vhost: str | None, *, in_use: bool = False) -> Export:
     """Read the definitions of one virtual host, or of all. `in_use` leaves out the originals."""
     notes: list[str] = []
     image = read_image(admin)
-    lists = _of_topology(image.topology, vhost, notes) | access.export(admin, notes)
+    lists = used = _of_topology(image.topology, vhost, notes) | access.export(admin, notes)
     if not in_use:
         lists = with_originals(lists, image.topology.originals, notes)
         if image.level < ORIGINALS_LEVEL and (lists["policies"] or lists["permissions"]):
@@ -47,7 +48,8 @@ def export_definitions(admin: Admin, vhost: str | None, *, in_use: bool = False)
             )
     if vhost is not None:
         lists = _of_vhost(lists, vhost)
-    return Export({section: lists.get(section, []) for section in SECTIONS}, notes)
+    digests = original_digests(lists, used) if image.topology.originals and not in_use else []
+    return Export({section: lists.get(section, []) for section in SECTIONS}, notes, digests)
 
 
 def _of_topology(

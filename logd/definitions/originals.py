@@ -145,6 +145,20 @@ def with_originals(in_use: Lists, held: Mapping[str, Original], notes: list[str]
     return lists
 
 
+def original_digests(exported: Lists, in_use: Lists) -> list[str]:
+    """The digests of the exported entries that are not what logd uses."""
+    used = _by_key(in_use)
+    return sorted(_digest(it) for key, it in _by_key(exported).items() if it != used.get(key))
+
+
+def passes_strict(document: Document, plan: Plan) -> bool:
+    """Whether all that is unsupported are unedited originals, which an earlier import accepted."""
+    return all(
+        isinstance(each, Entry) and _digest(each.fields) in document.original_digests
+        for each in plan.unsupported
+    )
+
+
 def _parts(original: Original) -> tuple[str, JsonObject]:
     return original.key.partition("/")[0], json.loads(original.fields_json)
 

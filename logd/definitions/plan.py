@@ -34,6 +34,8 @@ class Plan:
         self.unchanged: Counter[str] = Counter()
         #: Each entry that is not carried over in full, with the reason.
         self.omitted: list[tuple[str, str]] = []
+        #: The omissions for which a strict import refuses the file.
+        self.unsupported: list[Entry | str] = []
         self._omitted_at: set[tuple[str, int]] = set()
 
     def add(self, entry: Entry, action: Action, make: Callable[[], object]) -> None:
@@ -42,8 +44,10 @@ class Plan:
     def keep(self, entry: Entry) -> None:
         self.unchanged[entry.section] += 1
 
-    def omit(self, entry: Entry | str, reason: str) -> None:
+    def omit(self, entry: Entry | str, reason: str, *, fails_strict: bool = True) -> None:
         self.omitted.append((str(entry), reason))
+        if fails_strict:
+            self.unsupported.append(entry)
         if isinstance(entry, Entry):
             self._omitted_at.add((entry.section, entry.index))
 

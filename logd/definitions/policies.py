@@ -162,7 +162,8 @@ def _supported_keys(entry: Entry, plan: Plan) -> dict[str, Any]:
         else:
             definition[key] = value
             if key in WITHOUT_EFFECT and value != AT_LEAST_ONCE:
-                plan.omit(entry, f"the key {key!r} has no effect")
+                is_own = (key, value) in _NOT_FOR_QUORUM.items()
+                plan.omit(entry, f"the key {key!r} has no effect", fails_strict=not is_own)
     return definition
 
 

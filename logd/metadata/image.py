@@ -36,11 +36,11 @@ from logd.model.ids import (
     format_id,
 )
 from logd.model.levels import BASE_LEVEL
-from logd.model.names import TRANSACTION_TOPIC_ID, is_internal
+from logd.model.names import MOVE_TAG, TRANSACTION_TOPIC_ID, is_internal
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.topology import Topology
-from logd.model.vhost_access import MOVE_TAG, POLICY_MAKING, VirtualHost
+from logd.model.vhost_access import POLICY_MAKING, VirtualHost
 from logd.model.vhosts import DEFAULT_VHOST
 
 #: So many deletions are remembered, for requests whose answer was lost and that are sent again.

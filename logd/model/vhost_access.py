@@ -14,8 +14,6 @@ from logd.model.vhosts import check_vhost
 #: The tags that give each ability. Other tags are kept, and have no effect.
 ADMINISTRATOR: Final = "administrator"
 IMPERSONATOR: Final = "impersonator"
-#: logd's own tag, for the user whose shovels bring the messages of another broker. Decision 159.
-MOVE_TAG: Final = "logd-move"
 MONITORING: Final = frozenset({ADMINISTRATOR, "monitoring"})
 POLICY_MAKING: Final = frozenset({ADMINISTRATOR, "policymaker"})
 MANAGING: Final = MONITORING | POLICY_MAKING | {"management"}

@@ -21,10 +21,11 @@ from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
 from logd.model.levels import LARGE_LEVEL, TRAILER_LEVEL
 from logd.model.messages import Message, delayed, to_record
+from logd.model.names import MOVE_TAG
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, not_found
 from logd.model.trailers import TRAILER_BYTES_MIN, trailer_sizes
-from logd.model.vhost_access import IMPERSONATOR, MOVE_TAG
+from logd.model.vhost_access import IMPERSONATOR
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
 from logd.node.access import Access

@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from logd_wire.words import printable
+
+from logd.model.names import MOVE_TAG
 from logd.model.restore_source import RESTORE_HINT, RESTORE_SOURCE
 
 if TYPE_CHECKING:
-    from logd_client import ClusterInfo, TopicInfo
+    from logd_client import ClusterInfo, TopicInfo, UserInfo
 
 
-def advice(cluster: ClusterInfo, topics: Sequence[TopicInfo]) -> Iterator[tuple[str, str]]:
+def advice(
+    cluster: ClusterInfo, topics: Sequence[TopicInfo], users: Sequence[UserInfo]
+) -> Iterator[tuple[str, str]]:
     """Each piece as a stable name and its words."""
     reads = min((member.metadata_version or 0 for member in cluster.members), default=0)
     if cluster.level is not None and cluster.level < reads:
@@ -24,6 +29,13 @@ def advice(cluster: ClusterInfo, topics: Sequence[TopicInfo]) -> Iterator[tuple[
     for topic in topics:
         if RESTORE_SOURCE.name in topic.config:
             yield "topic_restoring", f"{topic.shown_name} is half restored: {RESTORE_HINT}"
+    for user in users:
+        if MOVE_TAG in user.tags:
+            words = (
+                f"no durable queue expires while the user {user.name} has the tag {MOVE_TAG};"
+                " when the move is done, remove the tag with `logd user tag`"
+            )
+            yield "expiry_suspended", printable(words)
     weak = [
         topic.name
         for topic in topics

@@ -27,7 +27,7 @@ from logd.reports.sickness import disk_fault_in_words, eviction_in_words
 from logd.reports.transactions import age_ms, holding_back
 
 if TYPE_CHECKING:
-    from logd_client import ClusterInfo, QuorumInfo, TopicInfo, TransactionInfo
+    from logd_client import ClusterInfo, QuorumInfo, TopicInfo, TransactionInfo, UserInfo
 
 #: Partitions with the same problem that are named.
 _NAMED_MAX = 20
@@ -66,6 +66,7 @@ def cluster_health(
     topics: Sequence[TopicInfo],
     own: Problems,
     answering: Mapping[int, Problems],
+    users: Sequence[UserInfo] = (),
 ) -> Health:
     """The health of a cluster. `topics` includes the internal ones.
 
@@ -93,7 +94,7 @@ def cluster_health(
         "partitions": sum(len(topic.partitions) for topic in topics),
     }
     warnings = [each for each in problems if each.name == QUEUE_MEMORY_LOW]
-    advised = [*warnings, *(Problem(*each) for each in advice(cluster, topics))]
+    advised = [*warnings, *(Problem(*each) for each in advice(cluster, topics, users))]
     return Health([each for each in problems if each not in warnings], summary, advised)
 
 

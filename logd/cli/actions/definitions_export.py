@@ -12,13 +12,14 @@ from logd_wire.words import printable
 from logd.cli.connection.connect import open_admin
 from logd.cli.exits import complain
 from logd.cli.options import Invocation
+from logd.definitions.document import ORIGINALS_FIELD
 from logd.definitions.exporting import export_definitions
 
 
 def export_file(invocation: Invocation, path: str, vhost: str | None, *, in_use: bool) -> None:
     with open_admin(invocation) as admin:
-        lists, notes = export_definitions(admin, vhost, in_use=in_use)
-    text = json.dumps(lists, indent=2) + "\n"
+        lists, notes, digests = export_definitions(admin, vhost, in_use=in_use)
+    text = json.dumps({**lists, ORIGINALS_FIELD: digests} if digests else lists, indent=2) + "\n"
     if path == "-":
         print(text, end="")
     else:

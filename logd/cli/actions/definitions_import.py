@@ -19,6 +19,7 @@ from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, BadDefinitions, Document
 from logd.definitions.expiry import expiry_warning
 from logd.definitions.importing import keep_originals, plan_import
+from logd.definitions.originals import passes_strict
 from logd.definitions.plan import Plan
 from logd.metadata.commands import RaiseLevel
 from logd.metadata.levels import raise_level, within_level
@@ -53,7 +54,7 @@ def import_file(
                 "(see `logd security --help`)"
             )
         notes = [_NOT_KEPT] if plan.omitted and image.level < ORIGINALS_LEVEL else []
-        is_refused = strict and bool(plan.omitted)
+        is_refused = strict and not passes_strict(document, plan)
         is_applied = not (dry_run or is_refused)
         if plan.changes and image.level < POLICY_LEVEL:
             if dry_run and not is_refused:

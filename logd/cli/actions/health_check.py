@@ -31,7 +31,7 @@ from logd.reports.nodes import Problems
 from logd.reports.sickness import disk_fault_in_words
 
 if TYPE_CHECKING:
-    from logd_client import Admin, ClusterInfo
+    from logd_client import Admin, ClusterInfo, UserInfo
 
 #: How often a cluster is asked again by --watch and --exit-when-healthy.
 INTERVAL_S = 1.0
@@ -48,11 +48,12 @@ def ask_cluster(invocation: Invocation) -> Health:
         cluster = admin.describe_cluster()
         topics = admin.list_topics(include_internal=True)
         own = _own_problems(admin, cluster.node_id)
+        users = () if own or cluster.controller_id is None else _visible_users(admin)
     answering = which_answer(
         (node for node in cluster.nodes if node.id != cluster.node_id),
         **security_options(invocation),
     )
-    health = cluster_health(cluster, topics, own, answering)
+    health = cluster_health(cluster, topics, own, answering, users)
     if cluster.controller_id is None and disk_fault_in_words(own):
         health = _ask_another(invocation, cluster, {**answering, cluster.node_id: own}) or health
     if any(problem.name == TRANSACTION_OPEN for problem in health.problems):
@@ -82,6 +83,14 @@ def _ask_another(
                 cluster, topics = admin.describe_cluster(), admin.list_topics(include_internal=True)
                 return cluster_health(cluster, topics, reports.get(cluster.node_id, ()), reports)
     return None
+
+
+def _visible_users(admin: Admin) -> Sequence[UserInfo]:
+    """They only add advice, so a failure must not end the check."""
+    try:
+        return admin.list_users()
+    except LogdError:
+        return ()
 
 
 def _own_problems(admin: Admin, node_id: int) -> Problems:

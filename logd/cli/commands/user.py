@@ -216,7 +216,8 @@ def tag(
     local: Local = None,
 ) -> None:
     from logd.cli.connection.level_watch import watch_level
-    from logd.model.vhost_access import IMPERSONATOR, MANAGING, MOVE_TAG
+    from logd.model.names import MOVE_TAG
+    from logd.model.vhost_access import IMPERSONATOR, MANAGING
 
     invocation, known = invocation_of(ctx), {IMPERSONATOR, MOVE_TAG, *MANAGING}
     with admin_for(invocation, local) as admin, watch_level(invocation, admin):

@@ -374,3 +374,34 @@ def test_only_a_super_user_imports_or_exports(shell, host):
     user = Shell(shell.environ | {"LOGD_SASL_USERNAME": host, "LOGD_SASL_PASSWORD": password})
     for done in user.run("definitions", "export"), run_import(user, shop(host)):
         assert done.returncode == 5 and b"may not import or export definitions" in done.stderr
+
+
+def test_strict_accepts_an_export_of_logd_unless_it_is_edited(shell, host, tmp_path):
+    mirrored = policy(host, "ha", {"ha-mode": "all", "max-length": 1}) | {"apply-to": "all"}
+    given = shop(host) | {"policies": [mirrored]}
+    given["queues"].append(queue(host, "log", "stream"))
+    imported(shell, given)
+    assert run_import(shell, given, "--strict").returncode == 1
+    found = exported(shell, "--vhost", host)
+    with serve() as node:
+        other = Shell(clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc})
+        assert imported(other, found, "--strict")["not_carried_over"]
+        assert exported(other, "--vhost", host) == found
+    found["policies"][0]["definition"]["max-lenght"] = 1
+    assert run_import(shell, found, "--strict").returncode == 1
+    assert run_import(shell, found | {"logd_originals": 1}).returncode == 2
+
+    shell.out("user", "passwd", host)
+    for options in (), ("--in-use",):
+        again = imported(shell, exported(shell, "--vhost", host, *options), "--strict")
+        assert again["applied"] and not again["changes"]
+
+
+def test_the_tag_of_a_move_is_advice_in_a_healthy_cluster(shell, host):
+    imported(shell, shop(host))
+    shell.out("user", "tag", host, "logd-move")
+    health = json.loads(shell.out("cluster", "health", "-F", "json"))
+    shell.out("user", "tag", host, "impersonator")
+    (advice,) = health["advice"]
+    assert health["healthy"] and advice["name"] == "expiry_suspended" and host in advice["message"]
+    assert "advice" not in json.loads(shell.out("cluster", "health", "-F", "json"))

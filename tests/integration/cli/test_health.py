@@ -253,6 +253,9 @@ class FakeAdmin:
         own = type(self)
         return ClusterInfo("c", own.controller_id, 1, "1", NODES, own.members)
 
+    def list_users(self) -> list[Any]:
+        raise NetworkError("only advice needs them")
+
     def list_topics(self, *, include_internal: bool) -> list[TopicInfo]:
         assert include_internal
         return [TopicInfo("t", "id", False, type(self).partitions, type(self).config)]

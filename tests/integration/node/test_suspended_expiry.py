@@ -45,7 +45,10 @@ def test_an_import_warns_of_expiry_unless_it_is_suspended():
         assert not warning("queues")
         assert "tidy" in warning("queues", arguments={"x-expires": 1})
         assert "logd-move" in warning("policies", definition={"expires": 1})
+        assert "gives the tag" in warning("users", name="shovel", tags="logd-move")
         await cluster.admin().define_user("shovel", tags=["logd-move"])
+        assert "expire again" in warning("users", name="shovel", tags=[])
+        assert not warning("users", name="shovel", tags=["logd-move"])
         assert not warning("policies", definition={"expires": 1})
 
     run(scenario)
