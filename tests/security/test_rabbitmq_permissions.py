@@ -50,9 +50,12 @@ def admin(node):
 
 
 def listed(node, name, route):
+    """The names in the list, or the status of its refusal."""
     with closing(HTTPConnection(node.admin)) as http:
         http.request("GET", f"/api/{route}", headers={"Authorization": basic(name, PASSWORD)})
-        return {each["name"] for each in json.load(http.getresponse())}
+        response = http.getresponse()
+        body = json.load(response)
+        return {each["name"] for each in body} if response.status == 200 else response.status
 
 
 def test_calls_get_the_answers_of_rabbitmq(node, admin):
@@ -127,7 +130,11 @@ def test_what_a_tag_shows_and_lets_change(node, admin, tag, seen, changed):
             set_policy(admin)
     for route in ("queues", "vhosts", *["policies"] * bool(seen)):
         expected = "ab" if (tag, route) == ("monitoring", "vhosts") else seen
-        assert listed(node, tag, route) & {"a", "b"} == set(expected), route
+        found = listed(node, tag, route)
+        if route == "queues" and not seen:
+            assert found == 403
+        else:
+            assert found & {"a", "b"} == set(expected), route
 
 
 def test_a_rule_that_denies_wins_also_in_an_export(node, admin):
