@@ -86,9 +86,7 @@ class TopologyDraft:
                 self._unbind(self._drop_exchange(record.name))
             case MemoryQueueDeclared(queue_id, name, node_id, overrides, owner):
                 config = config_of(overrides)
-                self._add_queue(QueueRef(name, queue_id, config, node_id, owner, overrides))
-                self._add("in_memory", node_id, owner, queue_id)
-                self._parts["memory_queue_count"] += 1
+                self._add_memory_queue(QueueRef(name, queue_id, config, node_id, owner, overrides))
             case MemoryQueueDeleted():
                 self.drop_queue(record.queue_id)
             case DeclarationKept(queue_id, declaration):
@@ -108,6 +106,11 @@ class TopologyDraft:
                 self._unbind([record.binding])
             case _:
                 assert_never(record)
+
+    def _add_memory_queue(self, queue: QueueRef) -> None:
+        self._add_queue(queue)
+        self._add("in_memory", queue.node_id, queue.owner, queue.queue_id)
+        self._parts["memory_queue_count"] += 1
 
     def follow_topic(self, topic: TopicImage) -> None:
         """Take in a topic that is new, or has other settings or more partitions."""

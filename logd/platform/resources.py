@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import resource
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
+
+from logd_wire.platform import memory
 
 #: OPEN_MAX of macOS. Its hard limit reads "unlimited", but the kernel grants far fewer.
 _OPEN_FILES_GRANTED: Final = 10_240
@@ -41,8 +42,4 @@ def open_files() -> int | None:
 
 
 def resident_bytes() -> int | None:
-    """None on a system without /proc."""
-    try:
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * resource.getpagesize()
-    except OSError:
-        return None
+    return memory.resident_bytes(os.getpid()) or None
