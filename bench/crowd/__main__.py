@@ -5,6 +5,7 @@
     consumers:100                            the node's CPU for a delivery to logd's own consumers
     fanout:memory,durable                    the highest steady rate of an AMQP fanout
     quiet:pipeline,replay,crowd,jobs,metadata  a quiet client on each port, beside this neighbour
+    quiet:strangers                          the same as `crowd`, with a Kafka client id of its own
     connections:300,3000                     the CPU for a request, and the added memory
 
 One case of logd alone, in about ten seconds:

@@ -91,11 +91,12 @@ class KafkaWriter(Writer):
         window: int = WINDOW,
         *,
         idempotent: bool = False,
+        client_id: bytes = _CLIENT_ID,
     ) -> None:
         super().__init__(crowd, place.address, window)
         self._batches = Batches(place, values, len(crowd.writers))
         topics = struct.pack(">hhii", -1, -1, 30_000, 1) + text(place.topic) + INT.pack(1)
-        self._start = _CLIENT_ID + topics
+        self._start = client_id + topics
         self._error_at = 22 + len(place.topic)
         self.is_ready = not idempotent
         if idempotent:

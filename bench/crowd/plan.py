@@ -27,9 +27,9 @@ ROWS = {
     "fanout": Row(("memory", "durable"), "rabbitmq"),
     "lone": Row(("kafka", "idempotent", "grpc", "amqp"), "kafka", (1, 3)),
     "readers": Row(("10", "100", "300"), "kafka"),
-    "quiet": Row(("pipeline", "replay", "crowd", "jobs", "metadata"), "kafka", (1, 3)),
+    "quiet": Row(("pipeline", "replay", "strangers", "crowd", "jobs", "metadata"), "kafka", (1, 3)),
 }
-_WITHOUT_PEER = {("lone", "grpc"), ("lone", "amqp"), ("quiet", "jobs")}
+_WITHOUT_PEER = {("lone", "grpc"), ("lone", "amqp"), ("quiet", "strangers"), ("quiet", "jobs")}
 
 
 class Run(NamedTuple):

@@ -293,7 +293,8 @@ class Rig:
             time.sleep(_WARM_S)
             used, crowd = self._watch(run), stack.enter_context(closing(Crowd()))
             for port in ports:
-                add_writers(crowd, port, [_led(places[port], node)], 1, self._values)
+                kind = "own-id" if (run.case, port) == ("strangers", "kafka") else port
+                add_writers(crowd, kind, [_led(places[port], node)], 1, self._values)
                 crowd.writers[-1].own = Tally()
             each = max(round(load.seconds / _QUIET_GAP_S), 1)
             acks = crowd.offer(len(ports) / _QUIET_GAP_S, each * _QUIET_GAP_S, evenly=True).acks
@@ -321,7 +322,7 @@ class Rig:
                     ("crowd_logd", Order(role, queue, seconds, _JOBS_A_CALL, load.size))
                     for role in ("jobs", "worker")
                 ]
-            case "crowd":
+            case "crowd" | "strangers":
                 places, count = topics.places(port, "crowd", load.partitions), load.crowd
             case "pipeline":
                 places = [_led(topics.places(port, "pipeline", run.nodes), node)]
@@ -335,9 +336,8 @@ class Rig:
                 places = [topics.places("kafka", "metadata", load.metadata_partitions)[node]]
                 count = load.visitors
                 topics.server.processes.settle()
-        return [
-            ("crowd", Order(run.case, places, seconds, count, load.size, load.crowd_rate, port))
-        ]
+        role = "crowd" if run.case == "strangers" else run.case
+        return [("crowd", Order(role, places, seconds, count, load.size, load.crowd_rate, port))]
 
     def _filled(self, place: Place) -> Place:
         """Its first partition, with the lone records to replay."""

@@ -32,6 +32,7 @@ _CASES = {
     "quiet": {
         "pipeline": "a producer that pipelines",
         "replay": "a consumer that replays",
+        "strangers": "{crowd} connections with another client id",
         "crowd": "{crowd} connections that offer {crowd_rate} a second",
         "jobs": "a flood of jobs",
         "metadata": "{visitors} clients that ask for {metadata_partitions} partitions",
@@ -190,11 +191,18 @@ def _verdicts(run: Run, runs: _Runs, *, has_searched: bool) -> Iterator[_Verdict
         yield _Verdict("CPU, times that with a tenth", _ratio(ours, few, "cpu"), 1.5, few)
         yield _Verdict("added memory, times that with a tenth", _ratio(ours, few, "mib"), 10, few)
     elif run.row == "quiet":
-        bound = max(_QUIET_MS, 2 * kafka.get("kafka.p95", 0))
-        if run.case == "crowd":
-            bound, kafka = _QUIET_IN_A_CROWD_MS, {}
-        for port, label in _PORTS.items():
-            yield _Verdict(f"quiet p95 on {label}, ms", ours[f"{port}.p95"], bound, kafka)
+        yield from _quiet_verdicts(run, runs, kafka)
+
+
+def _quiet_verdicts(run: Run, runs: _Runs, kafka: _Figures) -> Iterator[_Verdict]:
+    ours, bound = runs[run], max(_QUIET_MS, 2 * kafka.get("kafka.p95", 0))
+    if run.case in ("crowd", "strangers"):
+        bound, kafka = _QUIET_IN_A_CROWD_MS, {}
+    for port, label in _PORTS.items():
+        yield _Verdict(f"quiet p95 on {label}, ms", ours[f"{port}.p95"], bound, kafka)
+    if run.case in ("crowd", "jobs") and (apart := runs.get(run._replace(case="strangers"))):
+        title = "quiet p95, times that with its own id in a crowd"
+        yield _Verdict(title, _ratio(ours, apart, "kafka.p95"), 2, apart)
 
 
 def goals(document: Document) -> str:
