@@ -46,6 +46,7 @@ class Processes:
         self.settings: dict[str, object] = {}
         #: Where logd's own client connects, whichever listener is measured.
         self.grpc_address = ""
+        self.registry_address = ""
         self._starts: list[tuple[str, Sequence[str], Mapping[str, str] | None]] = []
         self._running: list[tuple[subprocess.Popen[bytes], Path]] = []
 

@@ -5,7 +5,9 @@
     commit        a group member's commit of one offset
     transaction   a transaction of one record
     jobs          jobs that are added in bulk and run
+    flow          the children of a flow, until their parent has its result
     fanout        a confirmed AMQP message to 8 durable queues, whose consumers acknowledge
+    lookup        a schema by its id, over HTTP
     send-3, lone-3    the same on three nodes
 
 Prints the CPU time and the Python calls for each message, and writes compare.json to bench/results.

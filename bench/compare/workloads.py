@@ -17,7 +17,7 @@ class Workload(NamedTuple):
     @property
     def parts(self) -> tuple[str, ...]:
         """The processes that run this project's code."""
-        return ("nodes",) if self.api in ("kafka", "fanout") else ("nodes", "client")
+        return ("nodes",) if self.api in ("kafka", "fanout", "lookup") else ("nodes", "client")
 
 
 WORKLOADS = {
@@ -27,8 +27,10 @@ WORKLOADS = {
     "commit": Workload("commit", 15),
     "transaction": Workload("transaction", 6),
     "jobs": Workload("jobs", 500),
+    "flow": Workload("flow", 300),
     "kafka": Workload("kafka", 40),
     "fanout": Workload("fanout", 4),
+    "lookup": Workload("lookup", 50),
     "send-3": Workload("send", 3_000, nodes=3, partitions=12),
     "lone-3": Workload("lone", 12, nodes=3, partitions=3),
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from dataclasses import replace
 from itertools import cycle, groupby, islice
@@ -17,7 +17,7 @@ from typing import Any
 
 import pika
 import uvloop
-from logd_client import Consumer, Producer, TopicPartition, aio
+from logd_client import Consumer, Job, Producer, TopicPartition, aio
 
 from bench.drivers import logd, single_confluent, single_pika
 from bench.drivers.worker import (
@@ -28,6 +28,7 @@ from bench.drivers.worker import (
     task_of_arguments,
     value_of,
 )
+from bench.schemas.rest import ask, connect
 from bench.task import Task
 from logd.cli.benchmark.events import Deliveries
 
@@ -106,27 +107,52 @@ def transaction(task: Task, stack: ExitStack) -> Turn:
     return _one_by_one(task, call)
 
 
-def jobs(task: Task, stack: ExitStack) -> Turn:
+def _beside_worker(app: aio.App, stack: ExitStack, turn: Callable[[], Awaitable[None]]) -> Turn:
     runner = stack.enter_context(asyncio.Runner(loop_factory=uvloop.new_event_loop))
+
+    async def work() -> None:
+        async with app:
+            await app.run(_CONCURRENCY)
+
+    loop = runner.get_loop()
+    stack.callback(loop.run_until_complete, loop.create_task(work()))
+    stack.callback(app.stop)
+    return lambda: loop.run_until_complete(asyncio.wait_for(turn(), STALLED_SECONDS))
+
+
+def jobs(task: Task, stack: ExitStack) -> Turn:
     app, handled = aio.App(task.address), asyncio.Semaphore(0)
 
     @app.queue(f"{task.topic}-0").task
     async def probe(number: int) -> None:
         handled.release()
 
-    async def work() -> None:
-        async with app:
-            await app.run(_CONCURRENCY)
+    async def turn() -> None:
+        for _ in await probe.send_many({"number": each} for each in range(task.records)):
+            await handled.acquire()
+
+    return _beside_worker(app, stack, turn)
+
+
+def flow(task: Task, stack: ExitStack) -> Turn:
+    app = aio.App(task.address)
+    totals, parts = app.queue(f"{task.topic}-totals"), app.queue(f"{task.topic}-parts")
+
+    @parts.task
+    async def part(number: int) -> int:
+        return number
+
+    @totals.task
+    async def total(*, job: Job) -> int:
+        return sum(child.result for child in job.children)
 
     async def turn() -> None:
-        async with asyncio.timeout(STALLED_SECONDS):
-            for _ in await probe.send_many({"number": each} for each in range(task.records)):
-                await handled.acquire()
+        children = (parts.job("part", {"number": each}) for each in range(task.records))
+        (root,) = await totals.add_many([totals.job("total").after(*children)])
+        if await root.result() != sum(range(task.records)):
+            raise RuntimeError("a parent lacks results of its children")
 
-    loop = runner.get_loop()
-    stack.callback(loop.run_until_complete, loop.create_task(work()))
-    stack.callback(app.stop)
-    return lambda: loop.run_until_complete(turn())
+    return _beside_worker(app, stack, turn)
 
 
 def kafka(task: Task, _stack: ExitStack) -> Turn:
@@ -156,8 +182,15 @@ def fanout(task: Task, stack: ExitStack) -> Turn:
     return _one_by_one(task, call)
 
 
+def lookup(task: Task, stack: ExitStack) -> Turn:
+    connection = stack.enter_context(connect(task.address))
+    schema = ask(connection, f"/subjects/{task.topic}/versions", 200, {"schema": '"string"'})
+    return _one_by_one(task, lambda: ask(connection, f"/schemas/ids/{schema['id']}", 200))
+
+
 _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
-    each.__name__: each for each in (send, read, lone, commit, transaction, jobs, kafka, fanout)
+    each.__name__: each
+    for each in (send, read, lone, commit, transaction, jobs, flow, kafka, fanout, lookup)
 }
 
 

@@ -35,13 +35,14 @@ def start_logd(
     kafka: bool = False,
     amqp: bool = False,
     secured: bool = False,
+    registry: bool = False,
 ) -> str:
     """Nodes as `logd serve` runs them.
 
     With `kafka`, the addresses are of Kafka listeners. With `amqp`, they are HOST:GRPC:AMQP,
-    and with both HOST:KAFKA:AMQP.
+    and with both HOST:KAFKA:AMQP. With `registry`, the first node serves the schema registry.
     """
-    ports = free_ports(4 * nodes)
+    ports = free_ports(4 * nodes + registry)
     for_clients = ports[2 * nodes : 3 * nodes] if kafka else ports[:nodes]
     for_amqp = ports[3 * nodes :]
     peers = ", ".join(f'"{n + 1}@{HOST}:{ports[nodes + n]}"' for n in range(nodes))
@@ -61,6 +62,9 @@ def start_logd(
             lines.append(f'kafka = "{HOST}:{for_clients[number]}"')
         if amqp:
             lines.append(f'amqp = "{HOST}:{for_amqp[number]}"')
+        if registry and not number:
+            processes.registry_address = f"{HOST}:{ports[-1]}"
+            lines.append(f'schema_registry = "{processes.registry_address}"')
         if nodes > 1:
             lines.append(f'peer = "{HOST}:{ports[nodes + number]}"\n[cluster]\npeers = [{peers}]')
         if flush:
