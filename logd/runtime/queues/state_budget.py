@@ -41,6 +41,8 @@ _INCOMING_JOB_BYTES: Final = 64
 #: More than a state grows by with one unit of `State.work`. Between two ticks, a partition is
 #: measured again only if it may have used up the room that was left.
 _BYTES_PER_WORK_MAX: Final = 4_096
+#: So many changed states may go unmeasured. One step of the loop may have to measure them all.
+UNMEASURED_MAX: Final = 256
 _WARNING_INTERVAL_MS: Final = 60_000
 _SETTING: Final = "limits.queue_state_bytes"
 _REMEDY: Final = f"work off or purge jobs, also done and failed ones, or raise {_SETTING}"
@@ -82,6 +84,9 @@ class StateBudget:
         self._has_peers = has_peers
         self._clock = clock
         self._measured: dict[State, _Measured] = {}
+        #: The most that each changed state can have grown by, oldest first, and the sum of that.
+        self._unmeasured: dict[State, int] = {}
+        self._unmeasured_bytes = 0
         #: The bytes that each partition has taken since its state was last loaded.
         self._unseen: WeakKeyDictionary[Partition, int] = WeakKeyDictionary()
         self._next_warning_ms = 0
@@ -109,11 +114,11 @@ class StateBudget:
 
     @property
     def is_low(self) -> bool:
-        limit = self.limit_bytes
-        return (
-            limit is not None
-            and (self.used_bytes + self.incoming_bytes) * 100 > limit * _LOW_PERCENT
-        )
+        return self._is_low_with(0)
+
+    def _is_low_with(self, more_bytes: int) -> bool:
+        used = self.used_bytes + self.incoming_bytes + more_bytes
+        return (limit := self.limit_bytes) is not None and used * 100 > limit * _LOW_PERCENT
 
     def add(self, partition: Partition, state: State) -> None:
         self._unseen.pop(partition, None)
@@ -121,6 +126,19 @@ class StateBudget:
         size = self.measure(state)
         if self._low_water is not None:
             self._low_water += size
+
+    def changed(self, state: State) -> None:
+        """Note a change. States are measured only once their growth could make the memory low."""
+        unmeasured = self._unmeasured
+        growth = (state.work - self._measured[state].work) * _BYTES_PER_WORK_MAX
+        self._unmeasured_bytes += growth - unmeasured.get(state, 0)
+        unmeasured[state] = growth
+        while unmeasured and (
+            len(unmeasured) > UNMEASURED_MAX or self._is_low_with(self._unmeasured_bytes)
+        ):
+            oldest = next(iter(unmeasured))
+            self._unmeasured_bytes -= unmeasured.pop(oldest)
+            self.measure(oldest)
 
     def measure(self, state: State, work_ignored: int = 0) -> int:
         """Bring the size of an added state up to date, and return it."""
@@ -132,6 +150,7 @@ class StateBudget:
         return size
 
     def remove(self, state: State) -> None:
+        self._unmeasured_bytes -= self._unmeasured.pop(state, 0)
         size = self._measured.pop(state).size_bytes
         self.used_bytes -= size
         if self._low_water is not None:

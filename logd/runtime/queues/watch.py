@@ -105,7 +105,7 @@ class QueueWatch:
         if queue.state.work == watched.work:
             return
         watched.work, watched.measured_ms = queue.state.work, None
-        self._budget.measure(queue.state)
+        self._budget.changed(queue.state)
         if not queue.state.waiting:
             watched.oldest_waiting_ms = 0
             return

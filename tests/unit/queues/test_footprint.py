@@ -13,7 +13,7 @@ from logd.queues.arrivals import Options
 from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.state import State
-from logd.runtime.queues.state_budget import StateBudget
+from logd.runtime.queues.state_budget import UNMEASURED_MAX, StateBudget
 
 JOBS = range(10_000)
 
@@ -59,10 +59,11 @@ def test_the_estimate_is_near_the_truth_and_falls_with_a_purge(kind):
     assert state_bytes(queue.state) < 1_000
 
 
-def test_a_partition_takes_few_jobs_until_it_is_loaded():
-    class Partition:
-        name = "q-0"
+class Partition:
+    name = "q-0"
 
+
+def test_a_partition_takes_few_jobs_until_it_is_loaded():
     partition, state, batch = Partition(), State(), Options(1_000)
     budget = StateBudget(2**20, lambda: False, clock=None)
     budget.check(partition, None, batch)
@@ -70,3 +71,29 @@ def test_a_partition_takes_few_jobs_until_it_is_loaded():
         budget.check(partition, None, batch)
     budget.add(partition, state)
     budget.check(partition, state, batch)
+
+
+def changed_states(budget, count):
+    """Each has taken a job since it was measured."""
+    states = [State() for _ in range(count)]
+    for state in states:
+        budget.add(Partition(), state)
+        state.apply(steps.Arrived(1, 0, 1, ids=(b"a",)))
+        budget.changed(state)
+    return states
+
+
+def test_changed_states_are_measured_once_the_memory_could_be_low():
+    budget = StateBudget(2**20, lambda: False, clock=None)
+    quiet, growing, unloaded = changed_states(budget, 3)
+    budget.remove(unloaded)
+    assert budget.used_bytes == 2 * state_bytes(State()) < 2 * state_bytes(quiet)
+    growing.apply(steps.Arrived(1, 1, 500, ids=digests()[:500]))
+    budget.changed(growing)
+    assert budget.used_bytes == state_bytes(quiet) + state_bytes(growing)
+
+
+def test_the_number_of_unmeasured_states_is_bounded():
+    budget = StateBudget(2**40, lambda: False, clock=None)
+    oldest, *_ = changed_states(budget, UNMEASURED_MAX + 1)
+    assert budget.used_bytes == state_bytes(oldest) + UNMEASURED_MAX * state_bytes(State())
