@@ -13,7 +13,8 @@ from logd_client._core.jobs.job_types import plain_value
 from logd_client._user_functions import NotRunError, check_result
 from logd_client.values import HeadersLike
 
-_parse_json = json.JSONDecoder().raw_decode
+#: The compiled scanner behind `raw_decode`. It raises StopIteration where no value begins.
+_parse_json: Any = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 _write_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
 
 
@@ -38,10 +39,10 @@ def json_deserializer(data: bytes) -> Any:
     """What the JSON text in `data` says. Raises ValueError when it is not JSON."""
     try:
         text = data.decode()
-        value, end = _parse_json(text)
+        value, end = _parse_json(text, 0)
         if end == len(text):
             return value
-    except (ValueError, AttributeError):
+    except (ValueError, AttributeError, StopIteration):
         pass
     # Looking for other encodings and for white space costs as much as parsing a short text.
     return json.loads(data)

@@ -42,10 +42,10 @@ class Slot:
 class RunCatcher:
     """Fails a run with what one of its tasks or callbacks would end the loop with."""
 
-    __slots__ = ("_run", "calls", "error", "slot")
+    __slots__ = ("calls", "error", "run", "slot")
 
     def __init__(self, slot: Slot, run: Run) -> None:
-        self._run = run
+        self.run = run
         #: None once the run has ended.
         self.slot: Slot | None = slot
         self.error: BaseException | None = None
@@ -56,7 +56,7 @@ class RunCatcher:
             log_stray(error)
         elif self.error is None:
             self.error = error
-            if slot.run is self._run:
+            if slot.run is self.run:
                 slot.task.cancel()
 
     def outcome(self, value: Any, error: BaseException | None) -> Outcome:

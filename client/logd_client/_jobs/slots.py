@@ -211,7 +211,6 @@ class Slots:
         run, handler, data = call
         slot.run = run if handler.is_coroutine or coroutine else None
         token = CATCHER.set(catcher := RunCatcher(slot, run))
-        queue_token = HANDLED_QUEUE.set(run.session.queue)
         sends_token = SENDS.set(sends := Sends())
         if coroutine is not None:
             sends.notes = slot.sends.notes
@@ -233,7 +232,6 @@ class Slots:
             outcome = catcher.outcome(None, raised)
         slot.run = None
         CATCHER.reset(token)
-        HANDLED_QUEUE.reset(queue_token)
         SENDS.reset(sends_token)
         sends.close()
         if not (catcher.calls and await self._await_threads(slot, run)):

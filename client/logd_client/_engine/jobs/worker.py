@@ -325,10 +325,17 @@ class Worker:
         if not answers:
             return
         self._unanswered -= len(answers)
-        self.outcomes.update([(run.session.queue, type(it)) for run, it in answers if run.started])
+        done = []
         for run, answer in answers:
-            run.session.answer(run, answer)
-            self._touched[run.session] = None
+            session = run.session
+            session.answer(run, answer)
+            self._touched[session] = None
+            if run.started and type(answer) is bytes:
+                done.append(session.queue)
+            elif run.started:
+                self.outcomes[session.queue, type(answer)] += 1
+        for queue, jobs in Counter(done).items():
+            self.outcomes[queue, bytes] += jobs
         if not self._exact:
             since_ms = now_ms - RECENT_MS
             quick = [run.session for run, _ in answers if run.started and run.time_ms > since_ms]
