@@ -163,7 +163,7 @@ class HttpConnection:
 
     async def _body(self, head: h11.Request, held: AsyncExitStack) -> bytes | None:
         """Return the body, None if it is too large. A large one adds its place to `held`."""
-        bytes_max, headers = self._limits.body_bytes_max, dict(head.headers)
+        bytes_max, headers = self._limits.body_bytes_max, dict(_headers_of(head))
         if int(headers.get(b"content-length", 0)) > bytes_max:
             return None
         read_bytes = _READ_BYTES if b"transfer-encoding" in headers else _BULK_READ_BYTES
@@ -199,7 +199,8 @@ class HttpConnection:
         if event.http_version not in (b"1.0", b"1.1"):
             return 505
         # h11 bounds what is incomplete; a head that came in one piece may be larger.
-        size = len(event.target) + sum(len(name) + len(value) + 4 for name, value in event.headers)
+        lines = [len(name) + len(value) + 4 for name, value in event.headers.raw_items()]
+        size = len(event.target) + sum(lines)
         if size > self._limits.head_bytes_max:
             return 431
         if self._limits.body_bytes_max:
@@ -247,9 +248,15 @@ class HttpConnection:
             self._writer.transport.abort()
 
 
+def _headers_of(event: h11.Request) -> list[tuple[bytes, bytes]]:
+    """Iterating over `event.headers` takes two calls for each, and an exception at the end."""
+    return [(name.lower(), value) for name, value in event.headers.raw_items()]
+
+
 def _request_of(event: h11.Request, origin: Origin, body: bytes | None) -> Request:
-    headers = {name: value.decode("latin-1") for name, value in event.headers}
-    accept = b",".join(value for name, value in event.headers if name == b"accept")
+    pairs = _headers_of(event)
+    headers = {name: value.decode("latin-1") for name, value in pairs}
+    accept = b",".join(value for name, value in pairs if name == b"accept")
     path, _, query = event.target.decode("ascii").partition("?")
     return Request(
         event.method.decode("ascii"),

@@ -48,11 +48,12 @@ class RegistryCall:
         """`parts` are the variable parts of the path, still percent-encoded."""
         self.caller = caller
         self._parts = parts
-        self._query = dict(parse_qsl(query))
+        self._query = dict(parse_qsl(query)) if query else {}
         self._body = body
         self._unread_parameters = dict(self._query)
         self._unread_fields: dict[str, Any] = {}
-        refuse_unsupported(self._query)
+        if query:
+            refuse_unsupported(self._query)
 
     def ignored(self) -> list[str]:
         """The parameters and fields that are set, and that the route has not asked for."""
