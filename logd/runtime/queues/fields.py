@@ -60,16 +60,16 @@ class Fields:
 
     def word(self, name: str, words: Iterable[Word]) -> Word:
         """One of the words; without the header, the first."""
-        words = list(words)
+        words, values = list(words), self.values
         for word in words:
-            if name not in self or self.get(name) == word.encode():
+            if name not in values or values[name] == word.encode():
                 return word
         raise self.invalid(name, ", ".join(words))
 
     def check_room(self, more_bytes: int = 0) -> None:
         """Refuse a record that could not be forwarded with the headers that a node adds."""
         headers, most = self.record.headers, HEADER_BYTES_MAX - _ADDED_BYTES - more_bytes
-        size = sum(len(name.encode()) + len(value or b"") for name, value in headers)
+        size = sum([len(name.encode()) + len(value or b"") for name, value in headers])
         if size > most or len(headers) > HEADERS_MAX - _ADDED_HEADERS:
             raise self.refusal(
                 f"has {len(headers)} headers of {size} bytes, and may have "

@@ -83,6 +83,8 @@ def parent_of(fields: Fields) -> Address:
 
 
 def children_of(fields: Fields) -> list[Address]:
+    if job_headers.CHILDREN not in fields.values:
+        return []
     values = (value or b"" for name, value in fields.record.headers if name == job_headers.CHILDREN)
     return [_address(fields, job_headers.CHILDREN, line) for v in values for line in v.split(b"\n")]
 
@@ -104,6 +106,8 @@ def _flow(fields: Fields, origin: bytes) -> int:
 
 def _member(fields: Fields, context: FlowContext, origin: bytes, policies: bytes) -> Member:
     member = Member(0, _flow(fields, origin), job_headers.FROM in fields)
+    if not (policies or job_headers.CHILDREN in fields or job_headers.OPEN in fields):
+        return member
     names = [child.queue for child in children_of(fields)]
     positions = {name: position for position, name in enumerate(dict.fromkeys(names))}
     if len(names) != len(policies) or len(positions) > FLOW_QUEUES_MAX:
