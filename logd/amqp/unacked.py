@@ -71,8 +71,8 @@ class Unacked:
             if not source.unacked:
                 source.oldest_ms = now_ms
             source.unacked += len(deliveries)
-            for tag, each in enumerate(deliveries, first):
-                entries[tag] = source, each.without_record(), tag, now_ms
+            for tag, (offset, _, earlier, lease) in enumerate(deliveries, first):
+                entries[tag] = source, (offset, None, earlier, lease), tag, now_ms
         return first
 
     def has_older(self, source: Source, than_ms: int) -> bool:

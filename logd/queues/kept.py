@@ -19,7 +19,7 @@ def owing_nothing(state: State, ended: Ended, at_most: int) -> int:
 
 def kept_jobs(state: State, config: QueueConfig) -> list[tuple[JobState, Ended, Keep]]:
     """The ended jobs whose oldest may be dropped."""
-    if state.frozen:
+    if state.frozen or not (state.done or state.failed):
         return []
     kept = [(JobState.DONE, state.done, config.keep_done)]
     if state.failed and not state.move:

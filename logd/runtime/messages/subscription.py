@@ -61,9 +61,6 @@ class Delivery(NamedTuple):
     #: Tells this delivery from others of the same message.
     lease: int
 
-    def without_record(self) -> Delivered:
-        return self.offset, None, self.earlier, self.lease
-
 
 #: Makes a `Delivery` of a tuple. The class's own constructor runs Python code for each.
 _as_delivery: Final[Callable[[tuple[int, WireRecord, int, int]], Delivery]] = partial(

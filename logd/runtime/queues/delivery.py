@@ -57,16 +57,19 @@ class JobReader:
         # Replaced, never changed: several threads may read it.
         self._kept: Mapping[int, RecordView] = {}
         self._used = self._outlasts_tick = False
+        #: New jobs: batches and their counts by first offset, and the records of divided batches.
+        self._whole: dict[int, Frame] = {}
         self._fresh: dict[int, RecordView] = {}
         self._fresh_bytes = 0
 
     @property
     def keeps_batch(self) -> bool:
-        return bool(self._kept or self._fresh)
+        return bool(self._kept or self._whole or self._fresh)
 
     def tick(self) -> None:
         """Free the new jobs unless they are few and recent, and the batch unless it is in use."""
         if not self._outlasts_tick:
+            self._whole.clear()
             self._fresh.clear()
         if not self._used:
             self._kept = {}
@@ -74,13 +77,22 @@ class JobReader:
 
     def keep(self, batch: Buffer, base_offset: int) -> None:
         """Keep the jobs of a small, uncompressed batch that is just written."""
-        size = len(batch) + (self._fresh_bytes if self._fresh else 0)
+        size = len(batch) + (self._fresh_bytes if self._whole or self._fresh else 0)
         # Their leases may still wait for a commit then. Many would take the room of later jobs.
         self._outlasts_tick = size <= FRESH_BYTES_MAX // 4
         is_restamped = self._partition.config.uses_append_time
-        if size > FRESH_BYTES_MAX or is_restamped or read_header(batch).attributes & CODEC_MASK:
+        if size > FRESH_BYTES_MAX or is_restamped:
+            return
+        if (header := read_header(batch)).attributes & CODEC_MASK:
             return
         self._fresh_bytes = size
+        if header.attributes or header.base_offset or header.base_timestamp < 0:
+            # No frame has such a header.
+            self._divide(base_offset, batch)
+        else:
+            self._whole[base_offset] = bytes(batch), header.records_count
+
+    def _divide(self, base_offset: int, batch: Buffer) -> None:
         try:
             for record in decode_batch(stamp(batch, base_offset, 0), verify=False):
                 self._fresh[record.offset] = record
@@ -89,8 +101,12 @@ class JobReader:
             return
 
     def cached_frame(self, offsets: Sequence[int]) -> Frame | None:
-        """See `Store.cached_frame`."""
-        fresh = self._fresh
+        """See `Store.cached_frame`. A batch that is leased whole is its own frame."""
+        whole, fresh, first = self._whole, self._fresh, offsets[0]
+        if first in whole and list(offsets) == list(range(first, first + whole[first][1])):
+            return whole.pop(first)
+        for base_offset in list(filter(max(offsets).__ge__, whole)):
+            self._divide(base_offset, whole.pop(base_offset)[0])
         if not all(map(fresh.__contains__, offsets)):
             return None
         return frame_of(map(fresh.pop, offsets))

@@ -60,9 +60,10 @@ def check_records(name: str, config: TopicConfig, batch: Buffer) -> None:
     """Decode a batch where the topic wants that; a record without a key cannot be compacted."""
     if not config.validates_records:
         return
+    needs_key = config.compacts
     try:
         for offset, key, _ in iter_keys(batch, verify=False):
-            if key is None and config.compacts:
+            if needs_key and key is None:
                 raise InvalidRecordError(
                     f"record {offset} of the batch has no key, and the topic is compacted",
                     hint="give every record a key, or take compact out of cleanup.policy",

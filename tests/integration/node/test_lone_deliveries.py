@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
-from logd_wire import WireRecord, encode_batch
+from logd_wire import WireRecord, decode_batch, encode_batch
 
 from logd.model.work import LEASES_MAX
 from logd.queues.queue import Queue
@@ -60,4 +60,39 @@ def test_a_new_job_outlasts_a_tick_during_its_commit_and_is_freed_by_the_next():
     reader.tick()
     assert reader.cached_frame([7]) == (batch, 1)
     reader.tick()
+    assert not reader.keeps_batch
+
+
+def reader_with_two_batches(**options):
+    """Of the jobs 10 to 12 and 14 to 16, whose values are their offsets."""
+    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
+    for first in (10, 14):
+        start = options.get("base_offset", 0)
+        records = [WireRecord(start + n, 1, None, b"%d" % (first + n)) for n in range(3)]
+        reader.keep(batch := encode_batch(records, **options), first)
+    return reader, batch
+
+
+def test_a_batch_that_is_leased_whole_is_not_encoded_again():
+    reader, last = reader_with_two_batches()
+    reader.cached_frame([10])
+    assert reader.cached_frame([14, 15, 16])[0] is last
+
+
+@pytest.mark.parametrize("base_offset", [0, 5])
+@pytest.mark.parametrize(
+    "leases",
+    [
+        [[14, 15, 16], [10, 11, 12]],
+        [[10, 12, 11], [16, 15, 14]],
+        [[10], [11, 12, 14], [15, 16]],
+        [[10, 11, 12, 14, 15, 16]],
+    ],
+)
+def test_new_jobs_come_from_memory_however_they_are_leased(leases, base_offset):
+    reader, _ = reader_with_two_batches(base_offset=base_offset)
+    for offsets in leases:
+        frame, count = reader.cached_frame(offsets)
+        assert [int(each.value) for each in decode_batch(frame)] == offsets
+        assert count == len(offsets)
     assert not reader.keeps_batch

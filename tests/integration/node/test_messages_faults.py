@@ -207,7 +207,7 @@ def test_an_unanswered_delivery_keeps_no_body_in_memory():
         await client.send(queue, b"body")
         consumer, unshared = await client.consume(queue, 1), bytearray()
         (delivery,) = await consumer.receive()
-        body, delivery = delivery.record.value, delivery.without_record()
+        body, delivery = delivery.record.value, delivery._replace(record=None)
         assert sys.getrefcount(body) == sys.getrefcount(unshared)
         consumer.ack([delivery])
         await consumer.close()
