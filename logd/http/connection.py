@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from email.utils import formatdate
+from functools import cached_property
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import Final
@@ -134,7 +135,7 @@ class HttpConnection:
     async def _answer(self, head: h11.Request) -> None:
         async with AsyncExitStack() as held:
             async with asyncio.timeout(self._limits.body_s):
-                request = _request_of(head, self._origin(), await self._body(head, held))
+                request = _request_of(head, self._origin, await self._body(head, held))
             self.busy = True
             response = await self._handled(request)
             await self._send(response, request.method, last=request.body is None)
@@ -189,6 +190,7 @@ class HttpConnection:
             await asyncio.sleep(0)
         return data
 
+    @cached_property
     def _origin(self) -> Origin:
         info = self._writer.get_extra_info
         peer = peer_name(*(info("peername") or ("::", 0))[:2])
