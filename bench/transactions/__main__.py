@@ -5,6 +5,7 @@
     copy, copy-plain   logd's client copies, with transactions and without
     transaction, send  the wait for a transaction of one record, and for `send_and_wait`
     the same, -paused  after a pause, in which the last transaction's marker is written
+    baseline-paused    `transaction-paused` on the nodes of --baseline
     relay, row         `logd outbox relay` from PostgreSQL: rows a second, and one row's time
     aborted            finding the aborted transactions of a read among 100 000
     aborted-long       the same where one of them lasts through the whole log
@@ -45,7 +46,7 @@ _SHORT = {
 
 
 def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
-    parser = parser_of("bench.transactions", __doc__, rounds=5)
+    parser = parser_of("bench.transactions", __doc__, rounds=5, baseline="another revision")
     add, amount = parser.add_argument, at_least(0.1, float)
     add("--only", nargs="+", choices=LANES, default=list(LANES), help="these lanes")
     add("--nodes", nargs="+", type=int, choices=(1, 3), default=[1, 3])
@@ -59,6 +60,8 @@ def arguments_of(words: list[str] | None = None) -> argparse.Namespace:
     if parser.parse_args(words).short:
         parser.set_defaults(**_SHORT)
     arguments = parser.parse_args(words)
+    if arguments.only == ["baseline-paused"] and not arguments.baseline:
+        parser.error("baseline-paused needs --baseline CHECKOUT")
     if not plan_of(arguments):
         parser.error("nothing to run: relay, row and aborted need --nodes 1")
     check_append(parser, arguments, tables.FILE)
@@ -69,6 +72,8 @@ def plan_of(arguments: argparse.Namespace) -> list[list[Run]]:
     """The groups in their order, each with the runs that take turns."""
     groups: dict[tuple[int, str], list[Run]] = {}
     for nodes, (name, lane) in product(sorted(set(arguments.nodes)), LANES.items()):
+        if name == "baseline-paused" and not arguments.baseline:
+            continue
         if name in arguments.only and (lane.driver or nodes == 1):
             groups.setdefault((nodes, lane.group), []).append(Run(nodes, name))
     return list(groups.values())

@@ -34,6 +34,9 @@ LANES = {
     "transaction": Lane("a transaction of one record", "lone", "single_logd"),
     "send": Lane("`send_and_wait`", "lone", "single_logd", False),
     "transaction-paused": Lane("a transaction after 20 ms", "lone", "single_logd", pause_ms=20),
+    "baseline-paused": Lane(
+        "the same on the baseline", "lone", "single_logd", system="baseline-kafka", pause_ms=20
+    ),
     "send-paused": Lane("`send_and_wait` after 20 ms", "lone", "single_logd", False, pause_ms=20),
     "relay": Lane("the relay, with a backlog", "outbox"),
     "row": Lane("a lone row, to a consumer", "outbox"),
