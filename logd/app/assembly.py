@@ -94,7 +94,7 @@ async def running_on(
 def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) -> Ports:
     root = Path(config.node.data_dir)
     try:
-        files = RealFiles(root, synced=syncs.record)
+        files = RealFiles(root, synced=syncs.record, free_bytes_min=config.log.free_bytes_min)
     except OSError as error:
         raise ConfigError(
             f"{root} cannot be the data directory: {error.strerror}",

@@ -33,11 +33,13 @@ if sys.platform != "win32":
 _DIRECTORIES_KEPT = 32
 #: Free on a file system that reports no size, such as tmpfs with size=0 and many of FUSE.
 _UNLIMITED_BYTES = 1 << 60
-#: Every round asks for the free space. A reading of at least so much is reused for so long.
+#: Every round asks for the free space. A reading this far above the floor is reused for so long.
 _AMPLE_BYTES = 4 << 30
 _AMPLE_NS = 20_000_000
-#: The loop cannot take a reading. It reuses that of the last round that wrote the ledger.
-_AMPLE_ON_LOOP_NS = 100_000_000
+#: The loop cannot take a reading. For so long, it reuses one that is this far above the floor.
+#: The margin covers the largest round of the writer's thread and the small appends that follow.
+_ON_LOOP_NS = 100_000_000
+_ON_LOOP_MARGIN_BYTES = 128 << 20
 
 
 #: Told of every completed sync of a file, on whatever thread it ran: path, duration in ns.
@@ -200,11 +202,15 @@ class RealFiles:
     """The tree below `root`, which is made (0700) where it is missing.
 
     No path leaves the root: components are opened one by one and symbolic links are refused.
+    `free_bytes_min` is the floor that the writer keeps. No reading near it is reused.
     """
 
-    def __init__(self, root: str | os.PathLike[str], *, synced: Synced | None = None) -> None:
+    def __init__(
+        self, root: str | os.PathLike[str], *, synced: Synced | None = None, free_bytes_min: int = 0
+    ) -> None:
         self._synced = synced
-        self._ample = 0, 0
+        self._free_bytes_min = free_bytes_min
+        self._reading = 0, 0
         Path(root).mkdir(mode=0o700, parents=True, exist_ok=True)
         self._directories = _Directories(os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
 
@@ -299,13 +305,17 @@ class RealFiles:
 
     def free_bytes(self) -> int:
         now_ns = time.monotonic_ns()
-        read_ns, free = self._ample
-        if free and now_ns - read_ns < (_AMPLE_NS if THIS_THREAD.may_wait else _AMPLE_ON_LOOP_NS):
+        read_ns, free = self._reading
+        if THIS_THREAD.may_wait:
+            margin, age_ns_max = _AMPLE_BYTES, _AMPLE_NS
+        else:
+            margin, age_ns_max = _ON_LOOP_MARGIN_BYTES, _ON_LOOP_NS
+        if free - self._free_bytes_min >= margin and now_ns - read_ns < age_ns_max:
             return free
         root = self._directories.get("")
         info = os.fstatvfs(root.fd)
         free = info.f_bavail * info.f_frsize if info.f_blocks or info.f_bavail else _UNLIMITED_BYTES
-        self._ample = now_ns, (free if free >= _AMPLE_BYTES else 0)
+        self._reading = now_ns, free
         return free
 
     def lock(self, path: str) -> RealLock:

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from logd.storage import RealFiles, real_files
+from logd.storage.no_wait import WouldWait, without_waiting
 from tests.support.needs import need_linux
 
 
@@ -41,3 +42,25 @@ def test_only_ample_space_is_remembered_and_briefly(
     assert files.free_bytes() == before
     info.f_bavail, clock.monotonic_ns = 7, lambda: later_ms * 1_000_000
     assert files.free_bytes() == (before if is_reused else 7)
+
+
+@pytest.mark.parametrize("floor", [64 << 20, 10 << 30])
+@pytest.mark.parametrize(
+    ("spare_mib", "later_ms", "is_reused"), [(128, 99, True), (128, 100, False), (127, 0, False)]
+)
+def test_the_loop_reuses_a_fresh_reading_unless_it_is_near_the_floor(
+    tmp_path, monkeypatch, *, floor, spare_mib, later_ms, is_reused
+):
+    files, free = RealFiles(tmp_path, free_bytes_min=floor), floor + (spare_mib << 20)
+    info = SimpleNamespace(f_blocks=1 << 40, f_bavail=free, f_frsize=1)
+    clock = SimpleNamespace(monotonic_ns=lambda: 0)
+    monkeypatch.setattr(os, "fstatvfs", lambda _: info)
+    monkeypatch.setattr(real_files, "time", clock)
+    files.free_bytes()
+    info.f_bavail, clock.monotonic_ns = 7, lambda: later_ms * 1_000_000
+    if is_reused:
+        assert without_waiting(files.free_bytes) == free
+        # A thread looks again, and what it finds holds for the loop too.
+        assert files.free_bytes() == 7
+    with pytest.raises(WouldWait):
+        without_waiting(files.free_bytes)
