@@ -2,7 +2,8 @@
 
 1. the oldest connection, if it is overdue
 2. two express lines, for light and for new connections, each for a small part of the slice
-3. the ring of clients, by deficit round robin; the connections of a client are first in, first out
+3. the ring of clients, by deficit round robin; the connections of a client are first in, first out,
+   but in a long line every second place goes to one that is much quieter than the oldest
 
 Every waiting connection is in the ring, so a crowded express line never delays it.
 """
@@ -40,12 +41,32 @@ _HEAVY_STEP: Final = 3
 _LIGHT_NS: Final = 500_000
 #: The first reads and steps set a connection up.
 _OPENING_CHARGES: Final = 3
+#: `Account.pile` averages about so many reads, so that it outlasts the backlog of a stall.
+_PILE_READS: Final = 64
+#: What a larger pile or a long step counts as, and where a connection starts.
+_PILE_MAX: Final = 8
+_FIRST_PILE: Final = 2.0
+#: A connection passes with less than this part of the oldest one's pile. Chance must not get it
+#: there, because passing makes its piles smaller still.
+_PASSING_RATIO: Final = 0.75
+#: Below this, it also keeps the slices short. Busy connections that pass by luck stay above.
+_LONE_PILE: Final = 1.1
+#: So many of the connections that open under load count as quiet: the latest, and no whole crowd.
+_NEWCOMERS: Final = 8
 
 
 class Account:
     """What one connection has used of the loop."""
 
-    __slots__ = ("charges", "client", "debt_ns", "lightness", "times_slowed")
+    __slots__ = (
+        "charges",
+        "client",
+        "debt_ns",
+        "lightness",
+        "newcomer_until",
+        "pile",
+        "times_slowed",
+    )
 
     def __init__(self, client: str) -> None:
         #: Connections with the same value have one share together.
@@ -53,6 +74,10 @@ class Account:
         self.charges = 0
         #: It rises with each lone request, and falls with piles and long steps. Above 0: light.
         self.lightness = _LIGHTNESS_MAX
+        #: The moving average of the requests that a read brings.
+        self.pile = _FIRST_PILE
+        #: It is a newcomer until the queue has counted so many openings.
+        self.newcomer_until = 0
         #: What its client owed when this connection was the last to leave the ring.
         self.debt_ns = 0
         #: How often it has had to wait for others without being light.
@@ -73,6 +98,29 @@ class _Line(Generic[A]):
         self.left_ns = 0
 
 
+class _Client(_Line[A]):
+    """The line of one client. Its order does not change the time that the client gets."""
+
+    __slots__ = ("_was_passed", "quiet")
+
+    def __init__(self, name: str, left_ns: int) -> None:
+        self.name, self.accounts, self.left_ns = name, OrderedDict(), left_ns
+        #: The few of `accounts` that may pass the others, with their piles.
+        self.quiet: dict[A, float] = {}
+        self._was_passed = False
+
+    def let_pass(self, account: A, pile: float) -> None:
+        self.quiet[account] = pile
+        if len(self.quiet) > _FEW:
+            del self.quiet[max(self.quiet, key=self.quiet.__getitem__)]
+
+    def quietest_or_oldest(self) -> A:
+        self._was_passed = not self._was_passed
+        if self._was_passed:
+            return min(self.quiet, key=self.quiet.__getitem__)
+        return next(iter(self.accounts))
+
+
 class FairQueue(Generic[A]):
     """A queue that gives busy clients equal time, and lets those pass that ask for little.
 
@@ -82,10 +130,10 @@ class FairQueue(Generic[A]):
 
     def __init__(self, slice_ns: float = SLICE_NS) -> None:
         self._slice_ns = self._left_ns = slice_ns
-        self._slice = self._short_until = self._cost_ns = 0
+        self._slice = self._short_until = self._openings = self._cost_ns = 0
         #: The oldest first: each with its slice of arrival, its client, and its express line.
-        self.waiting: OrderedDict[A, tuple[int, _Line[A], _Line[A] | None]] = OrderedDict()
-        self._ring: OrderedDict[str, _Line[A]] = OrderedDict()
+        self.waiting: OrderedDict[A, tuple[int, _Client[A], _Line[A] | None]] = OrderedDict()
+        self._ring: OrderedDict[str, _Client[A]] = OrderedDict()
         self._light: _Line[A] = _Line("light")
         self._new: _Line[A] = _Line("new")
 
@@ -112,8 +160,12 @@ class FairQueue(Generic[A]):
             if account.lightness > -_LIGHTNESS_MAX:
                 loss = _HEAVY_STEP * max(requests - 1, 1)
                 account.lightness = max(account.lightness - loss, -_LIGHTNESS_MAX)
-        elif requests and account.lightness < _LIGHTNESS_MAX:
-            account.lightness += 1
+            pile = requests if 1 < requests < _PILE_MAX else _PILE_MAX
+            account.pile += (pile - account.pile) / _PILE_READS
+        elif requests:
+            account.pile += (1 - account.pile) / _PILE_READS
+            if account.lightness < _LIGHTNESS_MAX:
+                account.lightness += 1
         account.charges += 1
         self._left_ns -= cost_ns
         self._cost_ns = cost_ns if cost_ns < _COST_NS_MAX else _COST_NS_MAX
@@ -122,12 +174,17 @@ class FairQueue(Generic[A]):
         """Let the connection wait, unless it does already."""
         if account in self.waiting:
             return
+        if not account.charges and len(self.waiting) > _FEW:
+            self._openings += 1
+            account.newcomer_until = self._openings + _NEWCOMERS
         client = self._ring.get(account.client)
         if client is None:
-            client = self._ring[account.client] = _Line(account.client)
-            client.left_ns, account.debt_ns = _QUANTUM_NS - account.debt_ns, 0
+            client = _Client(account.client, _QUANTUM_NS - account.debt_ns)
+            self._ring[account.client], account.debt_ns = client, 0
             if account.lightness > 0 and self.waiting and len(self._light.accounts) < _FEW:
                 self._short_until = self._slice + _SHORT_SLICES
+        elif len(client.accounts) > _FEW:
+            self._let_pass_if_quiet(account, client)
         client.accounts[account] = express = None
         if account.lightness > 0:
             express = self._new if account.charges < _OPENING_CHARGES else self._light
@@ -135,6 +192,18 @@ class FairQueue(Generic[A]):
         elif self.waiting:
             account.times_slowed += 1
         self.waiting[account] = (self._slice, client, express)
+
+    def _let_pass_if_quiet(self, account: A, client: _Client[A]) -> None:
+        pile = account.pile
+        if account.newcomer_until > self._openings:
+            # Its first requests pile up while it is set up, however few it sends. So it counts as
+            # if its average had started at 1.
+            pile -= (_FIRST_PILE - 1) * (1 - 1 / _PILE_READS) ** account.charges
+        oldest = next(iter(client.accounts))
+        if pile < _PASSING_RATIO * oldest.pile:
+            client.let_pass(account, pile)
+            if pile < _LONE_PILE and oldest.pile > _FIRST_PILE and len(self._light.accounts) < _FEW:
+                self._short_until = self._slice + _SHORT_SLICES
 
     def due(self) -> Iterator[A]:
         """The connections to serve in the rest of this slice. Each leaves the queue."""
@@ -145,7 +214,10 @@ class FairQueue(Generic[A]):
         while ring and self._left_ns > 0:
             client = next(iter(ring.values()))
             while client.accounts and client.left_ns > 0 and self._left_ns > 0:
-                yield (account := self._take(next(iter(client.accounts))))
+                account = (
+                    client.quietest_or_oldest() if client.quiet else next(iter(client.accounts))
+                )
+                yield self._take(account)
                 client.left_ns -= self._cost_ns
                 if not client.accounts and client.left_ns < 0:
                     self._carry_debt(account, -client.left_ns)
@@ -176,6 +248,8 @@ class FairQueue(Generic[A]):
     def _take(self, account: A) -> A:
         _, client, express = self.waiting.pop(account)
         del client.accounts[account]
+        if account in client.quiet:
+            del client.quiet[account]
         if not client.accounts:
             del self._ring[client.name]
         if express is not None:
