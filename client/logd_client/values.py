@@ -9,7 +9,7 @@ from dataclasses import field
 from datetime import UTC, datetime
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
-from logd_wire import Headers, RecordFields
+from logd_wire import Headers, RecordFields, fields_as_members
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
@@ -101,6 +101,9 @@ class Record(NamedTuple, Generic[K, V]):
     def topic_partition(self) -> TopicPartition:
         """Its topic and partition together."""
         return TopicPartition(self.topic, self.partition)
+
+
+fields_as_members(Record)
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,7 +56,7 @@ from logd_wire.records import Buffer, Headers, RecordView, WireRecord
 
 # To a type checker, the pure codec is what there is: the other one is held to it.
 if TYPE_CHECKING or CODEC == "pure":
-    from logd_wire._pure_chain import verify_chain
+    from logd_wire._pure_chain import pass_visible, verify_chain
     from logd_wire._pure_decode import (
         decode_batch,
         decode_records,
@@ -70,7 +70,14 @@ if TYPE_CHECKING or CODEC == "pure":
     from logd_wire._pure_handling import Walk, send_noter
     from logd_wire._pure_intake import Budget, Intake, RecordFields
     from logd_wire._pure_keymap import KeyMap
-    from logd_wire._pure_outlet import Lease, Outlet, Place, convert_row, shortcut
+    from logd_wire._pure_outlet import (
+        Lease,
+        Outlet,
+        Place,
+        convert_row,
+        fields_as_members,
+        shortcut,
+    )
     from logd_wire._pure_receipts import Receipt, call_back, locate
     from logd_wire.partitioner import murmur2, partition_for_key
 else:
@@ -92,12 +99,14 @@ else:
         decode_rows,
         decode_span,
         encode_batch,
+        fields_as_members,
         filter_batch,
         iter_keys,
         iter_records,
         locate,
         murmur2,
         partition_for_key,
+        pass_visible,
         send_noter,
         shortcut,
         verify_chain,
@@ -131,6 +140,7 @@ __all__ = [
     "decode_span",
     "empty_batch",
     "encode_batch",
+    "fields_as_members",
     "filter_batch",
     "iter_headers",
     "iter_keys",
@@ -139,6 +149,7 @@ __all__ = [
     "murmur2",
     "note_call",
     "partition_for_key",
+    "pass_visible",
     "read_header",
     "send_noter",
     "shortcut",

@@ -1,16 +1,18 @@
-"""Verifies consecutive stored batches; the definition of `native/chain.c`."""
+"""Walks over consecutive stored batches; the definition of `native/chain.c`."""
 
 from __future__ import annotations
 
 from struct import Struct
 from typing import Final
 
-from logd_wire.batch import CRC_POSITION, MAGIC
+from logd_wire.batch import CONTROL_BIT, CRC_POSITION, MAGIC, MARKER_BITS
 from logd_wire.checksum import crc32c
 from logd_wire.limits import BATCH_HEADER_BYTES
 from logd_wire.records import Buffer
 
 _HEAD: Final = Struct(">qiibI2xi")
+#: The length, the low byte of the attributes, and the number of records.
+_SHAPE: Final = Struct(">8xi10xB34xi")
 _LENGTH_PREFIX_BYTES: Final = 12
 
 
@@ -31,3 +33,20 @@ def verify_chain(data: Buffer, offset: int, limit: int, epoch: int, /) -> tuple[
             break
         at, offset = end, offset + delta + 1
     return at, offset
+
+
+def pass_visible(data: Buffer, bytes_max: int, /) -> tuple[int, int]:
+    """Return the size of the visible batches at the start of `data`, and that of the last one.
+
+    They are whole, end within `bytes_max`, and have records or a transaction's marker.
+    """
+    at = last_size = 0
+    stop = min(len(data), bytes_max)
+    while at + BATCH_HEADER_BYTES <= stop:
+        size, attributes, count = _SHAPE.unpack_from(data, at)
+        size += _LENGTH_PREFIX_BYTES
+        is_hidden = not count or attributes & MARKER_BITS == CONTROL_BIT
+        if is_hidden or not BATCH_HEADER_BYTES <= size <= stop - at:
+            break
+        at, last_size = at + size, size
+    return at, last_size

@@ -18,6 +18,14 @@ _KEY: Final = 3
 _VALUE: Final = 4
 
 
+def fields_as_members(row: type[tuple[Any, ...]], /) -> None:
+    """Make the fields of a named tuple quicker to read, which only the compiled codec can.
+
+    They must begin with topic, partition, offset, key, value, headers and timestamp_ms.
+    """
+    del row
+
+
 def convert_row(
     of_key: Callable[[Any], object] | None,
     of_value: Callable[[Any], object] | None,

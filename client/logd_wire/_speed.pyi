@@ -1,5 +1,6 @@
 """The compiled codec, in the words of the pure one."""
 
+from logd_wire._pure_chain import pass_visible as pass_visible
 from logd_wire._pure_chain import verify_chain as verify_chain
 from logd_wire._pure_decode import decode_batch as decode_batch
 from logd_wire._pure_decode import decode_records as decode_records
@@ -20,6 +21,7 @@ from logd_wire._pure_outlet import Lease as Lease
 from logd_wire._pure_outlet import Outlet as Outlet
 from logd_wire._pure_outlet import Place as Place
 from logd_wire._pure_outlet import convert_row as convert_row
+from logd_wire._pure_outlet import fields_as_members as fields_as_members
 from logd_wire._pure_outlet import shortcut as shortcut
 from logd_wire._pure_receipts import Receipt as Receipt
 from logd_wire._pure_receipts import call_back as call_back

@@ -290,7 +290,7 @@ PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size)
 
 void speed_forget_previous(previous *last)
 {
-    Py_XDECREF(last->time);
+    Py_XDECREF(last->time.object);
     Py_XDECREF(last->headers);
 }
 
@@ -407,15 +407,6 @@ int speed_refill_headers(const speed_state *state, PyObject **item, const record
     return 0;
 }
 
-PyObject *speed_shared_time(previous *last, int64_t timestamp)
-{
-    if (last->time == NULL || last->timestamp != timestamp) {
-        Py_XSETREF(last->time, PyLong_FromLongLong(timestamp));
-        last->timestamp = timestamp;
-    }
-    return Py_XNewRef(last->time);
-}
-
 /* Fills `parts` with the five new references of a record; -1, and none are left. */
 static int record_parts(const speed_state *state, const batch *from, const record *found,
                         previous *last, PyObject **parts)
@@ -423,7 +414,7 @@ static int record_parts(const speed_state *state, const batch *from, const recor
     int64_t timestamp = from->fields.attributes & APPEND_TIME_BIT ? from->fields.max_timestamp
                                                                   : found->timestamp;
     parts[0] = PyLong_FromLongLong(from->fields.base_offset + found->offset_delta);
-    parts[1] = speed_shared_time(last, timestamp);
+    parts[1] = int_of(&last->time, timestamp);
     parts[2] = speed_nullable_bytes(found->key, found->key_size);
     parts[3] = speed_nullable_bytes(found->value, found->value_size);
     parts[4] = speed_shared_headers(state, found, last);

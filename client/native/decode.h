@@ -52,17 +52,31 @@ int speed_find_batch(const speed_state *state, PyObject *bytes, int64_t position
 int speed_open_found(speed_state *state, PyObject *bytes, int64_t position, int verify,
                      batch *found);
 
+/* The latest int of some field (owned, or NULL), and its value. */
+typedef struct {
+    int64_t value;
+    PyObject *object;
+} shared_int;
+
+/* A new reference, to the same object as long as the value stays. */
+static inline PyObject *int_of(shared_int *last, int64_t value)
+{
+    if (last->object == NULL || last->value != value) {
+        Py_XSETREF(last->object, PyLong_FromLongLong(value));
+        last->value = value;
+    }
+    return Py_XNewRef(last->object);
+}
+
 /* Objects of the record before (owned, or NULL). Records that follow each other mostly have the
  * same header names, and often the same header values and timestamp: they share the objects. */
 typedef struct {
-    int64_t timestamp;
-    PyObject *time;
+    shared_int time;
     PyObject *headers;
 } previous;
 
 PyObject *speed_headers_tuple(const speed_state *state, const record *found, PyObject *like);
 PyObject *speed_shared_headers(const speed_state *state, const record *found, previous *last);
-PyObject *speed_shared_time(previous *last, int64_t timestamp);
 void speed_forget_previous(previous *last);
 
 /* From Python 3.14 on a tuple caches its hash: one that is filled by hand has none yet. */
@@ -78,7 +92,12 @@ static inline void forget_hash(PyTupleObject *tuple)
 /* A tuple of a plain class that the collector does not know. The caller sets every item. */
 static inline PyTupleObject *untracked_tuple(PyTypeObject *type, Py_ssize_t size)
 {
-    PyTupleObject *made = PyObject_GC_NewVar(PyTupleObject, type, size);
+    /* A class with members pads its short rows: see members.c. */
+    int is_padded = size < ROW_MEMBERS && type->tp_alloc != PyType_GenericAlloc;
+    PyTupleObject *made = is_padded ? (PyTupleObject *)type->tp_alloc(type, size)
+                                    : PyObject_GC_NewVar(PyTupleObject, type, size);
+    if (made != NULL && is_padded)
+        PyObject_GC_UnTrack(made);
     if (made != NULL)
         forget_hash(made);
     return made;

@@ -35,6 +35,8 @@ static PyMethodDef speed_methods[] = {
     {"convert_row", (PyCFunction)(void (*)(void))speed_convert_row, METH_FASTCALL,
      "convert_row($module, of_key, of_value, refusal, row, /)\n--\n\n"
      "Return `row` with its key and value passed through these functions."},
+    {"fields_as_members", speed_fields_as_members, METH_O,
+     "fields_as_members($module, row, /)\n--\n\nMake the fields of a row quicker to read."},
     {"shortcut", (PyCFunction)(void (*)(void))speed_shortcut, METH_FASTCALL,
      "shortcut($module, generator, outlet, turn, /)\n--\n\n"
      "Return an iterator that behaves like `generator`."},
@@ -58,6 +60,9 @@ static PyMethodDef speed_methods[] = {
     {"verify_chain", speed_verify_chain, METH_VARARGS,
      "verify_chain($module, data, offset, limit, epoch, /)\n--\n\n"
      "Return the size of the valid batches at the start of `data`, and the offset behind them."},
+    {"pass_visible", speed_pass_visible, METH_VARARGS,
+     "pass_visible($module, data, bytes_max, /)\n--\n\n"
+     "Return the size of the visible batches at the start of `data`, and that of the last one."},
     {"receive", speed_receive, METH_VARARGS,
      "receive($module, fd, size, /)\n--\n\nRead from a socket, without waiting."},
     {"receive_into", speed_receive_into, METH_VARARGS,

@@ -197,7 +197,11 @@ static int may_be_held(const outlet *self)
 {
     if (self->locked == NULL)
         return 1;
-    PyObject *answer = PyObject_CallNoArgs(self->locked);
+    PyObject *locked = self->locked;
+    int is_compiled = PyCFunction_CheckExact(locked);
+    PyObject *answer = is_compiled && PyCFunction_GET_FLAGS(locked) == METH_NOARGS
+                           ? PyCFunction_GET_FUNCTION(locked)(PyCFunction_GET_SELF(locked), NULL)
+                           : PyObject_CallNoArgs(locked);
     int held = answer != Py_False;
     return status_of(answer) < 0 ? -1 : held;
 }
@@ -232,7 +236,7 @@ static int is_offset(PyObject *object)
     return object != NULL && (object == Py_None || PyLong_Check(object));
 }
 
-/* Whether it is a sequence that runs no Python code to tell its length. */
+/* Whether it is a sequence whose length is its Py_SIZE. */
 static int is_rows(const outlet *self, PyObject *object)
 {
     return object != NULL
@@ -246,13 +250,15 @@ static place *place_with_rows(const outlet *self)
     if (self->place == NULL || self->place == Py_None)
         return NULL;
     place *at = (place *)self->place;
-    if (!PyObject_TypeCheck(self->place, self->state->place_type) || !is_rows(self, at->decoded)
+    PyTypeObject *base = self->state->place_type;
+    int is_place = Py_TYPE(at)->tp_base == base || PyObject_TypeCheck(self->place, base);
+    if (!is_place || !is_rows(self, at->decoded)
         || !is_offset(at->decoded_next_offset) || !is_offset(at->position)
         || !is_offset(at->finished)) {
         PyErr_SetString(PyExc_TypeError, "place is not a Place with rows and offsets");
         return NULL;
     }
-    return at->cursor >= 0 && at->cursor < PySequence_Size(at->decoded) ? at : NULL;
+    return at->cursor >= 0 && at->cursor < Py_SIZE(at->decoded) ? at : NULL;
 }
 
 /* The same if a row may be handed out now; it is then finished up to its position. */
@@ -264,8 +270,10 @@ static place *come_back(const outlet *self)
     return at;
 }
 
-static PyObject *offset_behind(PyObject *row)
+static PyObject *offset_behind(const outlet *self, const place *at, PyObject *row)
 {
+    if (Py_IS_TYPE(at->decoded, self->state->span_type))
+        return speed_offset_behind(at->decoded, at->cursor);
     if (PyTuple_Check(row) && PyTuple_GET_SIZE(row) > ROW_OFFSET
         && PyLong_CheckExact(PyTuple_GET_ITEM(row, ROW_OFFSET))) {
         int overflow;
@@ -280,8 +288,8 @@ static PyObject *offset_behind(PyObject *row)
 /* Moves what `come_back` has just returned behind its next row, which is `row`. */
 static int advance(const outlet *self, place *at, PyObject *row)
 {
-    int last = at->cursor + 1 == PySequence_Size(at->decoded);
-    PyObject *position = last ? Py_NewRef(at->decoded_next_offset) : offset_behind(row);
+    int last = at->cursor + 1 == Py_SIZE(at->decoded);
+    PyObject *position = last ? Py_NewRef(at->decoded_next_offset) : offset_behind(self, at, row);
     if (position == NULL)
         return -1;
     Py_SETREF(at->position, position);

@@ -20,17 +20,19 @@ typedef struct {
     int32_t leader_epoch;
 } entry;
 
-/* The collector knows neither it nor its rows. Only `last` and `single` ever change. */
+/* The collector knows neither it nor its rows. Only the fields from `last` on ever change. Its size
+ * is the count of its entries. */
 typedef struct {
-    PyObject_HEAD
+    PyObject_VAR_HEAD
     speed_state *state;
     PyTypeObject *row;
     PyObject *before;
     PyObject *owners; /* a list of the bytes that the entries point into */
     entry *entries;
-    Py_ssize_t count;
     Py_ssize_t capacity;
     previous last;
+    shared_int offset;
+    shared_int leader_epoch;
     PyObject *single[2]; /* the latest rows: a loop holds one while it asks for the next */
 } span;
 
@@ -42,6 +44,8 @@ static void span_dealloc(span *self)
     Py_XDECREF(self->owners);
     Py_XDECREF(self->single[0]);
     Py_XDECREF(self->single[1]);
+    Py_XDECREF(self->offset.object);
+    Py_XDECREF(self->leader_epoch.object);
     speed_forget_previous(&self->last);
     PyMem_Free(self->entries);
     type->tp_free(self);
@@ -50,7 +54,7 @@ static void span_dealloc(span *self)
 
 static Py_ssize_t span_length(span *self)
 {
-    return self->count;
+    return Py_SIZE(self);
 }
 
 /* A row that only the caller refers to: the one out of `slot`, or a new one of NULL items. */
@@ -81,12 +85,12 @@ static PyObject *row_of(span *self, const entry *at, PyObject **slot)
     for (Py_ssize_t i = 0; i < PyTuple_GET_SIZE(self->before); i++)
         replace_item(to++, Py_NewRef(PyTuple_GET_ITEM(self->before, i)));
     replace_item(&to[DELIVERY_COUNT], Py_NewRef(Py_None));
-    if (replace_item(&to[OFFSET], PyLong_FromLongLong(at->offset)) < 0
+    if (replace_item(&to[OFFSET], int_of(&self->offset, at->offset)) < 0
         || speed_refill_bytes(&to[KEY], found->key, found->key_size) < 0
         || speed_refill_bytes(&to[VALUE], found->value, found->value_size) < 0
         || speed_refill_headers(self->state, &to[HEADERS], found, &self->last) < 0
-        || replace_item(&to[TIMESTAMP], speed_shared_time(&self->last, found->timestamp)) < 0
-        || replace_item(&to[LEADER_EPOCH], PyLong_FromLong(at->leader_epoch)) < 0) {
+        || replace_item(&to[TIMESTAMP], int_of(&self->last.time, found->timestamp)) < 0
+        || replace_item(&to[LEADER_EPOCH], int_of(&self->leader_epoch, at->leader_epoch)) < 0) {
         Py_DECREF(row);
         return NULL;
     }
@@ -98,11 +102,23 @@ static PyObject *row_of(span *self, const entry *at, PyObject **slot)
 
 static PyObject *span_item(span *self, Py_ssize_t index)
 {
-    if (index < 0 || index >= self->count) {
+    if (index < 0 || index >= Py_SIZE(self)) {
         PyErr_SetString(PyExc_IndexError, "span index out of range");
         return NULL;
     }
     return row_of(self, &self->entries[index], &self->single[index % 2]);
+}
+
+PyObject *speed_offset_behind(PyObject *rows, Py_ssize_t index)
+{
+    span *self = (span *)rows;
+    return int_of(&self->offset, self->entries[index].offset + 1);
+}
+
+/* The remembered row (or NULL) that a slice fills after `count` others. */
+static PyObject *row_ahead(const speed_state *state, size_t count)
+{
+    return state->sliced[(state->sliced_count + count) % SLICED_ROWS];
 }
 
 static PyObject *span_subscript(span *self, PyObject *key)
@@ -112,17 +128,22 @@ static PyObject *span_subscript(span *self, PyObject *key)
         start = PyNumber_AsSsize_t(key, PyExc_IndexError);
         if (start == -1 && PyErr_Occurred())
             return NULL;
-        return span_item(self, start < 0 ? start + self->count : start);
+        return span_item(self, start < 0 ? start + Py_SIZE(self) : start);
     }
     if (PySlice_Unpack(key, &start, &stop, &step) < 0)
         return NULL;
-    Py_ssize_t count = PySlice_AdjustIndices(self->count, &start, &stop, step);
+    Py_ssize_t count = PySlice_AdjustIndices(Py_SIZE(self), &start, &stop, step);
     PyObject *list = PyList_New(count);
     if (list == NULL)
         return NULL;
     /* Code that runs meanwhile must not find the list: it has holes. */
     PyObject_GC_UnTrack(list);
     for (Py_ssize_t i = 0; i < count; i++) {
+        /* The ring is larger than the nearest cache. A row is loaded first, then its objects. */
+        __builtin_prefetch(row_ahead(self->state, 4));
+        PyObject *soon = row_ahead(self->state, 2);
+        for (int item = OFFSET; soon != NULL && item <= HEADERS; item++)
+            __builtin_prefetch(PyTuple_GET_ITEM(soon, Py_SIZE(soon) - OWN_ITEMS + item));
         PyObject **slot = &self->state->sliced[self->state->sliced_count++ % SLICED_ROWS];
         PyObject *row = row_of(self, &self->entries[start + i * step], slot);
         if (row == NULL) {
@@ -157,7 +178,7 @@ static int add_records(span *self, const batch *from)
     const batch_fields *fields = &from->fields;
     if ((int64_t)fields->records_count * RECORD_BYTES_MIN > from->limit - from->area)
         return 0;
-    Py_ssize_t total = self->count + fields->records_count;
+    Py_ssize_t total = Py_SIZE(self) + fields->records_count;
     if (total > self->capacity) {
         Py_ssize_t capacity = Py_MAX(total, 2 * self->capacity);
         entry *grown = PyMem_Realloc(self->entries, (size_t)capacity * sizeof(entry));
@@ -170,7 +191,7 @@ static int add_records(span *self, const batch *from)
     }
     const uint8_t *at = from->area;
     int64_t expected = 0;
-    for (Py_ssize_t i = self->count; i < total; i++) {
+    for (Py_ssize_t i = Py_SIZE(self); i < total; i++) {
         entry *to = &self->entries[i];
         if (!speed_read_record(self->state, from, at, expected, &to->found))
             return 0;
@@ -185,7 +206,7 @@ static int add_records(span *self, const batch *from)
         return 0;
     if (PyList_Append(self->owners, from->owner) < 0)
         return -1;
-    self->count = total;
+    Py_SET_SIZE(self, total);
     return 1;
 }
 
@@ -202,9 +223,9 @@ static int add_batch(span *self, PyObject *bytes, extent *end)
 {
     speed_state *state = self->state;
     batch found;
-    if (self->count >= end->records_max || !speed_find_batch(state, bytes, end->position, &found)
+    if (Py_SIZE(self) >= end->records_max || !speed_find_batch(state, bytes, end->position, &found)
         || found.fields.attributes & CONTROL_BIT || found.fields.base_offset < end->offset
-        || (self->count > 0 && found.size > end->bytes_left))
+        || (Py_SIZE(self) > 0 && found.size > end->bytes_left))
         return 0;
     int done = speed_open_found(state, bytes, end->position, 1, &found);
     if (done < 0 && PyErr_ExceptionMatches(state->logd_error)) {

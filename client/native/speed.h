@@ -186,6 +186,12 @@ PyObject *speed_iter_keys(PyObject *module, PyObject *const *args, Py_ssize_t na
 /* span.c */
 extern PyType_Spec speed_span_spec;
 PyObject *speed_decode_span(PyObject *module, PyObject *const *args, Py_ssize_t nargs);
+/* The offset behind the row at `index`, which the span has. The next row shares the object. */
+PyObject *speed_offset_behind(PyObject *rows, Py_ssize_t index);
+
+/* members.c */
+enum { ROW_MEMBERS = 7 };
+PyObject *speed_fields_as_members(PyObject *module, PyObject *row);
 
 /* outlet.c */
 /* Adds the classes Lease, Place and Outlet to the module. */
@@ -251,6 +257,7 @@ PyObject *speed_locate(PyObject *module, PyObject *const *args, Py_ssize_t nargs
 /* Continues the CRC-32C `seed`, with the GIL. Beyond a few KiB, speed_crc is faster. */
 uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size);
 PyObject *speed_verify_chain(PyObject *module, PyObject *args);
+PyObject *speed_pass_visible(PyObject *module, PyObject *args);
 
 /* sockets.c */
 PyObject *speed_receive(PyObject *module, PyObject *args);

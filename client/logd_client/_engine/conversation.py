@@ -10,7 +10,7 @@ from logd_wire.errors import LogdError, NetworkError
 from logd_wire.joined import Outgoing
 
 from logd_client._engine.cluster import NodeConnection
-from logd_client._transport.api import Progressing, Stream
+from logd_client._transport.api import Assemble, Piecewise, Progressing, Stream
 
 
 class Conversation:
@@ -18,7 +18,8 @@ class Conversation:
 
     `due` returns what to write next; after None it is asked again when there is `news`. `written`
     is told when a message is out, `heard` gets each that comes in. `ended` is called once, with the
-    reason; from then on it is `broken`. All of them are called on the loop.
+    reason; from then on it is `broken`. All of them are called on the loop. `assemble` is for a
+    `Piecewise` stream.
     """
 
     def __init__(
@@ -31,6 +32,7 @@ class Conversation:
         heard: Callable[[Any], None],
         ended: Callable[[LogdError], None],
         written: Callable[[], None] = lambda: None,
+        assemble: Assemble | None = None,
     ) -> None:
         self.broken = self._ending = False
         #: Set once it is open.
@@ -42,6 +44,7 @@ class Conversation:
         self._heard = heard
         self._ended = ended
         self._written = written
+        self._assemble = assemble
         self._news = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._task = self._loop.create_task(
@@ -78,6 +81,8 @@ class Conversation:
         reader: asyncio.Task[None] | None = None
         try:
             stream = self.stream = await self._connection.open_stream(self._method)
+            if self._assemble is not None and isinstance(stream, Piecewise):
+                stream.assemble_with(self._assemble)
             reader = self._loop.create_task(
                 self._read(stream), name=f"logd-client answers of {self._connection.address}"
             )

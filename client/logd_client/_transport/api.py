@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Protocol, runtime_checkable
 
 from google.protobuf.message import Message
+from logd_wire.http2.frames import Piece
 from logd_wire.joined import Outgoing
+
+#: Makes the bytes to parse from the pieces in which a message has arrived.
+Assemble = Callable[[list[Piece]], bytes]
 
 
 class Stream(Protocol):
@@ -30,6 +35,15 @@ class Progressing(Stream, Protocol):
 
     def is_moving(self) -> bool:
         """Whether a message has lately been arriving in parts, here or at the peer."""
+        ...
+
+
+@runtime_checkable
+class Piecewise(Stream, Protocol):
+    """A stream whose messages arrive in pieces."""
+
+    def assemble_with(self, assemble: Assemble) -> None:
+        """Replace the joining of each message. Call it before the first read or write."""
         ...
 
 

@@ -13,6 +13,8 @@ from logd_wire.http2.frames import END_STREAM, Piece
 from logd_wire.http2.multiplexer import PREFIX, VIEW_BYTES_MIN, StreamState
 from logd_wire.http2.status import ERROR_TRAILER, Code, Status
 
+from logd_client._transport.api import Assemble
+
 #: gRPC's mapping. Any other status is UNKNOWN.
 _BY_HTTP_STATUS: Final = {
     b"400": Code.INTERNAL,
@@ -33,6 +35,7 @@ class Call(StreamState):
         "_missing",
         "_pieces",
         "_prefix",
+        "assemble",
         "headers",
         "is_unary",
         "messages",
@@ -43,6 +46,7 @@ class Call(StreamState):
     def __init__(self, headers: bytes, *, is_unary: bool) -> None:
         super().__init__(END_STREAM if is_unary else 0)
         self.headers = headers
+        self.assemble: Assemble = b"".join
         #: Whether its first message is also its last.
         self.is_unary = is_unary
         #: Received and not read. They stay readable after the end.
@@ -82,7 +86,7 @@ class Call(StreamState):
         self._missing -= len(piece)
         if not self._missing:
             pieces.append(piece)
-            self.messages.append(b"".join(pieces))
+            self.messages.append(self.assemble(pieces))
             pieces.clear()
         elif len(piece) >= VIEW_BYTES_MIN:
             pieces.append(piece)

@@ -18,6 +18,7 @@ from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
 from logd_client._transport import sockets
+from logd_client._transport.api import Assemble
 from logd_client._transport.call import Call
 from logd_client._transport.connection import BULK_BYTES, Connection, KeepaliveTimeouts
 from logd_client._transport.diagnosis import diagnose
@@ -248,6 +249,10 @@ class Http2Stream:
             else:
                 raise await self._error()
         return self._channel.parse(self._method, connection.read(call))
+
+    def assemble_with(self, assemble: Assemble) -> None:
+        """See `Piecewise`."""
+        self._call.assemble = assemble
 
     def is_moving(self) -> bool:
         """See `Progressing`."""

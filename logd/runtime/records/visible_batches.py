@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from logd_wire import WireRecord, encode_batch, iter_headers, iter_keys, read_header
+from logd_wire import WireRecord, encode_batch, iter_headers, iter_keys, pass_visible, read_header
 from logd_wire.batch import CONTROL_BIT, LENGTH_PREFIX_BYTES, MARKER_BITS, as_control, with_header
 from logd_wire.limits import KIB, MIB
 
@@ -75,7 +75,8 @@ def _without_hidden(stored: bytes, bytes_max: int) -> tuple[bytes, int]:
     """
     runs: list[bytes] = []
     unpack, stop = _SHAPE.unpack_from, len(stored)
-    at = run_start = last_size = 0
+    run_start = 0
+    at, last_size = pass_visible(stored, bytes_max)
     while at < stop:
         size, attributes, count = unpack(stored, at)
         size += LENGTH_PREFIX_BYTES

@@ -40,3 +40,13 @@ def test_no_batch_reaches_beyond_the_limit(verify):
     data, borders = chain([5, 300_000, 70])
     for count in range(8):
         assert verify(memoryview(data), FIRST, FIRST + count, EPOCH) == borders[count // 2]
+
+
+def test_the_checksum_covers_each_byte_of_long_batches(verify):
+    data, borders = chain(range(650, 1_600))
+    assert verify(data, FIRST, 2**63 - 1, EPOCH) == borders[-1]
+    data, _ = chain([2_500])
+    for at in range(len(data)):
+        damaged = bytearray(data)
+        damaged[at] ^= 1
+        assert verify(damaged, FIRST, 2**63 - 1, EPOCH) == (0, FIRST)

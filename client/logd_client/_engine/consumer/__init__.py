@@ -2,6 +2,7 @@
 
 engine            drives the subscriptions over fetch streams. Start here
 fetch_link        the stream to one node: partitions and credit out, batches in
+fetched_records   takes large batches out of a response with one copy
 position_lookup   finds where to begin a partition that has no position
 topic_watch       acts on topics that grow, shrink or are deleted
 reading_watch     logs partitions that stand still

@@ -25,7 +25,7 @@ from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster, ClusterConfig
 from logd_client._engine.consumer.assignment_watch import AssignmentWatch
 from logd_client._engine.consumer.dead_letters import DeadLetters
-from logd_client._engine.consumer.fetch_link import FetchLink
+from logd_client._engine.consumer.fetch_link import Fetched, FetchLink
 from logd_client._engine.consumer.group import GroupSession
 from logd_client._engine.consumer.group_config import GroupConfig
 from logd_client._engine.consumer.outage_check import OutageCheck
@@ -176,18 +176,18 @@ class ConsumerEngine:
 
     # ---- what comes in -----------------------------------------------------------------------
 
-    def _on_frames(self, link: FetchLink, response: log_pb2.FetchResponse) -> None:
+    def _on_frames(self, link: FetchLink, fetched: Fetched) -> None:
         self.heard_ms = self.clock.monotonic_ms()
         pushed: list[Pushed] = []
         failed = []
-        for part in response.partitions:
+        for part, received in fetched:
             if part.HasField("error"):
                 failed.append(part)
                 continue
-            records = part.records
+            records = received
             if part.aborted:
-                size, records = len(records), without_aborted(records, part.aborted)
-                link.grant(size - len(records))
+                records = without_aborted(received, part.aborted)
+                link.grant(len(received) - len(records))
             frame = Frame(records, part.next_offset, part.leader_epoch, link.account)
             end = part.stable_end if part.HasField("stable_end") else part.high_watermark
             pushed.append((part.subscription_id, frame, end, part.log_start_offset))

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from itertools import zip_longest
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError
+from logd_wire.http2.frames import Piece
 from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd_client._core.consumer.fetch_state import FetchConfig
 from logd_client._core.consumer.subscriptions import Subscribe
 from logd_client._engine.cluster import NodeConnection
+from logd_client._engine.consumer.fetched_records import split_records
 from logd_client._engine.conversation import Conversation
 from logd_client._transport.methods import FETCH
+
+#: The entries of a response, each with its batches. The entry's own `records` may lack them.
+Fetched = list[tuple[log_pb2.FetchedPartition, bytes]]
 
 
 class FetchLink:
@@ -23,12 +30,13 @@ class FetchLink:
         connection: NodeConnection,
         account: str,
         config: FetchConfig,
-        on_frames: Callable[[FetchLink, log_pb2.FetchResponse], None],
+        on_frames: Callable[[FetchLink, Fetched], None],
         on_broken: Callable[[FetchLink, LogdError], None],
     ) -> None:
         self.connection = connection
         self.account = account
         self._on_frames = on_frames
+        self._on_broken = on_broken
         # What takes effect with the first message of the stream.
         self._request = log_pb2.FetchRequest(
             credit_bytes=config.window_bytes,
@@ -39,13 +47,16 @@ class FetchLink:
             read_committed=config.read_committed,
         )
         self._dirty = False
+        #: For each response that is received and not heard: the records taken out of it.
+        self._taken: deque[list[bytes]] = deque()
         self._conversation = Conversation(
             connection,
             FETCH,
             "fetch",
             due=self._due,
             heard=self._heard,
-            ended=lambda error: on_broken(self, error),
+            ended=self._ended,
+            assemble=self._assemble,
         )
 
     @property
@@ -82,8 +93,18 @@ class FetchLink:
         self._dirty = False
         return request
 
+    def _assemble(self, pieces: list[Piece]) -> bytes:
+        message, records = split_records(pieces)
+        self._taken.append(records)
+        return message
+
     def _heard(self, response: log_pb2.FetchResponse) -> None:
-        self._on_frames(self, response)
+        parts = zip_longest(response.partitions, self._taken.popleft() if self._taken else ())
+        self._on_frames(self, [(part, records or part.records) for part, records in parts])
+
+    def _ended(self, error: LogdError) -> None:
+        self._taken.clear()
+        self._on_broken(self, error)
 
     async def close(self) -> None:
         """End the stream."""

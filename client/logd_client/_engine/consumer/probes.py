@@ -22,7 +22,7 @@ from logd_wire.errors import (
 from logd_client._core.consumer.fetch_state import FetchConfig
 from logd_client._core.consumer.subscriptions import Subscribe
 from logd_client._engine.cluster import Cluster
-from logd_client._engine.consumer.fetch_link import FetchLink
+from logd_client._engine.consumer.fetch_link import Fetched, FetchLink
 from logd_client._errors import from_proto
 from logd_client.values import Record, TopicPartition
 
@@ -71,9 +71,9 @@ async def _ask(
     cluster: Cluster, address: str, waiting: dict[int, tuple[Spot, Subscribe]]
 ) -> dict[Spot, Probed | LogdError]:
     answers: dict[Spot, Probed | LogdError] = {}
-    heard: asyncio.Queue[log_pb2.FetchResponse | LogdError] = asyncio.Queue()
+    heard: asyncio.Queue[Fetched | LogdError] = asyncio.Queue()
 
-    def hear(_link: FetchLink, news: log_pb2.FetchResponse | LogdError) -> None:
+    def hear(_link: FetchLink, news: Fetched | LogdError) -> None:
         heard.put_nowait(news)
 
     link = FetchLink(cluster.connection(address), "", _ONE_BATCH, hear, hear)
@@ -88,27 +88,29 @@ async def _ask(
                 news = TimeoutError("a read was not answered in time", broker=address)
             if isinstance(news, LogdError):
                 return answers | {spot: news for spot, _ in waiting.values()}
-            for part in news.partitions:
-                link.grant(len(part.records))
-                if part.subscription_id in waiting and (part.records or part.HasField("error")):
+            for part, batches in news:
+                link.grant(len(batches))
+                if part.subscription_id in waiting and (batches or part.HasField("error")):
                     spot, _ = waiting.pop(part.subscription_id)
-                    answers[spot] = _probed(spot, part, address)
+                    answers[spot] = _probed(spot, part, batches, address)
                     link.unsubscribe(part.subscription_id)
         return answers
     finally:
         await link.close()
 
 
-def _probed(spot: Spot, part: log_pb2.FetchedPartition, address: str) -> Probed | LogdError:
+def _probed(
+    spot: Spot, part: log_pb2.FetchedPartition, batches: bytes, address: str
+) -> Probed | LogdError:
     tp, offset = spot
     if part.HasField("error"):
         error = from_proto(part.error, broker=address)
         return Probed() if isinstance(error, DataLossError | OffsetOutOfRangeError) else error
     try:
-        header = read_header(part.records)
+        header = read_header(batches)
         if header.is_control:
             return Probed(is_control=header.records_count > 0 and header.base_offset <= offset)
-        records = decode_rows(part.records, 0, _RECORD, tuple(tp), (-1, None))
+        records = decode_rows(batches, 0, _RECORD, tuple(tp), (-1, None))
     except LogdError:
         return Probed()
     found = next((fingerprint(each) for each in records if each.offset == offset), "")
