@@ -87,6 +87,12 @@ _ON_BOTH_SERVERS = (
 )
 
 GOALS = (
+    _rate(
+        "everyday reading by a group / Kafka",
+        ("read", "logd-each", "confluent-each"),
+        3,
+        group="everyday",
+    ),
     *(
         _rate(f"{group}: {text}", lanes, limit, group=group)
         for group in ("everyday", "everyday-3-nodes")

@@ -1,6 +1,8 @@
 """The working tree beside a commit, without peers: `make bench-compare BASE=COMMIT`.
 
     send, read    everyday records in bulk, on 12 partitions
+    group         a group member iterates over them, and commits
+    fetch, fetch-small    confluent-kafka reads them, from full batches or batches of ten
     lone, kafka   one record at a time: `send_and_wait`, and confluent-kafka
     commit        a group member's commit of one offset
     transaction   a transaction of one record

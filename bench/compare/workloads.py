@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+KAFKA_APIS = ("kafka", "fetch", "fetch_small")
+
 
 class Workload(NamedTuple):
     """A client's call on a cluster of some size."""
@@ -17,12 +19,15 @@ class Workload(NamedTuple):
     @property
     def parts(self) -> tuple[str, ...]:
         """The processes that run this project's code."""
-        return ("nodes",) if self.api in ("kafka", "fanout", "lookup") else ("nodes", "client")
+        return ("nodes",) if self.api in (*KAFKA_APIS, "fanout", "lookup") else ("nodes", "client")
 
 
 WORKLOADS = {
     "send": Workload("send", 5_000, partitions=12),
     "read": Workload("read", 12_000, partitions=12),
+    "group": Workload("group", 24_000, partitions=12),
+    "fetch": Workload("fetch", 12_000, partitions=12),
+    "fetch-small": Workload("fetch_small", 12_000, partitions=12),
     "lone": Workload("lone", 40),
     "commit": Workload("commit", 15),
     "transaction": Workload("transaction", 6),

@@ -194,7 +194,7 @@ def _read_laps(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -
             if rewind:
                 consumer.seek_to_beginning(*_partitions(task))
             if task.api == "iterate":
-                _look_at(task, itertools.islice(stream, count))
+                look_at(task, itertools.islice(stream, count))
             else:
                 read_many(consumer, task, count)
         if task.everyday:
@@ -210,11 +210,11 @@ def _read_laps(consumer: Consumer[bytes, bytes], task: Task, measure: Measure) -
 def read_many(consumer: Consumer[bytes, bytes], task: Task, count: int) -> None:
     while count:
         for records in consumer.getmany(max_records=min(count, task.read_records)).values():
-            _look_at(task, records)
+            look_at(task, records)
             count -= len(records)
 
 
-def _look_at(task: Task, records: Iterable[Any]) -> None:
+def look_at(task: Task, records: Iterable[Any]) -> None:
     size = 0
     if task.everyday:
         for record in records:

@@ -19,7 +19,7 @@ import pika
 import uvloop
 from logd_client import Consumer, Job, Producer, TopicPartition, aio
 
-from bench.drivers import logd, single_confluent, single_pika
+from bench.drivers import confluent, logd, single_confluent, single_pika
 from bench.drivers.worker import (
     STALLED_SECONDS,
     Stall,
@@ -73,6 +73,35 @@ def read(task: Task, stack: ExitStack) -> Turn:
         logd.read_many(consumer, task, task.records)
 
     return turn
+
+
+def group(task: Task, stack: ExitStack) -> Turn:
+    with ExitStack() as filling:
+        send(task, filling)()
+    consumer: Consumer[bytes, bytes] = Consumer(
+        task.topic,
+        bootstrap_servers=task.address,
+        group_id=task.group_id,
+        auto_offset_reset="earliest",
+    )
+    records = iter(stack.enter_context(consumer))
+    # The first record shows that the member has its partitions.
+    next(records)
+
+    def turn() -> None:
+        consumer.seek_to_beginning()
+        logd.look_at(task, islice(records, task.records))
+        consumer.commit()
+
+    return turn
+
+
+def fetch(task: Task, stack: ExitStack) -> Turn:
+    return confluent.rereader(task, stack, batch_records=task.records)
+
+
+def fetch_small(task: Task, stack: ExitStack) -> Turn:
+    return confluent.rereader(task, stack, batch_records=10)
 
 
 def lone(task: Task, stack: ExitStack) -> Turn:
@@ -190,7 +219,21 @@ def lookup(task: Task, stack: ExitStack) -> Turn:
 
 _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
     each.__name__: each
-    for each in (send, read, lone, commit, transaction, jobs, flow, kafka, fanout, lookup)
+    for each in (
+        send,
+        read,
+        group,
+        fetch,
+        fetch_small,
+        lone,
+        commit,
+        transaction,
+        jobs,
+        flow,
+        kafka,
+        fanout,
+        lookup,
+    )
 }
 
 
