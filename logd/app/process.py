@@ -21,7 +21,7 @@ from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.node import Node, remedy_for
 from logd.node.sockets import Reserved, reserved_ports
-from logd.platform.resources import allow_open_files
+from logd.platform.resources import allow_open_files, grow_descriptor_table
 
 _logger = logging.getLogger("logd.node")
 
@@ -60,6 +60,7 @@ def run(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: Ready) ->
     os.umask(0o077)
     # Every partition that is written to has a file open, and every client a socket.
     allow_open_files()
+    grow_descriptor_table()
     _runner()(_serve(reserved, entries, ready))
 
 

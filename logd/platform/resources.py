@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import resource
 from contextlib import suppress
@@ -11,6 +12,8 @@ from logd_wire.platform import memory
 
 #: OPEN_MAX of macOS. Its hard limit reads "unlimited", but the kernel grants far fewer.
 _OPEN_FILES_GRANTED: Final = 10_240
+#: A table for so many descriptors takes 128 KiB of the kernel's memory.
+_DESCRIPTORS_AHEAD: Final = 16_384
 
 
 def allow_open_files() -> None:
@@ -26,6 +29,17 @@ def allow_open_files() -> None:
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             return
+
+
+def grow_descriptor_table() -> None:
+    """Have the kernel make room for many descriptors; before the process starts a thread.
+
+    Linux doubles the table on demand. With threads, the call that needs the room then sleeps for
+    10 ms or more, and an `accept` would stop the event loop for that long.
+    """
+    count = min(open_files_max() or _OPEN_FILES_GRANTED, _DESCRIPTORS_AHEAD)
+    with suppress(OSError), Path(os.devnull).open("rb") as file:
+        os.close(fcntl.fcntl(file, fcntl.F_DUPFD, count - 1))
 
 
 def open_files_max() -> int | None:
