@@ -51,6 +51,9 @@ _FIRST_PILE: Final = 2.0
 _PASSING_RATIO: Final = 0.75
 #: Below this, it also keeps the slices short. Busy connections that pass by luck stay above.
 _LONE_PILE: Final = 1.1
+#: One that passes is read more often, so a backlog soon lifts its average above that of the others.
+#: It goes on passing for so many piles.
+_GRACE_READS: Final = 48
 #: So many of the connections that open under load count as quiet: the latest, and no whole crowd.
 _NEWCOMERS: Final = 8
 
@@ -62,6 +65,7 @@ class Account:
         "charges",
         "client",
         "debt_ns",
+        "grace",
         "lightness",
         "newcomer_until",
         "pile",
@@ -76,6 +80,8 @@ class Account:
         self.lightness = _LIGHTNESS_MAX
         #: The moving average of the requests that a read brings.
         self.pile = _FIRST_PILE
+        #: The piles that it may still bring before it stops passing.
+        self.grace = 0
         #: It is a newcomer until the queue has counted so many openings.
         self.newcomer_until = 0
         #: What its client owed when this connection was the last to leave the ring.
@@ -160,6 +166,8 @@ class FairQueue(Generic[A]):
             if account.lightness > -_LIGHTNESS_MAX:
                 loss = _HEAVY_STEP * max(requests - 1, 1)
                 account.lightness = max(account.lightness - loss, -_LIGHTNESS_MAX)
+            if account.grace:
+                account.grace -= 1
             pile = requests if 1 < requests < _PILE_MAX else _PILE_MAX
             account.pile += (pile - account.pile) / _PILE_READS
         elif requests:
@@ -202,8 +210,12 @@ class FairQueue(Generic[A]):
         oldest = next(iter(client.accounts))
         if pile < _PASSING_RATIO * oldest.pile:
             client.let_pass(account, pile)
+            if account.charges >= _OPENING_CHARGES:
+                account.grace = _GRACE_READS
             if pile < _LONE_PILE and oldest.pile > _FIRST_PILE and len(self._light.accounts) < _FEW:
                 self._short_until = self._slice + _SHORT_SLICES
+        elif account.grace:
+            client.let_pass(account, pile)
 
     def due(self) -> Iterator[A]:
         """The connections to serve in the rest of this slice. Each leaves the queue."""

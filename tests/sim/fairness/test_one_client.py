@@ -51,14 +51,14 @@ class Crowded:
 def test_it_catches_up_after_its_requests_have_piled_up(count, is_new):
     crowded = Crowded(count)
     quiet = Account("app") if is_new else crowded.long_quiet()
-    assert all(crowded.serves_at_once(quiet) for _ in range(12))
+    assert all(crowded.serves_at_once(quiet) for _ in range(50))
     assert quiet.lightness < 0, "the express line has not served it"
 
 
 def test_one_that_stays_busy_loses_its_place():
     crowded = Crowded(500)
     once_quiet = crowded.long_quiet()
-    assert sum(crowded.serves_at_once(once_quiet) for _ in range(100)) < 40
+    assert sum(crowded.serves_at_once(once_quiet) for _ in range(200)) < 80
 
 
 def test_slices_stay_short_for_its_answer():
