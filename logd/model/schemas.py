@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from enum import IntEnum, StrEnum
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from logd_wire.deferred import dataclass
@@ -96,7 +97,7 @@ class GivenSchema:
     references: tuple[Reference, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Schema:
     """A valid schema, as the registry stores it."""
 
@@ -115,7 +116,7 @@ class Schema:
         references = names + _REFERENCE_BYTES * len(self.references)
         return len(self.text.encode()) + len(self.serialized) + references
 
-    @property
+    @cached_property
     def guid(self) -> bytes:
         """The 16 bytes that name the schema in a record's header, as Confluent derives them."""
         digest = hashlib.md5(self.text.encode(), usedforsecurity=False)

@@ -6,7 +6,6 @@ import re
 from base64 import b64encode
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
-from uuid import UUID
 
 from logd_wire.errors import ErrorCode, LogdError
 from logd_wire.limits import MIB
@@ -286,7 +285,8 @@ async def _text(schemas: SchemaService, call: RegistryCall, schema_id: int, sche
 
 
 def _guid(schema: Schema) -> str:
-    return str(UUID(bytes=schema.guid))
+    digits = schema.guid.hex()
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 def _fields(schema: Schema, text: str) -> dict[str, object]:
