@@ -26,6 +26,8 @@ _SKIP_BYTES_MIN: Final = 4 * KIB
 _SKIP_BYTES_MAX: Final = 256 * KIB
 #: Of a batch's header: the length, the low byte of the attributes, and the number of records.
 _SHAPE: Final = struct.Struct(">8xi10xB34xi")
+#: Of the same: the base offset, the last offset's delta, and the number of records.
+_OFFSETS: Final = struct.Struct(">q15xi30xi")
 
 
 def read_visible(
@@ -53,10 +55,11 @@ def _visible(stored: bytes, offset: int, bytes_max: int, end: int) -> ReadResult
     batches, last_at = _without_hidden(stored, bytes_max)
     if not batches:
         return None
+    base_offset, delta, count = _OFFSETS.unpack_from(batches, last_at)
+    has_gaps, next_offset = count <= delta, base_offset + delta + 1
+    if not has_gaps or (offset <= base_offset and next_offset < end):
+        return ReadResult(batches, next_offset)
     last = read_header(batches, last_at)
-    has_gaps = last.records_count <= last.last_offset_delta
-    if not has_gaps or (offset <= last.base_offset and last.next_offset < end):
-        return ReadResult(batches, last.next_offset)
     last_offset = max(at for at, _, _ in iter_keys(batches, last_at, verify=False))
     if last_offset < offset:
         # Only the first batch begins below `offset`, so no other is visible.
