@@ -2,7 +2,7 @@
 
     send, read    everyday records in bulk, on 12 partitions
     group         a group member iterates over them, and commits
-    fetch, fetch-small    confluent-kafka reads them, from full batches or batches of ten
+    fetch, fetch-small    they are read on Kafka's port, from full batches or batches of ten
     lone, kafka   one record at a time: `send_and_wait`, and confluent-kafka
     commit        a group member's commit of one offset
     transaction   a transaction of one record

@@ -6,7 +6,6 @@ import itertools
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -187,27 +186,6 @@ def _read_laps(consumer: Consumer, laps: Laps, measure: Measure) -> None:
     read(task.warm_seconds)
     measure.begin()
     measure.finish(read(task.seconds))
-
-
-def rereader(task: Task, stack: ExitStack, batch_records: int) -> Callable[[], None]:
-    """Fill the topic with everyday records, and return a function that reads them all."""
-    servers = {"bootstrap.servers": task.address}
-    producer = Producer({**servers, "linger.ms": 1_000, "batch.num.messages": batch_records})
-    for key, value, headers in itertools.islice(itertools.cycle(records_of(task)), task.records):
-        producer.produce(task.topic, value, key, headers=headers)
-    producer.flush()
-    settings = _consumer_settings(task) | {"group.id": task.group_id, "enable.auto.commit": False}
-    # How many fetches find nothing must not depend on how long the reading takes.
-    settings["queued.min.messages"] = 1
-    consumer = stack.enter_context(closing(Consumer(servers | settings)))
-
-    def read() -> None:
-        consumer.assign([TopicPartition(task.topic, number, 0) for number in task.own_partitions])
-        _read_many(consumer, task, task.records)
-        # Fetches at the end of the topic would cost the node CPU time between the reads.
-        consumer.unassign()
-
-    return read
 
 
 def _commit(consumer: Consumer) -> None:

@@ -19,7 +19,7 @@ import pika
 import uvloop
 from logd_client import Consumer, Job, Producer, TopicPartition, aio
 
-from bench.drivers import confluent, logd, single_confluent, single_pika
+from bench.drivers import bare_fetch, logd, single_confluent, single_pika
 from bench.drivers.worker import (
     STALLED_SECONDS,
     Stall,
@@ -97,11 +97,11 @@ def group(task: Task, stack: ExitStack) -> Turn:
 
 
 def fetch(task: Task, stack: ExitStack) -> Turn:
-    return confluent.rereader(task, stack, batch_records=task.records)
+    return bare_fetch.fetcher(task, stack)
 
 
 def fetch_small(task: Task, stack: ExitStack) -> Turn:
-    return confluent.rereader(task, stack, batch_records=10)
+    return bare_fetch.fetcher(task, stack, batch_records=10)
 
 
 def lone(task: Task, stack: ExitStack) -> Turn:
