@@ -10,14 +10,13 @@ import argparse
 import asyncio
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Sized
+from collections.abc import Sized
 from contextlib import AsyncExitStack
 from importlib import import_module
 from pathlib import Path
 from typing import Final
 
-from logd_client import aio
-
+from bench.drivers.idle import GROUP_SIZE, TOPIC, Poll, create_topic, join, settle
 from bench.runner import Figures, at_least
 from bench.runs import RunError
 from bench.sheet import rounded, table
@@ -25,33 +24,18 @@ from logd.platform.resources import allow_open_files
 from tests.support.nodes import RealNode
 from tests.support.quorum import cpu_seconds
 
-_TOPIC: Final = "idle"
-_GROUP_SIZE, _PARTITIONS_EACH = 5, 2
 _COUNT, _SECONDS = 200, 15.0
-_PATIENCE_S: Final = 120
-
-#: Polls once, and returns the member's partitions.
-Poll = Callable[[], Awaitable[Sized]]
 
 
 async def _logd(node: RealNode, group: str, held: AsyncExitStack) -> Poll:
-    consumer = aio.Consumer(
-        _TOPIC, bootstrap_servers=node.address, group_id=group, auto_offset_reset="latest"
-    )
-    await held.enter_async_context(consumer)
-
-    async def poll() -> Sized:
-        await consumer.getmany(timeout=0)
-        return await consumer.assignment()
-
-    return poll
+    return await join(node.address, group, held)
 
 
 async def _kafka(node: RealNode, group: str, held: AsyncExitStack) -> Poll:
     settings = {"bootstrap.servers": node.kafka, "group.id": group}
     consumer = import_module("confluent_kafka").Consumer(settings)
     held.callback(consumer.close)
-    consumer.subscribe([_TOPIC])
+    consumer.subscribe([TOPIC])
 
     async def poll() -> Sized:
         consumer.poll(0)
@@ -70,23 +54,15 @@ async def _cores(node: RealNode, seconds: float) -> float:
     return (cpu_seconds(node) - before) / (time.monotonic() - began)
 
 
-async def _settle(polls: list[Poll]) -> None:
-    deadline = time.monotonic() + _PATIENCE_S
-    while {len(await poll()) for poll in polls} != {_PARTITIONS_EACH}:
-        if time.monotonic() > deadline:
-            raise RunError(f"the members have not settled after {_PATIENCE_S} s")
-        await asyncio.sleep(0.2)
-
-
 async def _measure(node: RealNode, kind: str, groups: int, seconds: float) -> Figures:
-    async with aio.Admin(node.address) as admin, AsyncExitStack() as held:
-        await admin.create_topic(_TOPIC, partitions=_GROUP_SIZE * _PARTITIONS_EACH)
+    await create_topic(node.address)
+    async with AsyncExitStack() as held:
         cores = []
         # The first group also pays for the coordinators.
         for numbers in ([0], list(range(1, groups + 1))):
-            await _settle([await KINDS[kind](node, f"g{n}", held) for n in numbers * _GROUP_SIZE])
+            await settle([await KINDS[kind](node, f"g{n}", held) for n in numbers * GROUP_SIZE])
             cores.append(await _cores(node, seconds))
-    if (each := (cores[1] - cores[0]) / (groups * _GROUP_SIZE)) <= 0:
+    if (each := (cores[1] - cores[0]) / (groups * GROUP_SIZE)) <= 0:
         raise RunError("the cost is below the noise; take more members or more seconds")
     return {"CPU, µs a second": 1e6 * each, "members in half a core": 0.5 / each}
 
@@ -95,12 +71,12 @@ def cost(kind: str, folder: Path, count: int = _COUNT, seconds: float = _SECONDS
     """Of one member among `count`, on a new node."""
     allow_open_files()
     with RealNode(folder / "data").with_kafka() as node:
-        return asyncio.run(_measure(node, kind, count // _GROUP_SIZE, seconds))
+        return asyncio.run(_measure(node, kind, count // GROUP_SIZE, seconds))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.members", description=__doc__)
-    parser.add_argument("--members", type=at_least(_GROUP_SIZE), default=_COUNT)
+    parser.add_argument("--members", type=at_least(GROUP_SIZE), default=_COUNT)
     parser.add_argument("--seconds", type=at_least(1, float), default=_SECONDS)
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     options, rows = parser.parse_args(), []

@@ -3,6 +3,6 @@
     python -m bench.drivers.NAME TASK        TASK: bench.task.Task as JSON
 
 A worker prints `ready` when it is connected and warm, waits for a line, measures, and prints its
-Outcome as one line of JSON. It cleans up when its input ends. The driver `turns` differs: it
-stays for many short turns, and is measured from outside.
+Outcome as one line of JSON. It cleans up when its input ends. The drivers `turns` and `idle`
+differ: they stay for many lines of input, and are measured from outside.
 """
