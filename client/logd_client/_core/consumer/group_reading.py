@@ -282,14 +282,19 @@ class GroupReading:
 
     def stored(self, offsets: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:
         """These offsets, each lowered to its first record with a send that is not stored."""
-        # The kind of dict says what the commit stores beside them.
-        lowered = copy.copy(offsets) if isinstance(offsets, dict) else dict(offsets)
+        lowered: dict[TopicPartition, int] = {}
         with self._lock:
             for reader in self._readers(offsets):
-                lowered[reader.tp] = _stored_until(reader, offsets[reader.tp])
+                if (until := _stored_until(reader, offsets[reader.tp])) != offsets[reader.tp]:
+                    lowered[reader.tp] = until
                 unstored = reader.unstored
-                unstored.requested_until = max(unstored.requested_until, lowered[reader.tp])
-        return lowered
+                unstored.requested_until = max(unstored.requested_until, until)
+        if not lowered:
+            return offsets
+        # The kind of dict says what the commit stores beside them.
+        changed = copy.copy(offsets) if isinstance(offsets, dict) else dict(offsets)
+        changed.update(lowered)
+        return changed
 
     def with_unstored(self, partitions: Iterable[TopicPartition] | None) -> list[PartitionReader]:
         with self._lock:

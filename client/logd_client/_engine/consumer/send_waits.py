@@ -24,7 +24,8 @@ async def wait_for_sends(
     reading: GroupReading, clock: Clock, partitions: Iterable[TopicPartition] | None
 ) -> None:
     """Until those made so far have their outcomes. A partition that goes waits only for a time."""
-    readers = reading.with_unstored(partitions)
+    if not (readers := reading.with_unstored(partitions)):
+        return
     # Producers finish their batches on this loop.
     answered = asyncio.Event()
     when_done([batch for each in readers for batch in each.unstored.pending()], answered.set)
