@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -25,6 +26,9 @@ _RECEIPT_S: Final = 5.0
 #: Bytes may stay unacknowledged for so long while messages move: a proxy before a slow link takes
 #: them in bursts.
 _SLOW_RETRANSMISSION_S: Final = 120.0
+#: A ping is early by up to one of so many parts of the quiet time. Nodes allow one ping a second.
+_PING_SLOTS: Final = 12
+_PING_GAP_S_MIN: Final = 1.1
 
 
 class KeepaliveTimeouts(NamedTuple):
@@ -42,6 +46,16 @@ class KeepaliveTimeouts(NamedTuple):
     connect_s: float = 3.0
     #: An idle connection that answers a ping so much later than it has greeted is replaced.
     probe_s: float = 0.4
+
+    def until_ping_s(self, silent_s: float, wall_s: float) -> float:
+        """How long a connection that has been silent for so long waits before it pings.
+
+        Pings move forward to slots of the wall clock, so that a node wakes once for many of them.
+        """
+        left_s, slot_s = self.quiet_s - silent_s, self.quiet_s / _PING_SLOTS
+        if self.quiet_s - slot_s < _PING_GAP_S_MIN:
+            return left_s
+        return left_s - (wall_s + left_s) % slot_s
 
 
 class Connection(Wire):
@@ -276,7 +290,7 @@ class Connection(Wire):
         self._limit_retransmission(
             _SLOW_RETRANSMISSION_S if self.is_moving else self._keepalive.ping_s
         )
-        left_s = self._heard_at + self._keepalive.quiet_s - self._loop.time()
+        left_s = self._keepalive.until_ping_s(self._loop.time() - self._heard_at, time.time())
         if not self.http2.has_calls:
             self._watch = None
         elif left_s > 0:
@@ -290,7 +304,7 @@ class Connection(Wire):
 
     def _expect_word(self, heard_at: float, within_s: float) -> None:
         """Wait in steps: time in which this process stood still is not the peer's silence."""
-        step_s = min(within_s, self._keepalive.quiet_s)
+        step_s = min(within_s, self._keepalive.until_ping_s(0, time.time()))
         self._watch = self._loop.call_later(step_s, self._check_word, heard_at, within_s - step_s)
 
     def _check_word(self, heard_at: float, left_s: float) -> None:

@@ -271,8 +271,8 @@ class Multiplexer(ABC, Generic[S]):
             call.unacknowledged += size
             if call.unacknowledged > self._limits.window_bytes:
                 raise ProtocolError("the peer sends more than the window allows")
-            if not flags and left <= len(data):
-                self._on_content(call, data[:left], False)
+            if flags <= frames.END_STREAM and left <= len(data):
+                self._on_content(call, data[:left], flags == frames.END_STREAM)
                 return data[left:]
         self._data = (stream, flags, left, padding)
         return self._on_data(data) if data or not left else data

@@ -26,7 +26,7 @@ from logd.node.tls_transport import TlsTransport
 from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone, Take
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto
-from logd.rpc.http2.machine import Http2Server, ServedCall
+from logd.rpc.http2.machine import KEEPALIVE, KEEPALIVE_ACK, Http2Server, ServedCall
 from logd.rpc.http2.windows import WindowBudget, WindowSizer
 from logd.tls.names import hosts_of
 
@@ -71,6 +71,8 @@ class ServerConnection(asyncio.Protocol):
         self.share = share
         self.loop = asyncio.get_running_loop()
         self.http2 = Http2Server(streams_max, sizer=WindowSizer(windows, self.loop.time))
+        #: The user and the encoded client id that `share` was told last.
+        self.identity: tuple[str, bytes] | None = None
         self._receipt_at = 0.0
         self._socket = accepted
         self._methods = methods
@@ -127,6 +129,10 @@ class ServerConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._quiet_periods = 0
+        # Most of what an idle client sends. It changes nothing in the machine.
+        if data == KEEPALIVE and self.http2.is_between_frames and not self._is_full:
+            self._transport.write(KEEPALIVE_ACK)
+            return
         try:
             self.http2.receive(data)
         except ProtocolError as error:
@@ -228,11 +234,17 @@ class ServerConnection(asyncio.Protocol):
             outcome = await self.share.run(method.serve, call, urgent=path in URGENT_METHODS)
             status = _status(outcome) if isinstance(outcome, LogdError) else _OK
             if isinstance(outcome, bytes):
-                self.http2.write(state, outcome)
+                self._answer(state, outcome)
         del self._calls[state]
         call.task.remove_done_callback(call.on_interrupted)
         self.http2.finish(state, status)
         self.flush()
+
+    def _answer(self, state: ServedCall, message: bytes) -> None:
+        if not self._is_full and (answer := self.http2.sole_answer(state, message)):
+            self._transport.write(answer)
+        else:
+            self.http2.write(state, message)
 
     def forget(self, state: ServedCall) -> None:
         """For a task that was cancelled, perhaps before it began."""
@@ -300,7 +312,10 @@ class Http2Call:
 
     def identify(self, user: str) -> None:
         client_id = self._state.headers.get(CLIENT_ID_HEADER.encode(), b"")
-        self._connection.share.identify(user, unquote(client_id))
+        connection = self._connection
+        if connection.identity != (user, client_id):
+            connection.share.identify(user, unquote(client_id))
+            connection.identity = user, client_id
 
     async def receive(self, take: Take | None = None) -> bytes | None:
         state, connection = self._state, self._connection

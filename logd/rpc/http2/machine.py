@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import logging
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
@@ -29,8 +30,17 @@ LIMITS: Final = Limits(
 #: A call with more is refused, and its connection goes on.
 METADATA_BYTES_MAX: Final = 8 * KIB
 
+#: A connection remembers a few small header blocks, because a client repeats its calls.
+_KNOWN_BLOCKS_MAX: Final = 3
+_KNOWN_BLOCK_BYTES_MAX: Final = 512
+
+#: The ping of logd's client, and its answer.
+KEEPALIVE: Final = frame(frames.PING, 0, 0, bytes(8))
+KEEPALIVE_ACK: Final = frame(frames.PING, frames.ACK, 0, bytes(8))
+
 _PREFIX_BYTES: Final = PREFIX.size
 _RESPONSE: Final = header_block(((":status", "200"), ("content-type", "application/grpc")))
+_TRAILER_FLAGS: Final = frames.END_HEADERS | frames.END_STREAM
 _SUCCESS: Final = header_block((("grpc-status", "0"),))
 
 
@@ -48,7 +58,7 @@ class ServedCall(StreamState):
         "wanted",
     )
 
-    def __init__(self, headers: dict[bytes, bytes], *, is_whole: bool) -> None:
+    def __init__(self, headers: Mapping[bytes, bytes], *, is_whole: bool) -> None:
         super().__init__()
         self.headers = headers
         #: Received and not read: at most a window, beyond the message that a read waits for.
@@ -84,6 +94,7 @@ class Http2Server(Multiplexer[ServedCall]):
         self._is_draining = False
         #: Made at the first compressed header block, which the Python client never sends.
         self._decoder: Decoder | None = None
+        self._known_blocks: dict[bytes, Mapping[bytes, bytes]] = {}
 
     @property
     def has_calls(self) -> bool:
@@ -93,6 +104,11 @@ class Http2Server(Multiplexer[ServedCall]):
     def has_output(self) -> bool:
         """Whether frames are queued, even if they wait for a window."""
         return bool(self._control or self._sending)
+
+    @property
+    def is_between_frames(self) -> bool:
+        """Whether the next byte begins a frame, which may be of any type."""
+        return self.is_ready and not (self._partial or self._data[2] or self._block)
 
     def read(self, call: ServedCall) -> bytes | None:
         """The next message. Without one, the client may send all of it, however large it is."""
@@ -130,12 +146,25 @@ class Http2Server(Multiplexer[ServedCall]):
         call.queue(message)
         self._sending[call] = None
 
+    def sole_answer(self, call: ServedCall, message: bytes) -> bytes | None:
+        """End a unary call with a small response, and return all its frames.
+
+        None: nothing has changed, and the answer needs `write` and `finish`.
+        """
+        is_plain = call.is_whole and not (call.is_ended or call.has_responded)
+        if not is_plain or (data := self.sole_frame(call, message)) is None:
+            return None
+        self._end(call)
+        del self._open[call.id]
+        headers = frame(frames.HEADERS, frames.END_HEADERS, call.id, _RESPONSE)
+        return headers + data + frame(frames.HEADERS, _TRAILER_FLAGS, call.id, _SUCCESS)
+
     def finish(self, call: ServedCall, status: Status) -> None:
         """End the call, after the messages that were written."""
         if call.is_ended:
             return
         block = _trailers(status) if call.has_responded else _RESPONSE + _trailers(status)
-        trailers = frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, call.id, block)
+        trailers = frame(frames.HEADERS, _TRAILER_FLAGS, call.id, block)
         if not call.is_whole:
             # The client need not send the rest of its request (RFC 9113, 8.1).
             trailers += frame(frames.RST_STREAM, 0, call.id, frames.NO_ERROR.to_bytes(4))
@@ -179,10 +208,18 @@ class Http2Server(Multiplexer[ServedCall]):
         details = f"Received message larger than max ({size} vs. {self._limits.message_bytes})"
         return Status(Code.RESOURCE_EXHAUSTED, details)
 
-    def _fields(self, block: bytes) -> dict[bytes, bytes]:
+    def _fields(self, block: bytes) -> Mapping[bytes, bytes]:
+        known = self._known_blocks
+        if (fields := known.get(block)) is not None:
+            return fields
         # Plain literals are read much faster without `hpack`, and leave its table as it is.
         with suppress(ProtocolError):
-            return frames.header_fields(block)
+            fields = frames.header_fields(block)
+            if len(block) <= _KNOWN_BLOCK_BYTES_MAX:
+                if len(known) == _KNOWN_BLOCKS_MAX:
+                    known.clear()
+                known[block] = fields
+            return fields
         if len(block) > METADATA_BYTES_MAX:
             raise ProtocolError(f"compressed headers have {len(block)} bytes")
         self._decoder = self._decoder or Decoder(METADATA_BYTES_MAX)

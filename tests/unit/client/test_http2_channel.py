@@ -195,3 +195,12 @@ async def test_forms_of_an_address(address, first):
 def test_the_client_imports_no_grpc():
     program = "import sys; sys.modules['grpc'] = None; import logd_client.aio, logd_client.app"
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
+
+
+def test_pings_share_slots_and_are_neither_late_nor_too_frequent():
+    usual, heard = KeepaliveTimeouts(), [1e9 + n / 256 for n in range(256)]
+    assert len({at + usual.until_ping_s(0, at) for at in heard}) == 8
+    for at in heard:
+        assert 1.3 < usual.until_ping_s(0, at) <= usual.quiet_s
+        assert usual.until_ping_s(1, at + 1) == usual.until_ping_s(0, at) - 1
+        assert KeepaliveTimeouts(quiet_s=1.05).until_ping_s(0, at) == 1.05

@@ -11,7 +11,7 @@ from logd_client._transport.call import Call
 from logd_client._transport.http2 import Http2
 from logd_client._transport.security import Certificates
 from logd_client._transport.tls import Tls
-from logd_wire.http2.frames import PREFACE, ProtocolError, header_block, header_fields
+from logd_wire.http2.frames import CONTINUATION, PREFACE, ProtocolError, header_block, header_fields
 from logd_wire.http2.multiplexer import Limits
 from logd_wire.http2.status import Code, Status
 
@@ -260,3 +260,38 @@ def test_no_other_client_is_waited_for():
 def test_a_bounded_opening_decides(start, more):
     opening = (start + more).ljust(OPENING_BYTES_MAX, b"\0")
     assert None not in (is_own_plaintext(opening), is_own_tls(opening))
+
+
+@given(size=st.integers(0, 5_000), is_whole=st.booleans(), is_reset=st.booleans())
+def test_a_sole_answer_is_what_a_write_and_a_finish_send(size, is_whole, is_reset):
+    def answered(*, at_once):
+        server, call = opened()
+        server.receive(
+            frame(DATA, is_whole, 1, framed(b"")) + frame(RST, 0, 1, bytes(4)) * is_reset
+        )
+        sole = server.sole_answer(call, bytes(size)) if at_once else None
+        assert sole or not (at_once and is_whole and not is_reset and size < 4_000)
+        server.write(call, bytes(size))
+        server.finish(call, Status(Code.OK))
+        return b"".join([sole or b"", *server.outgoing()]), server.has_calls, call.send_window
+
+    assert answered(at_once=True) == answered(at_once=False)
+
+
+def test_only_a_few_header_blocks_are_remembered():
+    (server,), users = opened(0), "ababcdefa"
+    for number, user in enumerate(users):
+        server.receive(begin(2 * number + 1, PATH + header_block([("authorization", user)])))
+    headers = [call.headers for call in server.changed]
+    assert b"".join(each[b"authorization"] for each in headers).decode() == users
+    assert headers[0] is headers[2] and headers[0] is not headers[-1]
+
+
+def test_no_ping_can_begin_inside_a_frame_or_a_header_block():
+    assert not Http2Server(1).is_between_frames
+    server, _ = opened()
+    continued = frame(HEADERS, 0, 3, PATH) + frame(CONTINUATION, 4, 3, PATH)
+    for unit in (frame(DATA, 0, 1, framed(b"abc")), continued):
+        for count, byte in enumerate(unit, 1):
+            server.receive(bytes([byte]))
+            assert server.is_between_frames == (count == len(unit))
