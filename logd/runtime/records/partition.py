@@ -78,6 +78,8 @@ class Partition(Replica):
         context: PartitionContext,
         traffic: Traffic,
     ) -> None:
+        # The base class calls `reconfigure`, which reads this.
+        self.uses_reserve = topic == GROUP_TOPIC or key.topic_id == TRANSACTION_TOPIC_ID
         super().__init__(
             key=key,
             topic=topic,
@@ -87,7 +89,6 @@ class Partition(Replica):
             context=context,
         )
         self.key: LogKey = (key.topic_id, key.partition)
-        self.uses_reserve = topic == GROUP_TOPIC or key.topic_id == TRANSACTION_TOPIC_ID
         self._driver = context.driver
         self.traffic = traffic
         #: Grows with every byte appended; fetch sessions compare it to know what is waiting.
@@ -99,7 +100,10 @@ class Partition(Replica):
         self.is_purged = False
 
     def reconfigure(self, config: TopicConfig) -> None:
-        self.checks_records = config.validates_records or bounds_ages(config)
+        # Only coordinators write the logs that use the reserve, and they give each record a key.
+        # A round that checks records cannot be planned.
+        wants_checks = config.validates_records or bounds_ages(config)
+        self.checks_records = wants_checks and not self.uses_reserve
         super().reconfigure(config)
 
     def attach(self, decider: Decider) -> None:
