@@ -17,6 +17,7 @@ from logd_wire.errors import (
 )
 
 from logd.groups import (
+    JOINING,
     LEAVING_STATIC,
     Commit,
     FetchOffsets,
@@ -124,19 +125,17 @@ class GroupService:
         """
         self._access.check_group(caller, Operation.READ, said.group_id)
         _check_heartbeat(said, wait_ms)
-        if said.as_given and said.topics:
-            # Metadata tells Kafka's client of an impossible name, and it reads its other topics.
-            said = replace(said, topics=tuple(filter(_is_topic_name, said.topics)))
-        for topic in sorted(set(said.topics or ())):
-            self._access.check_topic(caller, Operation.READ, topic)
-        stored = map(self._broker.image.stored_name, said.topics or ())
-        said = replace(
-            said,
-            topics=None if said.topics is None else tuple(sorted(set(stored))),
-            owned=None if owned is None else frozenset(_partitions(owned)),
-            client_host=caller.peer,
-            principal="" if caller.principal == ANONYMOUS else caller.principal,
-        )
+        principal = "" if caller.principal == ANONYMOUS else caller.principal
+        # Most heartbeats say only that the member is alive, and need no copy.
+        is_bare = said.member_epoch != JOINING and said.topics is None and owned is None
+        if not is_bare or said.principal != principal:
+            said = replace(
+                said,
+                topics=self._subscribed(caller, said),
+                owned=None if owned is None else frozenset(_partitions(owned)),
+                client_host=caller.peer,
+                principal=principal,
+            )
         broker = self._broker
         if not said.as_given:
             return await broker.groups.heartbeat(said, wait_ms)
@@ -147,6 +146,16 @@ class GroupService:
             # The member has left, or its repeated heartbeat has not changed its session.
             return reply
         return replace(reply, heartbeat_interval_ms=config.heartbeat_interval_ms)
+
+    def _subscribed(self, caller: Caller, said: Heartbeat) -> tuple[str, ...] | None:
+        """The stored names of the member's topics, once the caller's rights are checked."""
+        if said.topics is None:
+            return None
+        # Metadata tells Kafka's client of an impossible name, and it reads its other topics.
+        names = sorted(set(filter(_is_topic_name, said.topics) if said.as_given else said.topics))
+        for topic in names:
+            self._access.check_topic(caller, Operation.READ, topic)
+        return tuple(sorted(set(map(self._broker.image.stored_name, names))))
 
     def settings(self, caller: Caller, group_id: str) -> list[GroupConfigEntry]:
         """Each setting of a group, which need not exist."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from logd_proto.v1 import group_pb2
-from logd_wire.errors import LogdError
 
 from logd.node.caller import Caller
 from logd.rpc import group_values as values
@@ -45,7 +44,12 @@ class GroupHandlers:
     ) -> group_pb2.CommitOffsetsResponse:
         """Store offsets, each answered on its own."""
         outcomes = await self._edge.redirecting(self._groups.commit(caller, values.commit(request)))
-        return group_pb2.CommitOffsetsResponse(outcomes=map(_outcome, outcomes))
+        response = group_pb2.CommitOffsetsResponse()
+        for refusal in outcomes:
+            outcome = response.outcomes.add()
+            if refusal is not None:
+                outcome.error.CopyFrom(to_proto(refusal))
+        return response
 
     async def fetch_offsets(
         self, request: group_pb2.FetchOffsetsRequest, caller: Caller
@@ -155,9 +159,3 @@ class GroupHandlers:
             request_id=request.request_id,
         )
         return group_pb2.AlterGroupConfigResponse()
-
-
-def _outcome(outcome: LogdError | None) -> group_pb2.OffsetOutcome:
-    if outcome is None:
-        return group_pb2.OffsetOutcome()
-    return group_pb2.OffsetOutcome(error=to_proto(outcome))

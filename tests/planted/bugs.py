@@ -194,7 +194,7 @@ BUGS = (
     Bug(
         "answers-do-not-wait-for-the-commit",
         "logd/runtime/machines/driver.py",
-        "await shield(last)",
+        "await settled",
         "await asyncio.sleep(0)",
         simulation("groups.run", "0:10", "lose_slow_coordinator,leave,kill_member"),
         "commit-lost",

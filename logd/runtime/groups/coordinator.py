@@ -21,6 +21,7 @@ from logd_wire.errors import (
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 
 from logd.groups import (
+    JOINING,
     Commit,
     Decision,
     Ends,
@@ -51,6 +52,7 @@ from logd.runtime.groups.lag import Lag, Position, lags, positions, positions_of
 from logd.runtime.groups.losses import Losses
 from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.groups.recovered_ends import recovered_ends
+from logd.runtime.groups.shared_timers import SharedTimers
 from logd.runtime.groups.topic_views import TopicViews
 from logd.runtime.groups.watch import GroupWatch
 from logd.runtime.machines.driver import MachineContext
@@ -144,8 +146,9 @@ class GroupCoordinator:
             steady=steady,
         )
         self._drivers: Drivers[GroupDriver] = Drivers(
-            "groups", clock, spawn, is_due=GroupDriver.is_due
+            "groups", clock, spawn, self._context.serving, is_due=GroupDriver.is_due
         )
+        self._timers = SharedTimers(clock)
         self._coordinators = Coordinators(_TOPIC, self._drivers, config, metadata, rng)
         self._topics = TopicViews()
         #: Names that `topics_with` has awaited in vain since the topics last changed.
@@ -185,6 +188,7 @@ class GroupCoordinator:
                     lambda: self._topics.by_name,
                     lambda: self._may_read,
                     self._recovered_ends,
+                    timers=self._timers,
                 )
             )
 
@@ -302,6 +306,8 @@ class GroupCoordinator:
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
         """What a member is told; kept back up to `wait_ms` while there is nothing new."""
         driver = self._coordinators.driver_of(said.group_id)
+        if said.member_epoch != JOINING:
+            return await driver.heartbeat(said, wait_ms)
         return await self._mixing(said.group_id, lambda: driver.heartbeat(said, wait_ms))
 
     async def commit(self, request: Commit, admit: Admit) -> Outcomes:
@@ -333,12 +339,11 @@ class GroupCoordinator:
     async def hear_of(self, offsets: Iterable[OffsetToCommit]) -> None:
         """Wait a moment for their topics: one may be so new that only other nodes know it."""
         deadline_ms = self._clock.monotonic_ms() + COMMIT_TIMEOUT_MS
-        while self._clock.monotonic_ms() < deadline_ms:
-            news, image = self._topics_changed.next, self._seen
-            ids = (each.topic_id for each in offsets)
-            if all(topic_id in image.topics or topic_id in image.deleted for topic_id in ids):
-                return
-            await wait_until(news, deadline_ms, self._clock)
+        for each in offsets:
+            while not (each.topic_id in self._seen.topics or each.topic_id in self._seen.deleted):
+                if self._clock.monotonic_ms() >= deadline_ms:
+                    return
+                await wait_until(self._topics_changed.next, deadline_ms, self._clock)
 
     async def _ends(self, offsets: Iterable[OffsetToCommit]) -> Ends:
         """The ends of partitions that may be below their offsets: those of which this node has no
@@ -348,6 +353,8 @@ class GroupCoordinator:
             partition = TopicPartitionId(each.topic_id, each.partition)
             if each.offset > self._bounds.own_end(partition):
                 asked.append(BoundsQuery(partition))
+        if not asked:
+            return {}
         answers = await self._bounds.of(asked, timeout_ms=COMMIT_TIMEOUT_MS)
         return {
             query.partition: answer.high_watermark

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import replace
 from typing import Final, TypeVar
 
 from logd_wire.errors import LogdError
@@ -26,11 +24,12 @@ from logd.groups.subscriptions import MayRead
 from logd.runtime.groups.codec import decode_group_record, encode_group_record
 from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
 from logd.runtime.groups.recovered_ends import predates_recovery
+from logd.runtime.groups.shared_timers import SharedTimers
 from logd.runtime.groups.waiting_members import WaitingMembers
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat
 from logd.runtime.records.partition import Partition
-from logd.runtime.signal import Signal, wait_until, within
+from logd.runtime.signal import Signal, wait_until
 
 T = TypeVar("T")
 
@@ -51,6 +50,8 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         topics: Callable[[], Topics],
         may_read: Callable[[], MayRead] = lambda: None,
         recovered_ends: Callable[[], Awaitable[Ends]] | None = None,
+        *,
+        timers: SharedTimers | None = None,
     ) -> None:
         """`topics` returns them as the committed metadata has them."""
         super().__init__(partition, context)
@@ -63,6 +64,7 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         self._topics_due = True
         self._rebalance_due = False
         self._parked = ParkedHeartbeats()
+        self._timers = timers or SharedTimers(context.clock)
         self._waiting = WaitingMembers()
         self._pending_ended = Signal()
 
@@ -78,11 +80,11 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
             wait_ms = min(wait_ms, reply.heartbeat_interval_ms)
             if wait_ms <= 0 or reply.assignment is not None or reply.member_epoch <= 0:
                 return reply
-            with contextlib.suppress(TimeoutError):
-                await within(released, wait_ms)
+            self._timers.wake_within(released, wait_ms)
+            await released
         finally:
             self._parked.leave(said.group_id, said.member_id, released)
-        return replace(reply, heartbeat_interval_ms=0)
+        return HeartbeatReply(reply.member_id, reply.member_epoch, 0, reply.session_timeout_ms)
 
     async def answer_to(
         self, ask: Callable[[Groups, int, int], Decision[None]], kind: type[T]
@@ -128,6 +130,12 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
     def cluster_restored(self) -> None:
         """Classic members that joined the empty cluster would keep their empty assignments."""
         self._rebalance_due = True
+        self.stir()
+
+    @property
+    def rests(self) -> bool:
+        """A loaded machine needs no tick until it `is_due`."""
+        return self._machine is not None
 
     def is_due(self, now_ms: int) -> bool:
         """Whether a tick would give the machine work."""
@@ -171,10 +179,9 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         self._parked.look(machine, records)
         self._waiting.answer(machine.classic.take_answers())
-        if any(
-            isinstance(each, Forgotten) and isinstance(each.key, PendingKey) for each in records
-        ):
-            self._pending_ended.set()
+        for each in records:
+            if isinstance(each, Forgotten) and isinstance(each.key, PendingKey):
+                self._pending_ended.set()
 
     def _on_unloaded(self) -> None:
         self._topics_due = True

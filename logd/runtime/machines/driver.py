@@ -31,7 +31,7 @@ from logd_wire.errors import (
     NotLeaderError,
     error_for,
 )
-from logd_wire.shield import shield
+from logd_wire.shield import wake
 
 from logd.model.machines import Decision, InconsistentLogError, LoggedMachine
 from logd.runtime.machines.log import RecordFormat, encode_decision, load
@@ -309,6 +309,8 @@ class MachineDriver(Leadership[M], Generic[M, R]):
 
     def __init__(self, partition: Partition, context: MachineContext[M, R]) -> None:
         super().__init__(partition, context)
+        #: The callers that wait for each append, in the order of their decisions.
+        self._waiters: dict[asyncio.Future[ProduceOutcome], dict[asyncio.Future[None], None]] = {}
 
     def _on_decided(self, machine: M, records: Sequence[R]) -> None:
         """A decision, possibly without records, is replayed. It is not committed yet."""
@@ -367,13 +369,23 @@ class MachineDriver(Leadership[M], Generic[M, R]):
             machine.replay(record)
         self._on_decided(machine, records)
 
+    def _appended(self, machine: M, appended: asyncio.Future[ProduceOutcome]) -> None:
+        super()._appended(machine, appended)
+        for waiter in self._waiters.pop(appended, ()):
+            wake(waiter)
+
     async def _committed(self, machine: M) -> None:
         """Wait until everything that was appended so far is committed."""
         last = self._last
         if last is not None:
-            # Shielded: a caller who leaves takes nothing back. `_settled` knows what failed.
-            with contextlib.suppress(Exception):
-                await shield(last)
+            # A caller who leaves cancels only its own future. `_settled` knows what failed.
+            settled = last.get_loop().create_future()
+            waiters = self._waiters.setdefault(last, {})
+            waiters[settled] = None
+            try:
+                await settled
+            finally:
+                del waiters[settled]
         if not self.leads:
             raise self._moved()
         if self._machine is not machine:

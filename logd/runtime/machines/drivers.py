@@ -23,8 +23,8 @@ _TICKS_AT_ONCE: Final = 64
 class Drivers(Generic[D]):
     """Runs drivers, and ticks those that do not rest. `start` comes first.
 
-    `name` is that of their tasks. No driver rests while `may_rest` says no. The tick of one that
-    `is_due` at a time may be long, and begins a new step of the loop.
+    `name` is that of their tasks. No driver rests while `may_rest` says no. One that `is_due`
+    ends its rest. Its tick may be long, and begins a new step of the loop.
     """
 
     def __init__(
@@ -34,7 +34,7 @@ class Drivers(Generic[D]):
         spawn: Spawn,
         may_rest: Callable[[], bool] = lambda: True,
         *,
-        is_due: Callable[[D, int], bool] = lambda _driver, _now_ms: False,
+        is_due: Callable[[D, int], bool] | None = None,
     ) -> None:
         self._is_due = is_due
         self._may_rest = may_rest
@@ -88,12 +88,17 @@ class Drivers(Generic[D]):
             if self._all_are_stirred or now_ms > late_ms or not self._may_rest():
                 self._all_are_stirred = False
                 self._awake.update(dict.fromkeys(self.running))
+            elif self._is_due is not None:
+                for key, driver in self.running.items():
+                    if self._is_due(driver, now_ms):
+                        self._awake[key] = None
             await self._tick(list(self._awake), now_ms)
 
     async def _tick(self, keys: list[tuple[str, int]], now_ms: int) -> None:
         for done, key in enumerate(keys):
             driver = self.running.get(key)
-            if done and (done % _TICKS_AT_ONCE == 0 or (driver and self._is_due(driver, now_ms))):
+            is_due = driver and self._is_due and self._is_due(driver, now_ms)
+            if done and (done % _TICKS_AT_ONCE == 0 or is_due):
                 await self._clock.sleep_ms(0)
                 driver, now_ms = self.running.get(key), self._clock.monotonic_ms()
             if driver is not None:
