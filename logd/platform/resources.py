@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import resource
+import socket
 from contextlib import suppress
 from typing import Final
 
@@ -38,8 +39,8 @@ def grow_descriptor_table() -> None:
     10 ms or more, and an `accept` would stop the event loop for that long.
     """
     count = min(open_files_max() or _OPEN_FILES_GRANTED, _DESCRIPTORS_AHEAD)
-    with suppress(OSError), Path(os.devnull).open("rb") as file:
-        os.close(fcntl.fcntl(file, fcntl.F_DUPFD, count - 1))
+    with suppress(OSError), socket.socket(socket.AF_UNIX) as spare:
+        os.close(fcntl.fcntl(spare, fcntl.F_DUPFD, count - 1))
 
 
 def open_files_max() -> int | None:
