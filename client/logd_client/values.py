@@ -103,7 +103,20 @@ class Record(NamedTuple, Generic[K, V]):
         return TopicPartition(self.topic, self.partition)
 
 
+_CHECKED_FIELDS = {name: vars(Record)[name] for name in Record._fields}
+
+
+def _init_subclass(cls: Any, /, **options: Any) -> None:
+    """Give a subclass the fields that check the length: only `Record` pads its short tuples."""
+    super(Record, cls).__init_subclass__(**options)
+    for name, checked in _CHECKED_FIELDS.items():
+        if getattr(cls, name) is vars(Record)[name]:
+            setattr(cls, name, checked)
+
+
 fields_as_members(Record)
+# In the body of a named tuple, it would replace the hook that makes `Record` itself generic.
+type.__setattr__(Record, "__init_subclass__", classmethod(_init_subclass))
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,3 +35,13 @@ def test_a_short_decoded_row_has_no_fields_behind_its_end():
     assert short == (0, b"k", b"v", (), 1)
     with pytest.raises((AttributeError, IndexError)):
         _ = short.timestamp_ms
+
+
+def test_a_short_tuple_of_a_subclass_has_no_further_fields():
+    class Own(Record):
+        key = "own"
+
+    short = tuple.__new__(Own, ["t"])
+    assert (short.topic, short.key) == ("t", "own")
+    with pytest.raises(IndexError):
+        _ = short.value
