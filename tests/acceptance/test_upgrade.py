@@ -260,7 +260,14 @@ def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return install_release(RELEASES[16], tmp_path_factory.mktemp("release"))
 
 
-@pytest.mark.parametrize("release", ["without_journal", "without_schemas", "last_release"])
+@pytest.fixture(scope="module")
+def without_kinds(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_release(RELEASES[18], tmp_path_factory.mktemp("release"))
+
+
+@pytest.mark.parametrize(
+    "release", ["without_journal", "without_schemas", "last_release", "without_kinds"]
+)
 def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path):
     earlier = request.getfixturevalue(release)
     cluster = RealCluster(tmp_path)
