@@ -6,6 +6,7 @@ import contextlib
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
+from concurrent import futures
 from datetime import timedelta
 from functools import partial
 from itertools import islice
@@ -197,6 +198,9 @@ class BucketStore:
     def _call(self, request: Callable[[], T]) -> T:
         """Make the request on a thread of its own, because no signal interrupts obstore."""
         outcome = on_thread(request)
+        # A signal that comes just before a wait, or to another thread, is handled only after it.
+        while not outcome.done():
+            futures.wait([outcome], _PAUSE_S)
         if error := outcome.exception():
             raise explain(str(error), self.where, os.environ, has_worked=self._has_worked)
         self._has_worked = True

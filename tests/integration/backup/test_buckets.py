@@ -2,6 +2,7 @@
 
 import http.server
 import json
+import os
 import signal
 import socket
 import uuid
@@ -16,6 +17,7 @@ from logd.backups.store import DirectoryStore
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support import s3
 from tests.support.mock_bucket import mocked
+from tests.support.needs import need_linux
 from tests.support.nodes import RealNode
 
 # Whatever they cost, so that `make test` needs no S3 server.
@@ -144,13 +146,20 @@ def test_a_stall_is_an_error_that_passes(server, prefix):
         assert store.put_if_absent("a", b"")
 
 
-def test_ctrl_c_does_not_wait_for_a_silent_server(shell):
+def other_thread(pid):
+    """Linux prefers the thread whose id is signalled, and the main thread then sleeps on."""
+    need_linux("/proc, which lists a process's threads")
+    return max(int(each) for each in os.listdir(f"/proc/{pid}/task") if int(each) != pid)
+
+
+@pytest.mark.parametrize("receiver", [lambda pid: pid, other_thread], ids=["main", "other"])
+def test_ctrl_c_does_not_wait_for_a_silent_server(shell, receiver):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         environ = s3.variables(silent.getsockname()[1]) | {"AWS_TIMEOUT": "1h"}
         with shell.start("backup", "list", "s3://logd/p", environ=environ) as command:
             try:
                 with silent.accept()[0]:
-                    command.send_signal(signal.SIGINT)
+                    os.kill(receiver(command.pid), signal.SIGINT)
                     assert command.wait(60) == 130
             finally:
                 command.kill()
