@@ -21,6 +21,9 @@ class CountingClock:
     def __init__(self) -> None:
         self.pauses: list[float] = []
 
+    def monotonic_ms(self) -> int:
+        return 0
+
     async def sleep_ms(self, milliseconds: float) -> None:
         self.pauses.append(milliseconds)
 
