@@ -26,7 +26,7 @@ from logd.model.levels import SCHEMA_LEVEL
 
 # The lost nodes may have given out numbers that the survivor has not heard of, and that clients
 # still hold. A recovery skips this many of each kind.
-_LEADER_EPOCHS_SKIPPED: Final = 10_000
+LEADER_EPOCHS_SKIPPED: Final = 10_000
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000_000
 _SCHEMA_IDS_SKIPPED: Final = 1_000
 _SCHEMA_ID_MAX: Final = 2**31 - 1
@@ -61,7 +61,7 @@ def recovered(image: ClusterImage, survivor: NodeImage) -> ClusterImage:
 def _held_by(state: PartitionImage, node_id: NodeId) -> PartitionImage:
     target = state.target or state.replicas
     adding = tuple(node for node in target if node != node_id)
-    leader_epoch = LeaderEpoch(state.leader_epoch + _LEADER_EPOCHS_SKIPPED)
+    leader_epoch = LeaderEpoch(state.leader_epoch + LEADER_EPOCHS_SKIPPED)
     return PartitionImage(
         partition=state.partition,
         leader_id=NO_NODE,

@@ -8,6 +8,7 @@ from typing import Final
 
 from logd.groups import Ends
 from logd.metadata import ClusterImage
+from logd.metadata.recovery import LEADER_EPOCHS_SKIPPED
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
@@ -19,8 +20,8 @@ _logger = logging.getLogger("logd.groups")
 #: How long groups wait for the next log to be opened. One that cannot be must not stop them all.
 _OPENING_MS: Final = 30_000
 _POLL_MS: Final = 50
-#: Half the leader epochs that a recovery skips. An election that accepts a loss skips none.
-_RECOVERY_EPOCHS_MIN: Final = 5_000
+#: An election that accepts a loss skips no epochs, which tells it from a recovery.
+_RECOVERY_EPOCHS_MIN: Final = LEADER_EPOCHS_SKIPPED // 2
 
 
 def predates_recovery(group_log: Partition) -> bool:

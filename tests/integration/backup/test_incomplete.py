@@ -18,6 +18,7 @@ from tests.integration.backup.test_logs import reads_records
 from tests.integration.backup.test_transactions import commit
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.quorum import RealCluster
+from tests.support.replicated_topic import until
 
 pytestmark = pytest.mark.usefixtures("small_steps")
 
@@ -27,8 +28,7 @@ async def with_a_lone_replica(cluster, backups):
     await cluster.create_topic("t")
     await cluster.create_topic("lone", replication_factor=1)
     await cluster.admin().reassign_partitions({("lone", 0): [3]})
-    await asyncio.sleep(5)
-    assert image_of(cluster).topic_named("lone").partition(0).replicas == (3,)
+    await until(lambda: image_of(cluster).topic_named("lone").partition(0).replicas == (3,))
     for name in ("t", "lone"):
         await write(cluster, name, numbered(2))
     first = await backups.create(cluster)
@@ -83,7 +83,9 @@ def test_a_missing_coordinator_of_transactions_stops_nothing(backups):
         await old.create_topic("t")
         await commit(old.producer(transactional_id="id"), b"one")
         await old.admin().reassign_partitions({(TRANSACTION_TOPIC, 0): [3]})
-        await asyncio.sleep(10)
+        await until(
+            lambda: image_of(old).topic_named(TRANSACTION_TOPIC).partition(0).replicas == (3,)
+        )
         await old.crash(3)
         backup = (await backups.create(old)).backup
         assert "a coordinator of transactions is missing" in str(backups.notes)

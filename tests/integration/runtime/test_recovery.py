@@ -226,31 +226,36 @@ def test_a_running_node_is_refused():
     run(scenario)
 
 
+def is_interrupted(files, step, work):
+    """Cut the power at that step of `work(files)`, if it has so many."""
+    steps = itertools.count()
+
+    def before(operation, path):
+        if operation in ("sync", "sync_dir", "rename") and next(steps) >= step:
+            raise CrashError(path)
+
+    files.before = before
+    try:
+        work(files)
+    except CrashError:
+        files.crash(random.Random(step))
+        return True
+    finally:
+        files.before = None
+    return False
+
+
 def test_a_power_loss_at_any_step_is_completed_by_a_repeat():
-    def is_interrupted(files, step):
-        steps = itertools.count()
-
-        def before(operation, path):
-            if operation in ("sync", "sync_dir", "rename") and next(steps) >= step:
-                raise CrashError(path)
-
-        files.before = before
-        try:
-            with open_recovery(files) as recovery:
-                recovery.carry_out(bytes(8), 0)
-        except CrashError:
-            files.crash(random.Random(step))
-            return True
-        finally:
-            files.before = None
-        return False
+    def carry_out(files):
+        with open_recovery(files) as recovery:
+            recovery.carry_out(bytes(8), 0)
 
     async def scenario(cluster):
         await filled(cluster)
         await crash(cluster, *NODES)
         original = cluster.files.synced()
         step = 0
-        while is_interrupted(files := original.synced(), step):
+        while is_interrupted(files := original.synced(), step, carry_out):
             if step == 10:
                 with pytest.raises(ProcessDiedError, match="was interrupted"):
                     await cluster.add(1, peers=NODES, files=files.synced())

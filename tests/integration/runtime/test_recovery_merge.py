@@ -1,16 +1,13 @@
 """Two of five nodes survive, and the recovery keeps the best copy of each partition."""
 
 import asyncio
-import itertools
-import random
 
 import pytest
 from logd_wire.errors import ConfigError
 
 from logd.runtime.cluster.recovery import open_recovery
 from logd.testing import run
-from logd.testing.disk import CrashError
-from tests.integration.runtime.test_recovery import crash, image, read
+from tests.integration.runtime.test_recovery import crash, image, is_interrupted, read
 from tests.support.replicated_topic import until
 
 NODES = (1, 2, 3, 4, 5)
@@ -23,7 +20,9 @@ async def two_survivors(cluster):
     await until(lambda: len(image(cluster).voters) == 5)
     await cluster.create_topic("t", partitions=4, replication_factor=3)
     await cluster.admin().reassign_partitions({("t", n): on for n, on in enumerate(REPLICAS)})
-    await asyncio.sleep(10)
+    await until(
+        lambda: [it.replicas for it in image(cluster).topic_named("t").partitions] == REPLICAS
+    )
     async with cluster.producer() as producer:
         for number in range(4):
             await producer.send_and_wait("t", b"%d" % number, partition=number)
@@ -64,7 +63,7 @@ def test_newer_metadata_and_a_directory_of_no_other_member_are_refused():
     async def scenario(cluster):
         first, _ = await two_survivors(cluster)
         await cluster.create_topic("later")
-        await asyncio.sleep(1)
+        await until(lambda: "later" in image(cluster, 2).topic_ids)
         with pytest.raises(ConfigError, match="node 2 has newer metadata"):
             merge(first, cluster.processes[2].files.synced())
         with pytest.raises(ConfigError, match="not that of another member"):
@@ -74,28 +73,11 @@ def test_newer_metadata_and_a_directory_of_no_other_member_are_refused():
 
 
 def test_a_power_loss_at_any_step_of_a_merge_is_completed_by_a_repeat():
-    def is_interrupted(files, other, step):
-        steps = itertools.count()
-
-        def before(operation, path):
-            if operation in ("sync", "sync_dir", "rename") and next(steps) >= step:
-                raise CrashError(path)
-
-        files.before = before
-        try:
-            merge(files, other)
-        except CrashError:
-            files.crash(random.Random(step))
-            return True
-        finally:
-            files.before = None
-        return False
-
     async def scenario(cluster):
         first, second = await two_survivors(cluster)
         await crash(cluster, *NODES)
         step = 0
-        while is_interrupted(files := first.synced(), second, step):
+        while is_interrupted(files := first.synced(), step, lambda it: merge(it, second)):
             merge(files, second)
             await cluster.add(1, peers=NODES, files=files)
             assert await read(cluster) == SURVIVING, step
