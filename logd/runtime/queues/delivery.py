@@ -67,7 +67,7 @@ class JobReader:
         return bool(self._kept or self._whole or self._fresh)
 
     def tick(self) -> None:
-        """Free the new jobs unless they are few and recent, and the batch unless it is in use."""
+        """Free the new jobs unless `keep` spares them, and the batch unless it is in use."""
         if not self._outlasts_tick:
             self._whole.clear()
             self._fresh.clear()
@@ -78,8 +78,8 @@ class JobReader:
     def keep(self, batch: Buffer, base_offset: int) -> None:
         """Keep the jobs of a small, uncompressed batch that is just written."""
         size = len(batch) + (self._fresh_bytes if self._whole or self._fresh else 0)
-        # Their leases may still wait for a commit then. Many would take the room of later jobs.
-        self._outlasts_tick = size <= FRESH_BYTES_MAX // 4
+        # Their leases may still wait for a commit then. Many batches would take later ones' room.
+        self._outlasts_tick = size <= max(FRESH_BYTES_MAX // 4, len(batch))
         is_restamped = self._partition.config.uses_append_time
         if size > FRESH_BYTES_MAX or is_restamped:
             return

@@ -63,6 +63,18 @@ def test_a_new_job_outlasts_a_tick_during_its_commit_and_is_freed_by_the_next():
     assert not reader.keeps_batch
 
 
+def test_a_larger_batch_outlasts_a_tick_only_if_it_is_kept_alone():
+    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
+    batch = encode_batch([WireRecord(0, 1, None, bytes(12_000))])
+    reader.keep(batch, 7)
+    reader.tick()
+    assert reader.cached_frame([7]) == (batch, 1)
+    reader.keep(batch, 8)
+    reader.keep(batch, 9)
+    reader.tick()
+    assert not reader.keeps_batch
+
+
 def reader_with_two_batches(**options):
     """Of the jobs 10 to 12 and 14 to 16, whose values are their offsets."""
     reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
