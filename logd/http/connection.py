@@ -35,6 +35,7 @@ _BULK_READ_BYTES: Final = 64 * 1024
 _CLOSE_S: Final = 1.0
 #: A larger body needs one of `HttpLimits.large_bodies_max`.
 _SMALL_BODY_BYTES: Final = 32 * 1024
+_END: Final = h11.EndOfMessage()
 
 HttpHandler = Callable[[Request], Awaitable[Response]]
 
@@ -134,8 +135,7 @@ class HttpConnection:
 
     async def _answer(self, head: h11.Request) -> None:
         async with AsyncExitStack() as held:
-            async with asyncio.timeout(self._limits.body_s):
-                request = _request_of(head, self._origin, await self._body(head, held))
+            request = _request_of(head, self._origin, await self._body(head, held))
             self.busy = True
             response = await self._handled(request)
             await self._send(response, request.method, last=request.body is None)
@@ -171,16 +171,20 @@ class HttpConnection:
         if bytes_max and self._http.they_are_waiting_for_100_continue:
             go_on = h11.InformationalResponse(status_code=100, headers=[], reason=b"Continue")
             self._writer.write(self._http.send(go_on) or b"")
+        if isinstance(event := self._http.next_event(), h11.EndOfMessage):
+            return b""
         body = bytearray()
-        while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
-            if not isinstance(event, h11.Data):
-                self._http.receive_data(await self._read(read_bytes))
-                continue
-            if len(body) <= _SMALL_BODY_BYTES < len(body) + len(event.data):
-                await held.enter_async_context(self._large_bodies)
-            body += event.data
-            if len(body) > bytes_max:
-                return None
+        async with asyncio.timeout(self._limits.body_s):
+            while not isinstance(event, h11.EndOfMessage):
+                if isinstance(event, h11.Data):
+                    if len(body) <= _SMALL_BODY_BYTES < len(body) + len(event.data):
+                        await held.enter_async_context(self._large_bodies)
+                    body += event.data
+                    if len(body) > bytes_max:
+                        return None
+                else:
+                    self._http.receive_data(await self._read(read_bytes))
+                event = self._http.next_event()
         return bytes(body)
 
     async def _read(self, bytes_max: int = _READ_BYTES) -> bytes:
@@ -236,8 +240,8 @@ class HttpConnection:
         ]
         if method != "HEAD":
             events.append(h11.Data(data=response.body))
-        events.append(h11.EndOfMessage())
-        self._writer.write(b"".join(self._http.send(event) or b"" for event in events))
+        events.append(_END)
+        self._writer.write(b"".join(filter(None, map(self._http.send, events))))
         async with asyncio.timeout(self._limits.write_s):
             await self._writer.drain()
 
