@@ -153,7 +153,8 @@ class LogView:
         if (recent := segments[-1].recent) and offset >= recent[0][0]:
             return tuple.__new__(ReadResult, read_recent(recent, offset, bytes_max, limit))
         index = bisect_right(segments, offset, key=_base_offset) - 1
-        if index < 0 or self._context.damage.find(offset) is not None:
+        damage = self._context.damage
+        if index < 0 or (damage.ranges and damage.find(offset) is not None):
             raise self._data_loss(offset)
         segment = segments[index]
         try:

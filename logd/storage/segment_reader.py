@@ -96,7 +96,7 @@ def _read_fast(context: LogContext, handle: Handle, want: _Want) -> ReadResult:
     end, next_offset = _take(context, data, at, expected, want)
     if end == at:
         raise _Unreadable
-    return ReadResult(data if end - at == len(data) else data[at:end], next_offset)
+    return tuple.__new__(ReadResult, (data if end - at == len(data) else data[at:end], next_offset))
 
 
 def _up_to_border(context: LogContext, handle: Handle, position: int, bytes_max: int) -> int:

@@ -42,7 +42,12 @@ def read_visible(
         stored = read(offset, max(bytes_max, min(skipped, _SKIP_BYTES_MAX)), end)
         if not stored.records:
             return stored, skipped
-        if visible := _visible(stored.records, offset, bytes_max, end):
+        passed = at, last_size = pass_visible(stored.records, bytes_max)
+        if at == len(stored.records):
+            _, delta, count = _OFFSETS.unpack_from(stored.records, at - last_size)
+            if count > delta:
+                return stored, skipped
+        if visible := _visible(*_without_hidden(stored.records, bytes_max, *passed), offset, end):
             return visible, skipped + len(stored.records) - len(visible.records)
         skipped += max(len(stored.records), _SKIP_BYTES_MIN)
         offset = stored.next_offset
@@ -50,9 +55,8 @@ def read_visible(
             return ReadResult(_placeholder(stored.records), offset), skipped
 
 
-def _visible(stored: bytes, offset: int, bytes_max: int, end: int) -> ReadResult | None:
+def _visible(batches: bytes, last_at: int, offset: int, end: int) -> ReadResult | None:
     """None: no record at or above `offset` is visible."""
-    batches, last_at = _without_hidden(stored, bytes_max)
     if not batches:
         return None
     base_offset, delta, count = _OFFSETS.unpack_from(batches, last_at)
@@ -71,15 +75,14 @@ def _visible(stored: bytes, offset: int, bytes_max: int, end: int) -> ReadResult
     return ReadResult(batches, last.next_offset)
 
 
-def _without_hidden(stored: bytes, bytes_max: int) -> tuple[bytes, int]:
+def _without_hidden(stored: bytes, bytes_max: int, at: int, last_size: int) -> tuple[bytes, int]:
     """Return the first visible batch and those within `bytes_max`, and where the last one begins.
 
-    Nothing is copied if that is all of `stored`.
+    It goes on from the result of `pass_visible`. Nothing is copied if all of `stored` is returned.
     """
     runs: list[bytes] = []
     unpack, stop = _SHAPE.unpack_from, len(stored)
     run_start = 0
-    at, last_size = pass_visible(stored, bytes_max)
     while at < stop:
         size, attributes, count = unpack(stored, at)
         size += LENGTH_PREFIX_BYTES
