@@ -107,7 +107,7 @@ class Handlers:
 
     def call_for(self, record: WireRecord, rng: Rng) -> tuple[Handler, dict[str, Any]]:
         """The handler of `record` and its arguments. Raises InvalidJobError or Retry."""
-        _, _, _, value, headers = record
+        value, headers = record.value, record.headers
         name = (
             headers[0][1]
             if headers and headers[0][0] == job_headers.NAME

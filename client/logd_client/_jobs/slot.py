@@ -59,10 +59,6 @@ class RunCatcher:
             if slot.run is self.run:
                 slot.task.cancel()
 
-    def outcome(self, value: Any, error: BaseException | None) -> Outcome:
-        self.slot = None
-        return (value, error) if self.error is None else (None, self.error)
-
 
 def log_stray(error: BaseException) -> None:
     logger.error("a task or callback that no run waits for has raised", exc_info=error)

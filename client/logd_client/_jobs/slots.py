@@ -223,20 +223,20 @@ class Slots:
                 coroutine = (
                     handler.function(**data) if is_plain else self._surrounded(slot, call, catcher)
                 )
-            outcome = catcher.outcome(await coroutine, None)
+            outcome: Outcome = await coroutine, None
         except GeneratorExit as raised:
             if self._loop.is_closed():
                 raise
-            outcome = catcher.outcome(None, raised)
+            outcome = None, raised
         except BaseException as raised:
-            outcome = catcher.outcome(None, raised)
-        slot.run = None
+            outcome = None, raised
+        slot.run = catcher.slot = None
         CATCHER.reset(token)
         SENDS.reset(sends_token)
         sends.close()
         if not (catcher.calls and await self._await_threads(slot, run)):
             slot.calls = None
-        return outcome
+        return outcome if catcher.error is None else (None, catcher.error)
 
     async def _await_threads(self, slot: Slot, run: Run) -> bool:
         """Whether the run is stopped. If so, wait for its threads, or until the worker gives up."""

@@ -123,7 +123,8 @@ class Signature:
                     made = dict(data)
                     self._check_names(data)
                 made[name] = self._convert_one(name, value, direction)
-        if not data.keys() >= self._required:
+        has_all = made is data and len(data) == len(self._codecs)
+        if not (has_all or data.keys() >= self._required):
             raise TypeError(f"argument {min(self._required - data.keys())!r} is missing")
         return made
 

@@ -18,7 +18,7 @@ import math
 from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import field
-from itertools import repeat
+from itertools import islice, repeat
 from typing import Any, Final, NamedTuple, Protocol
 
 from logd_wire.deferred import dataclass
@@ -473,7 +473,7 @@ class WorkSession:
             # waits for a later frame if some of its reports did not fit into this one.
             later = {at: self._answers.pop(at) for at in unsent if at in self._answers}
         answers = iter(self._answers.items())
-        for _, (offset, answer) in zip(range(FRAME_ANSWERS_MAX), answers):  # noqa: B905
+        for offset, answer in islice(answers, FRAME_ANSWERS_MAX):
             if isinstance(answer, bytes):
                 frame.settled[offset] = answer
                 size += len(answer)

@@ -257,15 +257,19 @@ class AppEngine:
             await self._prepare_deduplication(queue, first)
         topic = await self.producer.topic(queue.name)
         add, stamp, receipts = topic.add, self.clock.wall_ms(), bulk.receipts
+        last = None
         for job in jobs:
             envelope, value = job
-            if envelope.children:
+            # The jobs of one task usually share their envelope.
+            if envelope is not last:
+                last, key, headers = envelope, envelope.key, envelope.headers
+                children, is_placed = envelope.children, envelope.id or envelope.deduplication_id
+            if children:
                 bulk.flows.append(flow := Flow(NewJob(*job), self.rng))
                 receipts.append(await self._append_flow(queue, flow, bulk))
                 continue
-            is_placed = envelope.id or envelope.deduplication_id
             partition = _partition_of(envelope, topic) if is_placed else None
-            receipt = add(value, JobReceipt, int, envelope.key, envelope.headers, partition, stamp)
+            receipt = add(value, JobReceipt, int, key, headers, partition, stamp)
             if receipt is None:
                 await self.producer.wait_room()
                 bulk.check()

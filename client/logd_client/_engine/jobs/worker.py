@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
@@ -53,6 +53,17 @@ class Worker:
     `news` is called on the loop when there is something in `ready`, `lost` or `errors`. `exact`:
     hold `handlers` jobs, however long they wait in `ready`, and no more.
     """
+
+    # Without slots, more than 30 attributes slow every access and call.
+    __slots__ = (
+        "__weakref__", "_aborted", "_agenda", "_answers", "_call_soon", "_done", "_exact",
+        "_give_up_ms", "_handlers", "_has_arrivals", "_has_warned_of_lines", "_is_pressing",
+        "_linger", "_linked", "_links", "_look_up", "_number", "_queues", "_refusal", "_reports",
+        "_timer", "_timer_ms", "_touched", "_unanswered", "_wanted", "_windows", "_woken",
+        "children", "cluster", "ended", "errors", "is_the_parents", "lost", "name", "news",
+        "now_ms", "outcomes", "ready", "result_types", "rng", "schedules", "stalled", "stopping",
+        "streams", "timeout_ms",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -314,7 +325,10 @@ class Worker:
         self._ring_by(min(*times, self._agenda.next_ms))
 
     def _collect(self, now_ms: float) -> None:
-        answers = [self._answers.popleft() for _ in range(len(self._answers))]
+        answers: defaultdict[WorkSession, list[tuple[Run, RunResult]]] = defaultdict(list)
+        for _ in range(len(self._answers)):
+            answer = self._answers.popleft()
+            answers[answer[0].session].append(answer)
         for _ in range(len(self._reports)):
             run, value, is_log = self._reports.popleft()
             run.session.report(run, value, is_log)
@@ -322,25 +336,29 @@ class Worker:
             if is_log and not (run.session.takes_lines or self._has_warned_of_lines):
                 self._has_warned_of_lines = True
                 logger.warning("%s: its leader is too old for job.log()", run.session.queue)
-        if not answers:
-            return
+        for session, some in answers.items():
+            self._pass_answers(session, some, now_ms)
+
+    def _pass_answers(
+        self, session: WorkSession, answers: list[tuple[Run, RunResult]], now_ms: float
+    ) -> None:
         self._unanswered -= len(answers)
-        done = []
+        self._touched[session] = None
+        done, quick, since_ms = 0, 0, now_ms - RECENT_MS
         for run, answer in answers:
-            session = run.session
             session.answer(run, answer)
-            self._touched[session] = None
-            if run.started and type(answer) is bytes:
-                done.append(session.queue)
-            elif run.started:
+            if not run.started:
+                continue
+            if run.time_ms > since_ms:
+                quick += 1
+            if type(answer) is bytes:
+                done += 1
+            else:
                 self.outcomes[session.queue, type(answer)] += 1
-        for queue, jobs in Counter(done).items():
-            self.outcomes[queue, bytes] += jobs
-        if not self._exact:
-            since_ms = now_ms - RECENT_MS
-            quick = [run.session for run, _ in answers if run.started and run.time_ms > since_ms]
-            for session, jobs in Counter(quick).items():
-                self._windows.of(session).finished(session, jobs, now_ms)
+        if done:
+            self.outcomes[session.queue, bytes] += done
+        if quick and not self._exact:
+            self._windows.of(session).finished(session, quick, now_ms)
 
     def _note_lost(self, session: WorkSession, now_ms: float) -> None:
         if lost := session.expire(now_ms):
