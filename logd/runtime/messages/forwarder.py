@@ -301,8 +301,7 @@ def _ready(made: _Made) -> _Made:
 
 def _batch(step: Forwarding, at_ms: int, made: Sequence[_Outgoing | None]) -> bytes:
     records = [
-        each.record._replace(offset=index, timestamp=at_ms)
-        for index, each in enumerate(filter(None, made))
+        WireRecord(index, at_ms, *each.record[2:]) for index, each in enumerate(filter(None, made))
     ]
     if not records:
         return b""

@@ -46,6 +46,7 @@ _WHY_GONE: Final = {
 }
 #: Of a child's error, in that of its parent.
 _ERROR_CHARACTERS: Final = 200
+_OUTCOMES: Final = tuple(Outcome)
 
 
 class Address(NamedTuple):
@@ -65,7 +66,8 @@ class FlowContext(NamedTuple):
 
     def stored(self, address: Address) -> Address:
         """With the name of the queue's topic, in place of another that it may have."""
-        return address._replace(queue=self.image.stored_name(address.queue))
+        name = self.image.stored_name(address.queue)
+        return address if name == address.queue else address._replace(queue=name)
 
     def origin(self, root: int) -> bytes:
         return b"%s/%d/%d" % (self.topic.encode(), self.partition, root)
@@ -73,9 +75,9 @@ class FlowContext(NamedTuple):
 
 def _address(fields: Fields, header: str, text: bytes) -> Address:
     queue, partition, job_id = [*text.split(b"/", 2), b"", b""][:3]
-    if not (queue and job_id and 0 <= digits(partition) < PARTITIONS_PER_TOPIC_MAX):
+    if not (queue and job_id and 0 <= (number := digits(partition)) < PARTITIONS_PER_TOPIC_MAX):
         raise fields.invalid(header, "QUEUE/PARTITION/ID")
-    return Address(queue.decode(errors="replace"), int(partition), job_id)
+    return Address(queue.decode(errors="replace"), number, job_id)
 
 
 def parent_of(fields: Fields) -> Address:
@@ -285,7 +287,7 @@ def report_of(
 
 def role_of_report(fields: Fields) -> ChildReport | Notice:
     """For a result of `report_of`."""
-    outcome, error = fields.word(job_headers.OUTCOME, Outcome), ""
+    outcome, error = fields.word(job_headers.OUTCOME, _OUTCOMES), ""
     if outcome is not Outcome.DONE:
         texts = texts_of(fields, "child", "reason", "error")
         why = texts["error"][:_ERROR_CHARACTERS] or texts["reason"]

@@ -105,14 +105,16 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
     }
     # A message with a priority goes ahead of those without, which have rank 0 and need no header.
     ahead, is_marked = [0] * size, False
-    if is_quorum:
-        numbers["amqp-priority"] = (ahead, QUORUM_PRIORITY_MAX)
+    numbers |= {"amqp-priority": (ahead, QUORUM_PRIORITY_MAX)} if is_quorum else {}
+    valued = {*numbers, *TERM_HEADERS, job_headers.ID, job_headers.PLACE}
     bad: dict[int, _BadHeader] = {}
     with_terms: dict[int, RecordView] = {}
     placements: dict[int, str] = {}
     for index, record in enumerate(iter_records(batch)):
         for name, value in record.headers:
-            if name in numbers:
+            if name not in valued:
+                is_marked = is_marked or name in _MARK_HEADERS
+            elif name in numbers:
                 column, most = numbers[name]
                 number = int(value) if value and len(value) < 20 and value.isdigit() else -1
                 if not 0 <= number <= most:
@@ -122,12 +124,10 @@ def _from_headers(batch: Buffer, size: int, is_quorum: bool) -> Options:
                 ids[index] = value or b""
                 if not 0 < len(ids[index]) <= ID_BYTES_MAX:
                     bad.setdefault(index, (name, value, f"1 to {ID_BYTES_MAX} bytes"))
-            elif name == job_headers.PLACE and value in _PLACEMENTS:
-                placements[index] = _PLACEMENTS[value]
             elif name in TERM_HEADERS:
                 with_terms[index] = record
-            else:
-                is_marked |= name in _MARK_HEADERS
+            elif value in _PLACEMENTS:
+                placements[index] = _PLACEMENTS[value]
     _refuse_any(bad)
     ranks = list(map(sub, ranks, ahead)) if any(ahead) else ranks
     has_ttl = max(ttls, default=-1) >= 0
