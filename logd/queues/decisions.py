@@ -79,7 +79,8 @@ class Decisions:
 
     def _follow_end(self, end: steps.Settled | steps.Failed) -> None:
         """Add what the end of jobs entails to the same turn, so that no failover parts them."""
-        state, sequels = self.state, list[Step]()
+        state = self.state
+        sequels: list[Step] = []
         if (state.removals or self._answered) and (gone := removed_by(state, end, self._answered)):
             sequels.append(steps.Removed(gone))
         if ready := state.deduplication.ready:

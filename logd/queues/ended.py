@@ -44,46 +44,44 @@ class Ended:
     def __init__(self, unpacked_max: int = UNPACKED_MAX) -> None:
         self._unpacked_max = unpacked_max
         #: By offset: the serial number and the ending.
-        self._recent: OrderedDict[int, tuple[int, _SharedEnding]] = OrderedDict()
-        self._unwritten: list[_SharedEnding] = []
+        self.recent: OrderedDict[int, tuple[int, _SharedEnding]] = OrderedDict()
+        self.unwritten: list[_SharedEnding] = []
         #: In the order of `COLUMNS`. The first is by offset, and the others are by serial number.
         self.packed = Column(), Column(), Column(), Column()
         self._serials, self._offsets, self._times, self._turns = self.packed
 
     def __len__(self) -> int:
-        return len(self._recent) + (len(self._serials) if self._serials.chunks else 0)
+        return len(self.recent) + (len(self._serials) if self._serials.chunks else 0)
 
     def __contains__(self, offset: int) -> bool:
-        return offset in self._recent or bool(self._serials.chunks and self._serials.has(offset))
+        return offset in self.recent or bool(self._serials.chunks and self._serials.has(offset))
 
     @property
     def nbytes(self) -> int:
-        return len(self._recent) * RECENT_BYTES + sum(each.nbytes for each in self.packed)
+        return len(self.recent) * RECENT_BYTES + sum(each.nbytes for each in self.packed)
 
     # --- changing ----------------------------------------------------------------------------
 
     def extend(self, offsets: Sequence[int], first_serial: int, ending: Ending) -> None:
         """These jobs end in a turn that is not written yet."""
-        shared, recent = _SharedEnding(*ending), self._recent
-        self._unwritten.append(shared)
+        shared, recent = _SharedEnding(*ending), self.recent
+        self.unwritten.append(shared)
         for serial, offset in enumerate(offsets, first_serial):
             recent[offset] = serial, shared
 
     def placed(self, number: int, offset: int) -> None:
         """The turn with this number lies at this offset. Turns are placed in their order."""
-        if not self._unwritten:
-            return
-        for ending in self._unwritten:
+        for ending in self.unwritten:
             if ending.turn == -number:
                 ending.turn = offset
-        self._unwritten = [each for each in self._unwritten if each.turn < -number]
-        if len(self._recent) > self._unpacked_max:
-            oldest = islice(self._recent_rows(), len(self._recent) - self._unpacked_max * 7 // 8)
+        self.unwritten = [each for each in self.unwritten if each.turn < -number]
+        if len(self.recent) > self._unpacked_max:
+            oldest = islice(self._recent_rows(), len(self.recent) - self._unpacked_max * 7 // 8)
             self._pack_recent(list(takewhile(lambda row: row[3] >= -number, oldest)))
 
     def _pack_recent(self, rows: Sequence[tuple[int, ...]]) -> None:
         for row in rows:
-            del self._recent[row[1]]
+            del self.recent[row[1]]
         if rows:
             self._pack(*zip(*rows, strict=True))
 
@@ -100,7 +98,7 @@ class Ended:
 
     def remove(self, offsets: Iterable[int]) -> None:
         """Raises KeyError for a job that is not kept, as `ending` does."""
-        if packed := [offset for offset in offsets if not self._recent.pop(offset, None)]:
+        if packed := [offset for offset in offsets if not self.recent.pop(offset, None)]:
             serials = list(map(self._packed_serial, packed))
             self._serials.discard(packed)
             for column in self.packed[1:]:
@@ -114,7 +112,7 @@ class Ended:
         raise KeyError(offset)
 
     def ending(self, offset: int) -> Ending:
-        if found := self._recent.get(offset):
+        if found := self.recent.get(offset):
             return Ending(found[1].at_ms, found[1].turn)
         serial = self._packed_serial(offset)
         return Ending(self._times.get(serial), self._turns.get(serial))
@@ -122,19 +120,19 @@ class Ended:
     def _all_times(self) -> Iterator[int]:
         if self._times.chunks:
             yield from map(itemgetter(1), self._times.starting_at(0))
-        for _, ending in self._recent.values():
+        for _, ending in self.recent.values():
             yield ending.at_ms
 
     @property
     def oldest_ms(self) -> int | None:
         if self._times.chunks:
             return self._times.first()[1]
-        return next(iter(self._recent.values()))[1].at_ms if self._recent else None
+        return next(iter(self.recent.values()))[1].at_ms if self.recent else None
 
     def oldest_first(self) -> Iterator[int]:
         if not self._offsets.chunks:
-            return iter(self._recent)
-        return chain(map(itemgetter(1), self._offsets.starting_at(0)), self._recent)
+            return iter(self.recent)
+        return chain(map(itemgetter(1), self._offsets.starting_at(0)), self.recent)
 
     def latest_until(self, until_ms: int) -> Iterator[int]:
         """The jobs that had ended by that time, latest first."""
@@ -157,13 +155,13 @@ class Ended:
 
     def before(self, serial: int) -> Iterator[tuple[int, int]]:
         """Serial numbers and offsets, latest first."""
-        recent = ((n, offset) for offset, (n, _) in reversed(self._recent.items()) if n < serial)
+        recent = ((n, offset) for offset, (n, _) in reversed(self.recent.items()) if n < serial)
         return chain(recent, self._offsets.before(serial))
 
     # --- checkpoints -------------------------------------------------------------------------
 
     def _recent_rows(self) -> Iterator[tuple[int, ...]]:
-        return ((n, offset, it.at_ms, it.turn) for offset, (n, it) in self._recent.items())
+        return ((n, offset, it.at_ms, it.turn) for offset, (n, it) in self.recent.items())
 
     def rows(self, *, with_packed: bool = True) -> Iterator[tuple[int, ...]]:
         """A snapshot, which any thread may read later."""

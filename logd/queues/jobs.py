@@ -71,6 +71,16 @@ class Charge(NamedTuple):
 class Jobs:
     """The jobs of one partition, as the steps so far have left them. `State` applies the steps."""
 
+    # Without slots, more than 30 attributes slow every access and call.
+    __slots__ = (
+        "alive", "cancelled", "charges", "checkpoint", "deduplication", "dependencies", "done",
+        "done_minutes", "duplicates", "expiries", "failed", "failed_minutes", "flows", "forwards",
+        "frozen", "holders", "id_of", "ids", "lease", "leased", "minutes_kept", "move", "mover",
+        "on_gone", "paused", "pending_dead_letters", "placements", "priorities", "progress",
+        "removals", "revisions", "schedules", "seen_end", "starts", "throttled_until_ms", "timers",
+        "totals", "tries", "turn", "waiting", "woken", "work",
+    )  # fmt: skip
+
     def __init__(self, remove_wide: RemoveWide = pure_wide.remove_wide) -> None:
         #: The numbers of the latest complete turn and the latest lease.
         self.turn = self.lease = 0
@@ -151,9 +161,11 @@ class Jobs:
     def revisions_of(self, offsets: Sequence[int]) -> dict[int, Revision]:
         """For those of the jobs that differ from their records. Any thread may read the result."""
         amendments, notes = self.revisions.amendments, self.revisions.notes
+        if not (amendments or notes or self.priorities):
+            return {}
         return {
             at: Revision(amendments.get(at, 0), notes.get(at, 0), self.priorities.get(at))
-            for at in (offsets if amendments or notes or self.priorities else ())
+            for at in offsets
             if at in amendments or at in notes or at in self.priorities
         }
 
@@ -210,9 +222,9 @@ class Jobs:
         if not jobs:
             del self.holders[session]
         self.leased -= len(offsets)
-        discard_keys(self.progress, offsets)
-        discard_keys(self.charges, offsets)
-        if self.cancelled:
+        if self.progress or self.charges or self.cancelled:
+            discard_keys(self.progress, offsets)
+            discard_keys(self.charges, offsets)
             self.cancelled.difference_update(offsets)
 
     def _count(self, offsets: Sequence[int], at_ms: int, *, lost: bool) -> None:

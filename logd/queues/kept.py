@@ -19,14 +19,16 @@ def owing_nothing(state: State, ended: Ended, at_most: int) -> int:
 
 def kept_jobs(state: State, config: QueueConfig) -> list[tuple[JobState, Ended, Keep]]:
     """The ended jobs whose oldest may be dropped."""
-    if state.frozen or not (state.done or state.failed):
+    done, failed = state.done, state.failed
+    has_jobs = done.recent or failed.recent or done.packed[0].chunks or failed.packed[0].chunks
+    if state.frozen or not has_jobs:
         return []
-    kept = [(JobState.DONE, state.done, config.keep_done)]
-    if state.failed and not state.move:
+    kept = [(JobState.DONE, done, config.keep_done)]
+    if failed and not state.move:
         keep, pending = config.keep_failed, len(state.pending_dead_letters)
         if pending and keep.jobs >= 0:
             # Letters that are about to leave displace no job that stays.
             keep = Keep(keep.jobs + pending, keep.age_ms)
-        if not pending or owing_nothing(state, state.failed, 1):
-            kept.append((JobState.FAILED, state.failed, keep))
+        if not pending or owing_nothing(state, failed, 1):
+            kept.append((JobState.FAILED, failed, keep))
     return [each for each in kept if owing_nothing(state, each[1], 1)] if state.forwards else kept

@@ -77,6 +77,8 @@ def without_room(state: State, config: QueueConfig, arrived: range) -> list[int]
 
 def overflow(state: State, config: QueueConfig, at_most: int) -> list[int]:
     """The first jobs, as far as the queue is too long."""
+    if config.max_length < 0 and config.max_length_bytes < 0:
+        return []
     waiting, (jobs, size) = state.waiting, _excess(state, config)
     if (jobs <= 0 and size <= 0) or refuses(config):
         return []

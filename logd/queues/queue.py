@@ -122,7 +122,7 @@ class Queue(Decisions):
     @property
     def counts_starts(self) -> bool:
         """Whether `replied` has to be called."""
-        return bool(self.config.rate or self.state.waiting.key_starts.by_stamp)
+        return bool(self.config.rate or self.state.waiting.key_starts.by_stamp.size)
 
     def replied(self, reply: Reply, now_ms: int) -> None:
         """The turns before a reply with jobs are committed. `wait_ms` may be shorter afterwards."""
@@ -232,10 +232,14 @@ class Queue(Decisions):
                 a.offset: a for a in answers if held.get(a.offset, unknown) <= received
             }.values()
 
-        reports = [each for each in frame.progress if held.get(each.offset, unknown) <= received]
+        reports = frame.progress and [
+            each for each in frame.progress if held.get(each.offset, unknown) <= received
+        ]
         if reports and len(self._turns) < _BACKLOG_TURNS:
             self._do(steps.Progressed(wall_ms, reports_to_log(reports)))
-        notes = [each for each in frame.notes if held.get(each.offset, unknown) <= received]
+        notes = frame.notes and [
+            it for it in frame.notes if held.get(it.offset, unknown) <= received
+        ]
         frame, refused = self._heed_children(session, frame, wall_ms)
         if notes:
             self.annotate((each for each in notes if each.offset not in refused), wall_ms)
@@ -542,7 +546,10 @@ class Queue(Decisions):
         """Whether something is to be moved, or a schedule's tick has come."""
         state = self.state
         is_due = state.schedules.names and state.schedules.has_work(wall_ms)
-        return bool(state.pending_dead_letters or state.forwards or is_due) and not state.frozen
+        return (
+            bool(state.pending_dead_letters.places.chunks or state.forwards or is_due)
+            and not state.frozen
+        )
 
     def _next_expiry_ms(self) -> int:
         state = self.state
@@ -573,7 +580,7 @@ class Queue(Decisions):
         monotonic = [self.sessions.deadline_ms, self._lazy_until_ms]
         if self._search.is_cut_short or state.flows.failing:
             return 0
-        if state.waiting.key_starts.by_stamp:
+        if state.waiting.key_starts.by_stamp.size:
             monotonic.append(self._key_limiter.next_free_ms(self.config.rate_per_key))
         if self.config.rate:
             monotonic += self._limiter.deadlines_ms()
@@ -614,7 +621,7 @@ class Queue(Decisions):
 
     def _dispatch(self, now_ms: int, wall_ms: int, judged_ms: int) -> None:
         self._search.begin_turn()
-        if (waiting := self.state.waiting).key_starts.by_stamp:
+        if (waiting := self.state.waiting).key_starts.by_stamp.size:
             waiting.unblock(self._key_limiter.free(self.config.rate_per_key, now_ms, BULK_MAX))
         room = before = self._room(now_ms)
         for tier in self.sessions.tiers(self.config, self._held) if room else ():

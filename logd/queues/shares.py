@@ -13,7 +13,9 @@ def equal_shares(wanted: Mapping[T, int], jobs: int) -> tuple[dict[T, int], list
 
     Nobody gets more than it wants. The odd jobs go to the first in the order of `wanted`.
     """
-    takers = len(wanted)
+    if (takers := len(wanted)) == 1:
+        ((each, count),) = wanted.items()
+        return {each: min(count, jobs)}, []
     for least in sorted(wanted.values()):
         if least * takers > jobs:
             break

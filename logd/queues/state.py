@@ -44,11 +44,10 @@ class State(Jobs):
 
     def placed(self, number: int, offset: int) -> None:
         """The turn with this number is written at this offset."""
-        self.done.placed(number, offset)
-        self.failed.placed(number, offset)
         self.forwards.placed(number, offset)
-        if self.revisions.unwritten:
-            self.revisions.placed(number, offset)
+        for part in (self.done, self.failed, self.revisions):
+            if part.unwritten:
+                part.placed(number, offset)
 
     def apply(self, step: Step) -> None:
         self.work += _STEP_WORK
@@ -428,11 +427,11 @@ class State(Jobs):
                 column.discard(offsets)
         for by_offset in (self.tries, self.priorities, self.placements, self.pending_dead_letters):
             by_offset.discard(offsets)
-        discard_keys(self.progress, offsets)
         self.revisions.forget(offsets)
         self._leave_flows(offsets)
-        discard_keys(self.removals, offsets)
-        discard_keys(self.deduplication.id_of, offsets)
+        for texts in (self.progress, self.removals, self.deduplication.id_of):
+            if texts:
+                discard_keys(texts, offsets)
         if self.on_gone is not None:
             self.on_gone(offsets)
         if self.ids.packed.by_hash.chunks:

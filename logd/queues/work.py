@@ -69,17 +69,18 @@ class Reply:
             tries = [self.tries.pop(offset, NO_TRIES) for offset in offsets]
             failures, losses, _ = zip(*tries, strict=True)
         response = WorkResponse(
-            confirmed=self.confirmed,
-            lost=self.lost,
-            lease=self.leases[count - 1] if offsets else 0,
-            offsets=offsets,
-            records=records,
-            failures=failures,
-            losses=losses,
-            limited=self.limited,
-            ended=self.ended,
-            waiting=self.waiting,
-            linger_ms=self.linger_ms,
+            0,
+            self.confirmed,
+            self.lost,
+            self.leases[count - 1] if offsets else 0,
+            offsets,
+            records,
+            failures,
+            losses,
+            self.limited,
+            self.ended,
+            self.waiting,
+            self.linger_ms,
         )
         if self.cancelled and (told := self.told_to_stop):
             response = response._replace(cancelled=told)

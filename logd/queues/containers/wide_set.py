@@ -37,14 +37,14 @@ class WideSet:
         self._lasts: list[int] = []
         #: For each chunk, whether a dump may still read it. It is then copied before a change.
         self._shared = bytearray()
-        self._size = 0
+        self.size = 0
 
     def __len__(self) -> int:
-        return self._size
+        return self.size
 
     @property
     def nbytes(self) -> int:
-        return 17 * self._size + 300 * len(self._chunks)
+        return 17 * self.size + 300 * len(self._chunks)
 
     @property
     def last(self) -> int:
@@ -75,7 +75,7 @@ class WideSet:
     def add(self, number: int) -> tuple[int, int]:
         """Add a new number. Returns its neighbours, the lower one first."""
         lasts = self._lasts
-        self._size += 1
+        self.size += 1
         if not lasts:
             self._insert_chunk(0, array("Q", [number >> 64]), array("Q", [number & _LOW]))
             return NONE, NONE
@@ -105,7 +105,7 @@ class WideSet:
             highs, lows = self._copy(index)
         below = highs[at - 1] << 64 | lows[at - 1] if at else lasts[index - 1] if index else NONE
         del highs[at], lows[at]
-        self._size -= 1
+        self.size -= 1
         if at < len(highs):
             return below, highs[at] << 64 | lows[at]
         if at:
@@ -126,9 +126,9 @@ class WideSet:
             _, above = self.remove(number)
             return 0 if (above ^ number) >> group_shift else above - number
 
-        size, parts = self._size, (self._chunks, self._lasts, self._shared)
+        size, parts = self.size, (self._chunks, self._lasts, self._shared)
         gaps = remove_wide(numbers, group_shift, parts, _SHRINK_EVERY, remove_one)
-        self._size = size - len(gaps)
+        self.size = size - len(gaps)
         return gaps
 
     def starting_at(self, start: int) -> Iterator[int]:
@@ -153,7 +153,7 @@ class WideSet:
 
     def sample(self, at_most: int) -> Iterator[int]:
         """Evenly spaced numbers; all, if there are no more than `at_most`."""
-        stride, at = max(-(-self._size // at_most), 1), 0
+        stride, at = max(-(-self.size // at_most), 1), 0
         for highs, lows in self._chunks:
             while at < len(highs):
                 yield highs[at] << 64 | lows[at]
@@ -171,4 +171,4 @@ class WideSet:
             halves = array("Q", from_bytes(frame, 8).tobytes())
             size = len(halves) // 2
             self._insert_chunk(index, halves[:size], halves[size:])
-            self._size += size
+            self.size += size

@@ -76,6 +76,16 @@ class Subscription:
     Answers for deliveries that the session has lost are ignored: those come again.
     """
 
+    # Without slots, more than 30 attributes slow every access and call.
+    __slots__ = (
+        "_after_stop", "_answers", "_arrived", "_attach", "_attached", "_budget", "_call",
+        "_changed", "_confirmed", "_decode", "_failures", "_flush_is_due", "_held", "_inbox",
+        "_inbox_bytes", "_is_awaited", "_lacks_memory", "_last_sent_ms", "_leaving", "_linger",
+        "_loop", "_on_end", "_options", "_pull", "_received", "_relay", "_renew_above",
+        "_reserved_bytes", "_reserved_ms", "_sequence", "_taken_bytes", "_unconfirmed",
+        "_used_bytes", "_waiting", "_window", "ended",
+    )  # fmt: skip
+
     def __init__(
         self,
         queue_id: bytes,

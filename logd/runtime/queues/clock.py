@@ -38,7 +38,8 @@ class QueueClock:
     def mark(self) -> ClockMark:
         state = self._guard.saved.state
         lag_ms = state.stepped_ms - self._before_ms
-        return ClockMark(lag_ms, state.steps, state.stepped_ms, self._behind_ms, self._cluster)
+        fields = lag_ms, state.steps, state.stepped_ms, self._behind_ms, self._cluster
+        return tuple.__new__(ClockMark, fields)
 
     @property
     def lag_ms(self) -> int:

@@ -87,6 +87,16 @@ class Dispatcher:
     Queues with the same `scheduler` take their turns together.
     """
 
+    # Without slots, more than 30 attributes slow every access and call.
+    __slots__ = (
+        "__dict__", "_appended", "_callers", "_committed", "_due_ms", "_followed_until_ms",
+        "_holds_settlements", "_links", "_listeners", "_loop", "_may_hold_long", "_readers",
+        "_request_tick", "_scheduler", "_store", "_timer", "_timer_ms", "_uncommitted",
+        "_unwritten", "_watched_until_ms", "_watchers", "_woken", "_worked", "cached_frame",
+        "clock", "closed", "frame", "is_blocked", "led_ms", "purged_ms", "queue", "traffic",
+        "turn_work",
+    )  # fmt: skip
+
     def __init__(
         self,
         queue: Queue,

@@ -82,6 +82,8 @@ class StateBudget:
     def __init__(self, bytes_max: int, has_peers: Callable[[], bool], clock: Clock) -> None:
         self._bytes_max = bytes_max
         self._has_peers = has_peers
+        #: Up to this use, the memory is not low with or without peers.
+        self._ample_bytes = bytes_max // 2 * _SENDERS_PERCENT // 100 * _LOW_PERCENT // 100
         self._clock = clock
         self._measured: dict[State, _Measured] = {}
         #: The most that each changed state can have grown by, oldest first, and the sum of that.
@@ -118,6 +120,8 @@ class StateBudget:
 
     def _is_low_with(self, more_bytes: int) -> bool:
         used = self.used_bytes + self.incoming_bytes + more_bytes
+        if used <= self._ample_bytes:
+            return False
         return (limit := self.limit_bytes) is not None and used * 100 > limit * _LOW_PERCENT
 
     def add(self, partition: Partition, state: State) -> None:
@@ -168,7 +172,10 @@ class StateBudget:
             return
         size = self.measure(state, max(limit - self.used_bytes, 0) // _BYTES_PER_WORK_MAX)
         used = self.used_bytes + self.incoming_bytes
-        urgency = Urgency.NEW_JOBS if used < limit else urgency_of(batch, state)
+        if used < limit:
+            self._low_water = None
+            return
+        urgency = urgency_of(batch, state)
         if urgency is Urgency.ESSENTIAL:
             return
         if urgency is Urgency.FOLLOW_UP:

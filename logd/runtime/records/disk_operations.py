@@ -176,7 +176,8 @@ class QueuedAppend:
         # A planned batch cannot be refused any more, even if the topic has changed meanwhile.
         checks = plan is None and target.checks_records
         for entry in self.entries:
-            if checks or entry[1].max_timestamp < entry[1].base_timestamp:
+            header = entry[1]
+            if (checks or header.max_timestamp < header.base_timestamp) and not header.is_control:
                 self.entries = self._sift([self._checked(each, checks) for each in self.entries])
                 break
         batches, headers = [], []
