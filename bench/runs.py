@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import select
 import subprocess
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field, fields, replace
 from threading import Timer
@@ -22,6 +23,7 @@ Document = dict[str, Any]
 
 #: A worker is killed when it takes this much longer than its task says.
 _GRACE_SECONDS = 120.0
+_CHECK_SECONDS = 0.5
 
 
 class RunError(Exception):
@@ -77,6 +79,13 @@ class Worker:
         if not line:
             raise self._failure()
         return line
+
+    def answer(self, check: Callable[[], None]) -> str:
+        """The one line that follows a `go`. `check` can end the wait by raising."""
+        assert self._process.stdout is not None
+        while not select.select([self._process.stdout], [], [], _CHECK_SECONDS)[0]:
+            check()
+        return self.line()
 
     def go(self, word: str = "go") -> None:
         assert self._process.stdin is not None

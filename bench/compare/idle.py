@@ -38,8 +38,8 @@ def _costs(checkouts: Sequence[Path], groups: int, seconds: float) -> list[float
         def used_with(more_groups: int) -> list[float]:
             for each in clients:
                 each.go(str(more_groups))
-            for each in clients:
-                each.line()
+            for side, each in zip(sides, clients, strict=True):
+                each.answer(side.nodes.check)
             time.sleep(seconds / 3)
             before = [side.used("nodes") for side in sides]
             time.sleep(seconds)

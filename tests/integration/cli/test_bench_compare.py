@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 
 import pytest
 
-from bench.compare import checkout
+from bench.compare import checkout, rig
 from bench.compare.workloads import WORKLOADS
-from bench.interpreters import own
+from bench.interpreters import ROOT, own
 from tests.support.needs import need_linux
+from tools.processes import ServerError
 
 #: Makes 2 000 more calls for each `send_and_wait`.
 SLOW_CLIENT = """
@@ -53,6 +55,16 @@ def test_the_base_runs_its_own_cached_code(tmp_path):
     done = compare(tmp_path, "HEAD")
     assert done.returncode == 2
     assert "a broken node" in done.stdout
+
+
+def test_a_dead_node_ends_a_turn(tmp_path):
+    need_linux("the comparison")
+    with rig.started(ROOT, 1, tmp_path, counts_calls=False) as side:
+        side.client.line()
+        side.take_turn(WORKLOADS["commit"])
+        os.kill(side.nodes.pids[0], signal.SIGKILL)
+        with pytest.raises(ServerError, match="ended with -9"):
+            side.take_turn(WORKLOADS["commit"])
 
 
 def test_a_build_without_a_codec_is_refused_and_not_kept(tmp_path, monkeypatch):
