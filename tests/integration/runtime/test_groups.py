@@ -22,10 +22,12 @@ from logd_wire.errors import (
 from logd.groups import Groups
 from logd.model.names import GROUP_TOPIC
 from logd.runtime.machines.internal_topic import LOAD_WAIT_MS
+from logd.runtime.write_list import WriteList
 from logd.testing import MemoryCluster, run
-from logd.testing.disk import DiskLatency
+from logd.testing.disk import DiskLatency, SimDisk
 from tests.support.group_calls import GroupCaller, Member, settled
 from tests.support.loops import until
+from tests.support.needs import compiled_only
 
 YEAR_MS = 365 * 24 * 3_600_000
 
@@ -54,6 +56,26 @@ def test_a_group_and_its_offsets_outlive_a_power_loss() -> None:
         answer = await member.beat()
         assert answer.member_epoch == member.epoch and not answer.HasField("assignment")
         assert not (await caller.commit(topic_id, 8, **who)).HasField("error")
+
+    run(scenario)
+
+
+@compiled_only
+def test_the_loop_plans_the_round_of_a_commit(monkeypatch: pytest.MonkeyPatch) -> None:
+    planned, hand_over = [], SimDisk.write_then_sync
+
+    def note(disk: SimDisk, job: Any) -> None:
+        planned.append(isinstance(job, WriteList))
+        hand_over(disk, job)
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        topic_id, caller = await orders(cluster), GroupCaller(cluster)
+        await caller.commit(topic_id, 0)
+        monkeypatch.setattr(SimDisk, "write_then_sync", note)
+        for offset in range(10):
+            assert not (await caller.commit(topic_id, offset)).HasField("error")
+        # A round that also writes the ledger need not be planned.
+        assert sum(planned) >= 8
 
     run(scenario)
 
