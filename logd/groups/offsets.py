@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from typing import Final
 
 from logd_wire.errors import (
@@ -70,7 +69,7 @@ def _is_from_producer_alone(request: Commit) -> bool:
 def _is_from_classic(group: Group, request: Commit) -> bool:
     """Whether a commit names a classic member of a mixed group, by either of its ids."""
     holder = group.instances.get(request.instance_id, "")
-    return group.is_classic(request.member_id) or group.is_classic(holder)
+    return group.is_classic(request.member_id) or (holder != "" and group.is_classic(holder))
 
 
 def _is_late(request: Commit, member_epoch: int, sequence: int) -> bool:
@@ -193,7 +192,7 @@ class Committer:
             if not member_id:
                 raise unknown_member(member_id)
             return request
-        return replace(request, member_id="", member_epoch=-1)
+        return request._replace(member_id="", member_epoch=-1)
 
     def _check_classic(self, group: Group, request: Commit) -> None:
         """Check a classic member of a mixed group, with the errors that its client knows."""
@@ -211,9 +210,8 @@ class Committer:
                 f"a commit of {len(request.offsets)} offsets",
                 hint=f"commit {self._settings.commit_offsets_max} at a time at most",
             )
-        if len({(each.topic_id, each.partition) for each in request.offsets}) < len(
-            request.offsets
-        ):
+        offsets = request.offsets
+        if len(offsets) > 1 and len({(o.topic_id, o.partition) for o in offsets}) < len(offsets):
             raise InvalidRequestError("a commit names a partition twice")
 
     def _check(self, group: Group | None, request: Commit) -> None:

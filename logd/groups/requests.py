@@ -28,8 +28,7 @@ class Decision(machines.Decision[GroupRecord, R_co]):
     __slots__ = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Heartbeat:
+class Heartbeat(NamedTuple):
     """A member joins, stays, says what it gave up, or leaves."""
 
     group_id: str
@@ -56,8 +55,7 @@ class Heartbeat:
     as_given: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class HeartbeatReply:
+class HeartbeatReply(NamedTuple):
     """What the member says and holds from now on."""
 
     member_id: str
@@ -68,8 +66,7 @@ class HeartbeatReply:
     assignment: Partitions | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class OffsetToCommit:
+class OffsetToCommit(NamedTuple):
     """Where to go on with one partition."""
 
     topic_id: TopicId
@@ -87,8 +84,7 @@ class InTransaction(NamedTuple):
     epoch: int
 
 
-@dataclass(frozen=True, slots=True)
-class Commit:
+class Commit(NamedTuple):
     """Store offsets."""
 
     group_id: str

@@ -7,8 +7,8 @@ call under way to its last; one without calls is closed by the transport after f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -49,6 +49,21 @@ class Admitted:
 
     def __exit__(self, *_: object) -> None:
         self._calls.end(self._peer, self._awaited)
+
+
+class _Listed:
+    """A call that is among the stoppable ones inside its block."""
+
+    __slots__ = ("_call", "_stoppable")
+
+    def __init__(self, stoppable: dict[Stoppable, None], call: Stoppable) -> None:
+        self._stoppable, self._call = stoppable, call
+
+    def __enter__(self) -> None:
+        self._stoppable[self._call] = None
+
+    def __exit__(self, *_: object) -> None:
+        del self._stoppable[self._call]
 
 
 class Calls:
@@ -107,14 +122,9 @@ class Calls:
         if self._awaited == 0:
             self._idle.set()
 
-    @contextmanager
-    def told_to_stop(self, call: Stoppable) -> Iterator[None]:
+    def told_to_stop(self, call: Stoppable) -> AbstractContextManager[None]:
         """Within the block, `call.stop()` is called when the node is about to stop."""
-        self._stoppable[call] = None
-        try:
-            yield
-        finally:
-            del self._stoppable[call]
+        return _Listed(self._stoppable, call)
 
     def stop(self) -> None:
         """Refuse new calls from now on, and tell those under way; idempotent."""

@@ -8,7 +8,7 @@ from typing import Final
 
 from logd_wire.errors import OverloadedError
 
-from logd.node.admission import Admitted, CallLimits, Calls
+from logd.node.admission import CallLimits, Calls
 from logd.node.caller import Caller
 from logd.node.connections import ClientLimit, Connections, Slot, holder_of
 
@@ -55,7 +55,7 @@ class ClientCalls(Calls):
                 raise
             limit = self._reserve
             limit.check(holder)
-        return _Held(Admitted(self, caller.peer, awaited), limit, holder)
+        return _Held(self, caller.peer, awaited, limit, holder)
 
     def end(self, peer: str, awaited: bool) -> None:
         super().end(peer, awaited)
@@ -66,15 +66,18 @@ class ClientCalls(Calls):
 class _Held:
     """An admitted call, which holds one unit of a limit inside its block."""
 
-    __slots__ = ("_call", "_holder", "_limit")
+    __slots__ = ("_awaited", "_calls", "_holder", "_limit", "_peer")
 
-    def __init__(self, call: Admitted, limit: ClientLimit, holder: str) -> None:
-        self._call, self._limit, self._holder = call, limit, holder
+    def __init__(
+        self, calls: Calls, peer: str, awaited: bool, limit: ClientLimit, holder: str
+    ) -> None:
+        self._calls, self._peer, self._awaited = calls, peer, awaited
+        self._limit, self._holder = limit, holder
 
     def __enter__(self) -> None:
-        self._call.__enter__()
+        self._calls.begin(self._peer, self._awaited)
         self._limit.add(self._holder, 1)
 
     def __exit__(self, *_: object) -> None:
         self._limit.add(self._holder, -1)
-        self._call.__exit__()
+        self._calls.end(self._peer, self._awaited)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from logd_wire.errors import (
@@ -66,6 +66,7 @@ from logd.node.checks import (
     check_text,
     check_topic_id,
 )
+from logd.runtime.groups.coordinator import Admit
 from logd.runtime.groups.lag import Lag
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
@@ -129,8 +130,7 @@ class GroupService:
         # Most heartbeats say only that the member is alive, and need no copy.
         is_bare = said.member_epoch != JOINING and said.topics is None and owned is None
         if not is_bare or said.principal != principal:
-            said = replace(
-                said,
+            said = said._replace(
                 topics=self._subscribed(caller, said),
                 owned=None if owned is None else frozenset(_partitions(owned)),
                 client_host=caller.peer,
@@ -140,12 +140,12 @@ class GroupService:
         if not said.as_given:
             return await broker.groups.heartbeat(said, wait_ms)
         config = group_config(broker.image.group_config(said.group_id), broker.config.groups)
-        said = replace(said, session_timeout_ms=config.session_timeout_ms)
+        said = said._replace(session_timeout_ms=config.session_timeout_ms)
         reply = await broker.groups.heartbeat(said, wait_ms)
         if reply.member_epoch < 0 or reply.session_timeout_ms != config.session_timeout_ms:
             # The member has left, or its repeated heartbeat has not changed its session.
             return reply
-        return replace(reply, heartbeat_interval_ms=config.heartbeat_interval_ms)
+        return reply._replace(heartbeat_interval_ms=config.heartbeat_interval_ms)
 
     def _subscribed(self, caller: Caller, said: Heartbeat) -> tuple[str, ...] | None:
         """The stored names of the member's topics, once the caller's rights are checked."""
@@ -208,7 +208,7 @@ class GroupService:
             except LogdError as error:
                 refusals[topic_id] = error.with_traceback(None)
         allowed = tuple(each for each in commit.offsets if each.topic_id not in refusals)
-        stored = iter(await self._store(caller, replace(commit, offsets=allowed)))
+        stored = iter(await self._store(caller, commit._replace(offsets=allowed)))
         return tuple(refusals.get(each.topic_id) or next(stored) for each in commit.offsets)
 
     async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
@@ -220,13 +220,18 @@ class GroupService:
         groups = self._broker.groups
         if any(each.offset < 0 for each in commit.offsets):
             await groups.reach_classic_level()
-        return asyncio.ensure_future(self._store(caller, replace(commit, as_given=True)))
+        return asyncio.ensure_future(self._store(caller, commit._replace(as_given=True)))
 
-    async def _store(self, caller: Caller, commit: Commit) -> Outcomes:
+    def _store(self, caller: Caller, commit: Commit) -> Awaitable[Outcomes]:
         groups = self._broker.groups
         store = groups.commit_as_given if commit.as_given else groups.commit
         if commit.member_id or commit.transaction is not None:
-            return await store(commit, self._admit)
+            return store(commit, self._admit)
+        return self._store_audited(caller, commit, store)
+
+    async def _store_audited(
+        self, caller: Caller, commit: Commit, store: Callable[[Commit, Admit], Awaitable[Outcomes]]
+    ) -> Outcomes:
         # A seek looks like the commit of a consumer that assigns its partitions itself.
         what = f"set offsets of group {commit.group_id!r}"
         with self._audit.changing(caller, what, routine=what) as change:
@@ -418,13 +423,15 @@ def _check_heartbeat(said: Heartbeat, wait_ms: int) -> None:
     check_range("member_epoch", said.member_epoch, LEAVING_STATIC, INT32_MAX)
     if said.instance_id is not None:
         check_member_id("instance_id", said.instance_id)
-    check_text("rack", said.rack or "")
+    if said.rack:
+        check_text("rack", said.rack)
     check_text("client_id", said.client_id)
     check_range("rebalance_timeout_ms", said.rebalance_timeout_ms, 0, INT32_MAX)
     check_range("session_timeout_ms", said.session_timeout_ms, 0, INT32_MAX)
     check_range("max_wait_ms", wait_ms, 0, INT32_MAX)
-    most = limits.TOPICS_MAX if said.as_given else limits.SUBSCRIBED_TOPICS_MAX
-    check_count("topics", len(said.topics or ()), most)
+    if said.topics:
+        most = limits.TOPICS_MAX if said.as_given else limits.SUBSCRIBED_TOPICS_MAX
+        check_count("topics", len(said.topics), most)
 
 
 def _is_topic_name(name: str) -> bool:

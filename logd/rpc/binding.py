@@ -98,7 +98,8 @@ def _unary(
     # A call that waits for records or replicas could keep the reserve occupied.
     may_use_reserve = not method.waits and _short(name) != "Append"
 
-    async def attempt(call: ServerCall) -> Outcome:
+    async def serve(call: ServerCall) -> Outcome:
+        begun_ns = time.monotonic_ns()
         try:
             caller = (await identity.log_in(call)).caller
             call.identify(caller.principal)
@@ -108,23 +109,15 @@ def _unary(
                 request = parse_request(method.request_type, data)
                 del data
                 work = method.handler(request, caller)
-                if not method.waits:
-                    return _serialized(await work)
-                return _serialized(await _unless_stopped(work, calls))
+                answer = _serialized(await (_unless_stopped(work, calls) if method.waits else work))
         except ClientGone:
             return None
         except Exception as error:
-            return told(error, name)
-
-    async def serve(call: ServerCall) -> Outcome:
-        begun_ns = time.monotonic_ns()
-        outcome = await attempt(call)
-        duration_ns = time.monotonic_ns() - begun_ns
-        if isinstance(outcome, LogdError):
-            meter.failed(outcome.code.name, duration_ns)
-        elif outcome is not None:
-            meter.succeeded(duration_ns)
-        return outcome
+            failure = told(error, name)
+            meter.failed(failure.code.name, time.monotonic_ns() - begun_ns)
+            return failure
+        meter.succeeded(time.monotonic_ns() - begun_ns)
+        return answer
 
     return BoundMethod(serve, is_stream=False)
 

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from logd_proto.v1 import group_pb2
 
 from logd.node.caller import Caller
 from logd.rpc import group_values as values
+from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.runtime.groups.lag import Lag
 from logd.runtime.pacing import Pacer
+
+#: The outcome of one offset that is stored, as a part of the response.
+_STORED: Final = group_pb2.CommitOffsetsResponse(outcomes=[{}]).SerializeToString()
 
 
 class GroupHandlers:
@@ -41,9 +47,11 @@ class GroupHandlers:
 
     async def commit_offsets(
         self, request: group_pb2.CommitOffsetsRequest, caller: Caller
-    ) -> group_pb2.CommitOffsetsResponse:
+    ) -> group_pb2.CommitOffsetsResponse | Serialized:
         """Store offsets, each answered on its own."""
         outcomes = await self._edge.redirecting(self._groups.commit(caller, values.commit(request)))
+        if not any(outcomes):
+            return Serialized(group_pb2.CommitOffsetsResponse, [_STORED * len(outcomes)])
         response = group_pb2.CommitOffsetsResponse()
         for refusal in outcomes:
             outcome = response.outcomes.add()

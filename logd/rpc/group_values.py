@@ -48,12 +48,12 @@ def heartbeat(request: group_pb2.GroupHeartbeatRequest) -> Heartbeat:
 
 def commit(request: group_pb2.CommitOffsetsRequest) -> Commit:
     """The offsets to store."""
-    offsets = (
+    offsets = [
         OffsetToCommit(
             TopicId(each.topic_id), each.partition, each.offset, each.leader_epoch, each.metadata
         )
         for each in request.offsets
-    )
+    ]
     return Commit(
         request.group_id,
         request.member_id,

@@ -60,27 +60,30 @@ _RANGES_MAX: Final = 150_000
 
 def parse_request(request_type: type[M], data: bytes) -> M:
     """Return the message in `data`; raises InvalidRequestError when it is none, or too much."""
-    name = request_type.DESCRIPTOR.full_name
     limits = _LIMITS.get(request_type, _DEFAULT)
     if len(data) > limits.bytes_max:
         raise InvalidRequestError(
-            f"{name} of {len(data)} bytes, at most {limits.bytes_max} are taken",
+            f"{_name(request_type)} of {len(data)} bytes, at most {limits.bytes_max} are taken",
             hint="send several smaller requests",
         )
     # A value has one byte at least: small requests need not be counted.
     values_max = limits.values_max
     if len(data) > values_max and count_values(request_type, data, values_max) > values_max:
         raise InvalidRequestError(
-            f"{name} with more than {limits.values_max} values",
+            f"{_name(request_type)} with more than {limits.values_max} values",
             hint="send several smaller requests",
         )
     try:
         return request_type.FromString(data)
     except DecodeError:
         raise InvalidRequestError(
-            f"{len(data)} bytes that are not a message of type {name}",
+            f"{len(data)} bytes that are not a message of type {_name(request_type)}",
             hint="check that client and node speak the same protocol version",
         ) from None
+
+
+def _name(request_type: type[Message]) -> str:
+    return request_type.DESCRIPTOR.full_name
 
 
 _plans: dict[str, _Plan] = {}

@@ -25,6 +25,8 @@ _CONNECTION_WINDOW: Final = 2**30
 #: The increment of a WINDOW_UPDATE that only says that bytes arrive.
 RECEIPT: Final = 1
 _HEAD_BYTES: Final = HEAD.size
+#: The flags of a header block that is one plain frame, and ends its stream.
+_WHOLE_AND_LAST: Final = frames.END_HEADERS | frames.END_STREAM
 #: The head of a DATA frame, and the prefix of the message that it begins with.
 _SOLE_HEAD: Final = struct.Struct(">IBIBI")
 
@@ -236,7 +238,11 @@ class Multiplexer(ABC, Generic[S]):
             if len(data) >= end:
                 if kind == frames.DATA:
                     return self._begin_data(stream, flags, size, data[_HEAD_BYTES:])
-                self._on_frame(kind, flags, stream, data[_HEAD_BYTES:end])
+                if kind == frames.HEADERS and flags | frames.END_STREAM == _WHOLE_AND_LAST:
+                    is_last = flags == _WHOLE_AND_LAST
+                    self._on_headers(stream, bytes(data[_HEAD_BYTES:end]), is_last=is_last)
+                else:
+                    self._on_frame(kind, flags, stream, data[_HEAD_BYTES:end])
                 return data[end:]
         self._partial += data
         self._partial_wanted = end

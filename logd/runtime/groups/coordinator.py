@@ -313,8 +313,10 @@ class GroupCoordinator:
     async def commit(self, request: Commit, admit: Admit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""
         driver = self._coordinators.driver_of(request.group_id)
-        await self.hear_of(request.offsets)
-        ends = await self._ends(request.offsets)
+        ends: Ends = {}
+        if not self._has_copies_up_to(request.offsets):
+            await self.hear_of(request.offsets)
+            ends = await self._ends(request.offsets)
         if len(request.offsets) > _OFFSETS_IN_ONE_STEP:
             await self._clock.sleep_ms(0)
         await _admitted(driver, request, admit)
@@ -344,6 +346,14 @@ class GroupCoordinator:
                 if self._clock.monotonic_ms() >= deadline_ms:
                     return
                 await wait_until(self._topics_changed.next, deadline_ms, self._clock)
+
+    def _has_copies_up_to(self, offsets: Iterable[OffsetToCommit]) -> bool:
+        """Whether this node knows all their topics, and need ask no leader for an end."""
+        for each in offsets:
+            own_end = self._bounds.own_end(TopicPartitionId(each.topic_id, each.partition))
+            if each.offset > own_end or each.topic_id not in self._seen.topics:
+                return False
+        return True
 
     async def _ends(self, offsets: Iterable[OffsetToCommit]) -> Ends:
         """The ends of partitions that may be below their offsets: those of which this node has no

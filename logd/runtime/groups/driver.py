@@ -177,8 +177,10 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
         self._volunteer(machine, lambda: machine.topics_changed(self._topics(), now_ms, changed))
 
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
-        self._parked.look(machine, records)
-        self._waiting.answer(machine.classic.take_answers())
+        if records:
+            self._parked.look(machine, records)
+        if answers := machine.classic.take_answers():
+            self._waiting.answer(answers)
         for each in records:
             if isinstance(each, Forgotten) and isinstance(each.key, PendingKey):
                 self._pending_ended.set()

@@ -10,6 +10,7 @@ from logd.groups import (
     Forgotten,
     GroupRecord,
     Groups,
+    OffsetCommitted,
     OffsetKey,
     PendingKey,
     TargetMember,
@@ -58,7 +59,7 @@ class ParkedHeartbeats:
 
     def look(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         """Records were replayed: release those for whom there is something new."""
-        if not (self._parked and records):
+        if not self._parked or (len(records) == 1 and isinstance(records[0], OffsetCommitted)):
             return
         # A rebalance has a step or two for each member, so these must not look at all the others.
         is_step = len(records) == 1 and isinstance(records[0], CurrentMember)
