@@ -300,6 +300,11 @@ class Connection(Wire):
             self._before_ping = self._acknowledged + waiting + sum(map(len, self._backlog))
             self._expect_word(self._heard_at, self._keepalive.ping_s)
             self.http2.ping()
+            # The pings of one slot leave in a row, or the node would fall asleep between them.
+            self._loop.call_soon(self._flush_unless_lent)
+
+    def _flush_unless_lent(self) -> None:
+        if self.recall is None:
             self._flush()
 
     def _expect_word(self, heard_at: float, within_s: float) -> None:

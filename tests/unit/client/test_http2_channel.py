@@ -9,12 +9,14 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 from logd_client._transport import methods, sockets
+from logd_client._transport.call import Call
 from logd_client._transport.channel import Http2Transport
-from logd_client._transport.connection import KeepaliveTimeouts
+from logd_client._transport.connection import Connection, KeepaliveTimeouts
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import NetworkError, TimeoutError
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from tests.support.loops import settle
 from tests.support.needs import need_linux
 from tests.unit.client import test_http2 as wire
 from tests.unit.client.idle_loop import on_idle_loop
@@ -195,6 +197,27 @@ async def test_forms_of_an_address(address, first):
 def test_the_client_imports_no_grpc():
     program = "import sys; sys.modules['grpc'] = None; import logd_client.aio, logd_client.app"
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_a_ping_leaves_after_the_timers_of_its_slot_unless_the_wire_is_lent(is_lent):
+    def has_pinged():
+        return frame(PING, 0, 0, bytes(8)) in far.recv(4096, socket.MSG_PEEK)
+
+    near, far = socket.socketpair()
+    own, call = sockets.Socket(near.family, near.detach()), Call(b"", is_unary=False)
+    connection = Connection(own, None, KeepaliveTimeouts(quiet_s=0), lambda _: None)
+    with far:
+        connection.start(call)
+        connection._watch.cancel()
+        connection._ping_if_quiet()
+        assert not has_pinged()
+        if is_lent:
+            lent = connection.lend(call, lambda: lent.give_back(is_intact=True))
+        await settle()
+        assert has_pinged() != is_lent
+        connection.close("the test is over")
+        assert has_pinged()
 
 
 def test_pings_share_slots_and_are_neither_late_nor_too_frequent():
