@@ -59,7 +59,8 @@ class ParkedHeartbeats:
 
     def look(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         """Records were replayed: release those for whom there is something new."""
-        if not self._parked or (len(records) == 1 and isinstance(records[0], OffsetCommitted)):
+        is_lone_commit = len(records) == 1 and isinstance(records[0], OffsetCommitted)
+        if is_lone_commit or not self._parked:
             return
         # A rebalance has a step or two for each member, so these must not look at all the others.
         is_step = len(records) == 1 and isinstance(records[0], CurrentMember)
