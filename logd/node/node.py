@@ -533,6 +533,8 @@ class Node:
         if self.ports.transport is not None:
             await self.ports.transport.close()
         await self.ports.metadata_disk.write(lambda: None)
+        if hasattr(self, "_driver"):
+            await self._driver.ledger_writer.wait_until_idle()
 
     def _close_directory(self, clean: bool) -> None:
         if self._driver.journal is not None:

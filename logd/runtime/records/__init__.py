@@ -6,7 +6,8 @@ one writer of the data directory. `fetch_session` and `fetch_once` each serve on
 
 appending    `batch_checks`, `record_ages`, `record_faults`, `control_types`, `large_level`,
              `budget`, `free_space`, `queued_marker`, `acknowledgements`
-the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `work_apart`
+the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `work_apart`,
+             `ledger_writer`
 checkpoints  `journal_checkpoints`, `high_watermark_checkpoint`
 reading      `fetch_frames`, `fetch_positions`, `read_once`, `shared_reads`, `reader_listeners`,
              `visible_batches`, `queue_stream`

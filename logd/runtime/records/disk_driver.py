@@ -10,8 +10,9 @@ the journal, or its log's group; `disk_rounds` has the steps. They are callbacks
 wake of a task would cost a lone batch an iteration of the loop.
 A queue that hands its new jobs out at once gets its decision written before that sync.
 
-The ledger gets the durable ends of earlier rounds at the head of a round, so it never claims more
-than is durable. They wait `LEDGER_DELAY_MS` at most, and only while rounds do nothing but append.
+The ledger gets the durable ends of earlier rounds, so it never claims more than is durable. They
+wait `LEDGER_DELAY_MS` at most, and only while rounds do nothing but append. A round on the writer's
+thread writes them first. Otherwise `ledger_writer` does, in the background.
 
 The first error of a write or sync that is not "no space" is fatal: nothing is acknowledged
 after it, nothing is tried again, the node stops (`on_fatal`).
@@ -41,6 +42,7 @@ from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_rounds import Round, RoundContext
 from logd.runtime.records.disk_writing import Writing
 from logd.runtime.records.journal_checkpoints import JournalCheckpoints
+from logd.runtime.records.ledger_writer import LedgerWriter
 from logd.runtime.records.work_apart import WorkApart
 from logd.storage import (
     AppendTimes,
@@ -110,8 +112,15 @@ class DiskDriver:
         self.producers = ProducerBudget(self.spare_bytes)
         #: Set by a round that ends beyond that budget. Its waiter clears it.
         self.has_many_producers = asyncio.Event()
+        self.ledger_writer = LedgerWriter(disk, writing, self.give_up)
         self._rounds = RoundContext(
-            disk, writing, self._queue, clock.monotonic_ms, self._owe_ledger, self._next
+            disk,
+            writing,
+            self.ledger_writer,
+            self._queue,
+            clock.monotonic_ms,
+            self._owe_ledger,
+            self._next,
         )
         #: The round under way, or the last one. None follows one that has failed.
         self._round = Round(self._rounds, (), None)
@@ -135,8 +144,9 @@ class DiskDriver:
 
     @property
     def busy_ms(self) -> int:
-        """How long the round under way has been going on; 0 when there is none."""
-        begun_ms = self._round_from_ms
+        """How long a write of the ledger, or else a round, has been going on; 0 without either."""
+        ledger = self.ledger_writer
+        begun_ms = ledger.begun_ms if ledger.is_busy else self._round_from_ms
         return 0 if begun_ms is None else self._clock.monotonic_ms() - begun_ms
 
     def is_full(self, free_bytes: int) -> bool:
@@ -366,12 +376,18 @@ class DiskDriver:
     def _rest(self) -> bool:
         """Rest, unless the ledger is due. False: the driver is closed, and has nothing to do."""
         ends = self._closing and not self._apart.under_way
-        if self._ledger_due:
-            wait_ms = self._ledger_ms - self._clock.monotonic_ms()
-            if ends or wait_ms <= 0:
+        ledger = self.ledger_writer
+        if self._ledger_due or (ends and ledger.is_busy):
+            now_ms = self._clock.monotonic_ms()
+            wait_ms = self._ledger_ms - now_ms
+            if ends or (wait_ms <= 0 and ledger.is_busy):
+                # This round waits for the write under way.
                 self._begin([])
                 return True
-            if self._ledger_timer is None:
+            if wait_ms <= 0:
+                due, self._ledger_due = self._ledger_due, {}
+                ledger.begin(due, now_ms)
+            elif self._ledger_timer is None:
                 self._ledger_timer = self._loop.call_later(wait_ms / 1000, self._ledger_is_due)
         self._rests = True
         return not ends
@@ -409,7 +425,7 @@ class DiskDriver:
         self._round = Round(self._rounds, operations, due)
         self._round.begin(may_decide=may_decide)
 
-    def give_up(self, error: OSError) -> None:
+    def give_up(self, error: BaseException) -> None:
         """A sync in the background has failed: so does the round under way, or the next."""
         self._round.failure = self._round.failure or error
         self._stir()

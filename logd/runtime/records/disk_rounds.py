@@ -29,6 +29,7 @@ from logd.runtime.records.disk_operations import (
 )
 from logd.runtime.records.disk_queue import DiskQueue
 from logd.runtime.records.disk_writing import Points, Writing, Written, prepare_syncs, run_all
+from logd.runtime.records.ledger_writer import LedgerWriter
 from logd.runtime.write_list import WriteList
 from logd.storage import LogKey
 
@@ -49,6 +50,7 @@ class RoundContext:
 
     disk: Disk
     writing: Writing
+    ledger_writer: LedgerWriter
     queue: DiskQueue
     now_ms: Callable[[], int]
     #: Gets each new durable end.
@@ -106,17 +108,44 @@ class Round:
 
     def _hand_over(self) -> None:
         """Give the disk the next step: as a planned list if possible, or else as `write`."""
-        written = self._written
+        written, ledger_writer = self._written, self._context.ledger_writer
+        if written.due and ledger_writer.is_busy:
+            # The ledger must not fall further behind.
+            self._after_ledger(self._hand_over)
+            return
         runs = self._writing.plan(written, self._unwritten)
         if runs and (self._deciding or written.is_awaited):
             self._disk.write_then_sync(WriteList([*runs.values()], None, self._apply))
         elif runs is not None and (frame := self._writing.plan_frame(written, runs)):
             written.frame, written.journaled = frame, [*written.logs]
             self._disk.write_then_sync(WriteList([*runs.values()], frame, self._apply))
+            if written.due:
+                due, written.due = written.due, None
+                ledger_writer.begin(due, self._begun_ms)
             if not runs:
                 self.written()
         else:
+            self._write_on_thread()
+
+    def _write_on_thread(self) -> None:
+        if self._context.ledger_writer.is_busy:
+            self._after_ledger(self._write_on_thread)
+        else:
             self._disk.write_then_sync(self)
+
+    def _after_ledger(self, step: Callable[[], None]) -> None:
+        """Take a step once the ledger's background write has succeeded."""
+
+        def resume() -> None:
+            if self.is_stopped or self.failure is not None:
+                self.done(None)
+                return
+            try:
+                step()
+            except Exception as error:
+                self.done(error)
+
+        self._context.ledger_writer.when_idle(resume)
 
     def _apply(self, executed: WriteList, error: BaseException | None) -> None:
         if self.is_stopped:
@@ -127,7 +156,7 @@ class Round:
                 if not executed.is_whole:
                     self._is_partly_written = True
                     written.frame, written.journaled = None, ()
-                    self._disk.write_then_sync(self)
+                    self._write_on_thread()
                     return
                 self._writing.apply(written, self._unwritten)
                 self._unwritten = ()

@@ -66,7 +66,7 @@ class Writing:
         self, written: Written, operations: Sequence[Operation]
     ) -> dict[LogKey, PlannedRun] | None:
         """On the loop: plan each operation as one write. None: they need the writer's thread."""
-        if written.due or self.journal is None or self.handles.is_tight():
+        if self.journal is None or self.handles.is_tight():
             return None
         try:
             return without_waiting(self._plan, written, operations)
@@ -119,7 +119,7 @@ class Writing:
         """Write the ledger's lines and do the operations; more may follow. An OSError is fatal."""
         if written.due:
             due, written.due = written.due, None
-            written.ledger_dirty = self._write_ledger(due)
+            written.ledger_dirty = self.write_ledger(due)
         written.room = self.free_bytes() - self.free_bytes_min
         _write_first_runs(operations, self.wall_ms(), written.room)
         self.perform(written, operations)
@@ -177,7 +177,8 @@ class Writing:
         if direct:
             written.points = prepare_syncs(direct)
 
-    def _write_ledger(self, due: dict[LogKey, int]) -> bool:
+    def write_ledger(self, due: dict[LogKey, int]) -> bool:
+        """Append lines, and return whether there was room for them."""
         try:
             self.ledger.append(due)
         except OSError as error:

@@ -389,7 +389,9 @@ async def test_the_ledger_does_not_wait_for_a_call_apart(bench: Bench) -> None:
     apart = bench.driver.call(lambda: None, Target(b"b"), apart=True)
     behind = bench.driver.call(lambda: None)
     await settle()
-    assert bench.ledger.lines == [{target.key: 1}] and not behind.done()
+    bench.disk.finish_sync()
+    await settle()
+    assert bench.ledger.lines == [{target.key: 1}] and not apart.done() and not behind.done()
     await bench.finish(apart, behind)
 
 
