@@ -136,6 +136,8 @@ class FairQueue(Generic[A]):
 
     def __init__(self, slice_ns: float = SLICE_NS) -> None:
         self._slice_ns = self._left_ns = slice_ns
+        #: What lone requests have added to this slice, and what they may add.
+        self._added_ns = self._added_ns_max = 0
         self._slice = self._short_until = self._openings = self._cost_ns = 0
         #: The oldest first: each with its slice of arrival, its client, and its express line.
         self.waiting: OrderedDict[A, tuple[int, _Client[A], _Line[A] | None]] = OrderedDict()
@@ -146,13 +148,16 @@ class FairQueue(Generic[A]):
     def begin_slice(self) -> None:
         self._slice += 1
         self._left_ns = self._slice_ns
-        if self.waiting and self._slice > self._short_until:
-            self._left_ns += min(len(self.waiting) * _SLICE_NS_PER_WAITING, ADDED_SLICE_NS_MAX)
+        self._added_ns = self._added_ns_max = 0
+        if self._slice > self._short_until:
+            for_waiting_ns = min(len(self.waiting) * _SLICE_NS_PER_WAITING, ADDED_SLICE_NS_MAX)
+            self._left_ns += for_waiting_ns
+            self._added_ns_max = ADDED_SLICE_NS_MAX - for_waiting_ns
 
     @property
     def is_busy(self) -> bool:
         """Whether this slice has used at least half of its time."""
-        return self._left_ns <= SLICE_NS // 2
+        return self._left_ns - self._added_ns <= SLICE_NS // 2
 
     def admit(self, account: A) -> bool:
         """Whether work of this connection may run at once. If not, the connection waits."""
@@ -174,6 +179,11 @@ class FairQueue(Generic[A]):
             account.pile += (1 - account.pile) / _PILE_READS
             if account.lightness < _LIGHTNESS_MAX:
                 account.lightness += 1
+            added_ns = self._added_ns + cost_ns
+            if added_ns <= self._added_ns_max and account.charges >= _OPENING_CHARGES:
+                # Otherwise a crowd would get long slices only by keeping a backlog.
+                self._added_ns = added_ns
+                self._left_ns += cost_ns
         account.charges += 1
         self._left_ns -= cost_ns
         self._cost_ns = cost_ns if cost_ns < _COST_NS_MAX else _COST_NS_MAX

@@ -23,6 +23,7 @@ consumer_timeouts, quorum_queues   the consumer timeout and the type of a queue
 new_names, topic_checks            the name of a new topic; checks of requests about topics
 topology_rights, schema_rights     rights on queues and exchanges, and on subjects
 writer                             the write path of one stream, with its byte budget
+write_queue                        hands the small writes of all streams to the broker together
 poller                             the read path of a client that asks for each response
 flows, large_batches               what a batch needs if it has schedules or flows, or is large
 transaction_gauges                 the state of transactions, for metrics and health checks

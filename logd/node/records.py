@@ -40,9 +40,10 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import PositionReader
-from logd.node.writer import Answer, Writer
+from logd.node.write_queue import WriteQueue
+from logd.node.writer import Answer, Batch, Writer
 from logd.observe import ApiMeter
-from logd.runtime.callbacks import ANSWERS, WRITES, CallbackQueue
+from logd.runtime.callbacks import ANSWERS, CallbackQueue
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.budget import ByteBudget
@@ -134,7 +135,7 @@ class RecordService:
         self._broker = broker
         self._access = access
         self._clock = clock
-        self._writes = CallbackQueue(WRITES)
+        self.writes: WriteQueue[list[Batch]] = WriteQueue(broker.check_writable, clock.monotonic_ns)
         self.answers = CallbackQueue(ANSWERS)
 
     @cached_property
@@ -150,7 +151,7 @@ class RecordService:
             broker=self._broker,
             access=self._access,
             clock=self._clock,
-            writes=self._writes,
+            writes=self.writes,
             meter=meter,
             where=where,
         )

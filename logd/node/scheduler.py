@@ -195,6 +195,8 @@ class Scheduler:
         self.charged_until_ns = 0
         #: Gets the busy share of the loop, each time that it has worked for `_LOAD_SPAN_NS`.
         self.on_load: Callable[[float], None] = lambda _: None
+        #: Called at the end of a busy slice in which several connections had input.
+        self.on_crowded_slice: Callable[[], None] = lambda: None
         self._load_busy_ns = self._load_wall_ns = 0
         self._off_cpu_ns: int | None = None
         self._unfinished: dict[Share, None] = {}
@@ -240,7 +242,7 @@ class Scheduler:
             self._slice()
 
     def _slice(self) -> None:
-        queue = self.queue
+        queue, is_crowded = self.queue, False
         queue.begin_slice()
         try:
             ready, self.charged_until_ns = self._ready(), thread_time_ns()
@@ -250,9 +252,11 @@ class Scheduler:
             if queue.waiting:
                 for share in queue.due():
                     share.serve()
+            if is_crowded := len(ready) > 1 and queue.is_busy:
+                self.on_crowded_slice()
         finally:
             # Only here is the next slice asked for, so it follows the callbacks of this one's work.
-            self._is_slice_due = bool(queue.waiting or self._unfinished)
+            self._is_slice_due = bool(queue.waiting or self._unfinished or is_crowded)
             if self._is_slice_due:
                 asyncio.get_running_loop().call_soon(self._slice_after_gap, _GAP_ITERATIONS)
             if self._is_slice_due or self._off_cpu_ns is not None:
@@ -265,8 +269,15 @@ class Scheduler:
 
         A replicated write passes a dozen callbacks on its leader and followers, one in each
         iteration. Without the gap, it would wait for a slice of the busy clients before each.
+        The first iteration always passes, for the answers of a round that ended during the slice.
         """
-        if iterations and self.queue.is_busy and thread_time_ns() < self.charged_until_ns + _GAP_NS:
+        if (
+            iterations
+            and self.queue.is_busy
+            and (
+                iterations == _GAP_ITERATIONS or thread_time_ns() < self.charged_until_ns + _GAP_NS
+            )
+        ):
             asyncio.get_running_loop().call_soon(self._slice_after_gap, iterations - 1)
         else:
             self._slice()

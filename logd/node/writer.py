@@ -19,7 +19,9 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import (
     BASE_BATCH_BYTES_MAX,
     BASE_RECORD_BYTES_MAX,
+    BATCH_HEADER_BYTES,
     KIB,
+    PARTITIONS_PER_TOPIC_MAX,
 )
 from logd_wire.records import Buffer
 
@@ -32,6 +34,8 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
+    ACKS,
+    INT32_MAX,
     check_acks,
     check_batch_size,
     check_leader_epoch,
@@ -41,8 +45,8 @@ from logd.node.checks import (
 from logd.node.flows import MetadataLacksError, admit_roles
 from logd.node.incidents import presentable
 from logd.node.large_batches import admit_batch, admit_size
+from logd.node.write_queue import WriteQueue
 from logd.observe import ApiMeter
-from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.pacing import slices
 from logd.runtime.ports import Clock
 from logd.runtime.queues.options import may_be_marked
@@ -94,7 +98,7 @@ class Writer:
         broker: Broker,
         access: Access,
         clock: Clock,
-        writes: CallbackQueue,
+        writes: WriteQueue[list[Batch]],
         meter: ApiMeter,
         where: str,
     ) -> None:
@@ -137,7 +141,7 @@ class Writer:
     def start(self, batches: Sequence[Batch]) -> Rest | None:
         """As `write`, for a callback: it does what needs no wait, which is usually all.
 
-        Small writes of all connections reach the broker back to back, in the next iteration of
+        Small writes of all connections reach the broker back to back, by the next iteration of
         the loop, which keeps the broker's code in the CPU's caches.
         """
         if len(batches) > BATCHES_AT_ONCE:
@@ -145,9 +149,18 @@ class Writer:
         self._follow_rights()
         accepted, total = [], 0
         for batch in batches:
-            if self._passes(batch):
+            size = len(batch.records)
+            # The usual batch is spared the calls of `_check`, which defines what passes.
+            if (
+                self._authorized.get(batch.topic_id)
+                and batch.transactional is None
+                and batch.acks in ACKS
+                and 0 <= batch.partition < PARTITIONS_PER_TOPIC_MAX
+                and -1 <= batch.leader_epoch <= INT32_MAX
+                and BATCH_HEADER_BYTES <= size <= BASE_BATCH_BYTES_MAX
+            ) or self._passes(batch):
                 accepted.append(batch)
-                total += len(batch.records)
+                total += size
         if total > BASE_RECORD_BYTES_MAX or not self._budget.try_acquire(total):
             return self._write_in_budget(accepted)
         # A schedule or flow may wait for metadata, and its edge must not read on meanwhile.
@@ -155,7 +168,7 @@ class Writer:
         if may_wait or total > _QUEUED_BYTES_MAX:
             deferred = self._produce(accepted, asked_level=0)
             return self._write_deferred(deferred) if deferred else None
-        self._writes.add(partial(self._hand_over, accepted), eager=True)
+        self._writes.add(self._hand_over, accepted)
         return None
 
     async def _write_in_slices(self, batches: Sequence[Batch]) -> None:
@@ -292,27 +305,29 @@ class Writer:
         The queue is flushed first, because it may hold earlier batches of the same producer.
         """
         self._writes.flush()
-        return self._hand_over(batches, asked_level, refusal)
+        return self._hand_over(
+            batches, self._now_ns(), self._writes.refusal(), asked_level, refusal
+        )
 
     def _hand_over(
         self,
         batches: list[Batch],
+        begun_ns: int,
+        unwritable: LogdError | None,
         asked_level: int = METADATA_VERSION,
         refusal: LogdError | None = None,
     ) -> list[Batch]:
-        """Give the broker batches whose bytes are on the budget.
+        """Give the broker batches whose bytes are on the budget, unless the node is `unwritable`.
 
         A batch may lack metadata. If it needs a level above `asked_level`, it is returned with all
         batches behind it, and their bytes leave the budget. Otherwise the controller has been asked
         for it already, and it fails, with `refusal` if that attempt raised one.
         """
-        broker, begun_ns = self._broker, self._now_ns()
-        try:
-            broker.check_writable()
-        except LogdError as error:
+        broker = self._broker
+        if unwritable is not None:
             for batch in batches:
                 size, batch.records = len(batch.records), b""
-                self._failed(batch, size, begun_ns, error)
+                self._failed(batch, size, begun_ns, unwritable)
             return []
         for batch in batches:
             # The batch must not keep its bytes: the broker decides how long they stay.

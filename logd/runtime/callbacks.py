@@ -24,8 +24,6 @@ class PassLimits(NamedTuple):
     interleaves: bool = False
 
 
-#: Enough for all that the longest slice reads, so that those writes share a round.
-WRITES: Final = PassLimits(8_000, callback_us=10)
 ANSWERS: Final = PassLimits(2_000, callback_us=10)
 NEWS: Final = PassLimits(1_000, callback_us=1_000)
 READERS: Final = PassLimits(1_000, callback_us=16)

@@ -226,6 +226,21 @@ def test_short_callbacks_share_the_gap_between_busy_slices(callback_ns, slices, 
 
 
 @on_both_loops
+async def test_a_crowded_slice_ends_with_its_hook_and_a_lone_read_does_not(rig):
+    edges, ends = [rig.connect() for _ in range(2)], []
+    rig.scheduler.on_crowded_slice = lambda: ends.append(None)
+    for each in edges:
+        each.data_received = lambda _, share=each.share: share.charge(SLICE_NS)
+    edges[0].client.send(REQUEST)
+    await until(lambda: edges[0].share.bytes_in)
+    assert not ends
+    for each in edges:
+        each.client.send(REQUEST)
+    await until(lambda: edges[1].share.bytes_in)
+    assert len(ends) == 1
+
+
+@on_both_loops
 async def test_steps_keep_their_order_and_only_a_heartbeat_passes_them(rig):
     share, done = rig.connect().share, []
 

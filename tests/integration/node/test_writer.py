@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 from logd_wire import Compression, encode_batch
-from logd_wire.errors import AuthError
+from logd_wire.errors import AuthError, InvalidRequestError
+from logd_wire.limits import BATCH_HEADER_BYTES, PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import SetUser
 from logd.node.writer import Batch
@@ -74,5 +75,30 @@ def test_a_name_follows_its_topic_and_the_rights():
         await secure(cluster)
         with pytest.raises(AuthError):
             writer.topic_id("t")
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        {"topic_id": b"short"},
+        {"partition": -1},
+        {"partition": PARTITIONS_PER_TOPIC_MAX},
+        {"leader_epoch": -2},
+        {"leader_epoch": 2**31},
+        {"acks": 2},
+        {"records": bytes(BATCH_HEADER_BYTES - 1)},
+    ],
+)
+def test_a_bad_field_is_refused_behind_a_batch_that_has_passed(fault):
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        results = asyncio.Queue()
+        writer = writer_of(cluster, ROOT, lambda _, result: results.put_nowait(result))
+        good = Batch(0, writer.topic_id("t"), 0, -1, -1, batch(b"v"))
+        await writer.write([good, replace(good, **fault)])
+        assert type(await results.get()) is InvalidRequestError
+        assert (await results.get()).base_offset == 0
 
     run(scenario)
