@@ -71,6 +71,10 @@ _MISSING_IN_REGISTRY = frozenset({40401, 40402, 40403, 40404, 40406})
 _NOBODY_THERE = (
     "start a node with `logd serve --dev`, or set its address with -b HOST:PORT or LOGD_BOOTSTRAP"
 )
+_PERHAPS_FULL = (
+    "check the address; if the node is full, try again, or run "
+    "`logd cluster clients --local DATA_DIR` on its machine"
+)
 
 
 class TimeLimitPassed(BaseException):
@@ -105,7 +109,8 @@ def exit_code_for(error: BaseException) -> ExitCode:
 def one_line(error: BaseException) -> str:
     """What, where and what to do, in one line whatever the message contains."""
     if isinstance(error, BootstrapError) and "bootstrap_servers" in error.hint:
-        text = f"{error.message} ({_NOBODY_THERE})"
+        hint = _PERHAPS_FULL if "no room for another connection" in error.message else _NOBODY_THERE
+        text = f"{error.message} ({hint})"
     elif isinstance(error, LogdError | UsageProblem | NotFound | ExistsAlready | TimeLimitPassed):
         text = error.text if isinstance(error, LogdError) else str(error)
     elif isinstance(error, UnicodeEncodeError):

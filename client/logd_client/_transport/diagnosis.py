@@ -74,7 +74,7 @@ async def diagnose(address: str, fallback: LogdError, tls: Certificates | None =
         if problem := await _tls_problem(address, tls):
             return TlsError(problem, broker=address)
         return NetworkError(
-            "something listens there but does not speak gRPC",
+            "something listens there but gave no gRPC response",
             hint="that is not a logd port, or the node has no room for another connection",
             broker=address,
         )

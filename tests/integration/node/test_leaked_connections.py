@@ -11,8 +11,9 @@ import grpc
 import pika
 import pytest
 from logd_client import aio
-from logd_wire.errors import OverloadedError
+from logd_wire.errors import BootstrapError, OverloadedError
 
+from logd.cli.exits import one_line
 from logd.model.open_files import FileShares
 from logd.node.admission import CallLimits
 from logd.node.caller import Caller
@@ -128,3 +129,17 @@ async def test_calls_are_shared_too_and_the_reserve_is_bounded_and_needs_the_rig
 
         assert [admitted(Caller(name, f"User:{name}")) for name in "abc"] == [9, 1, 0]
         assert admitted(LOCAL) == 58
+
+
+async def test_with_no_socket_left_the_error_points_to_the_local_one(tmp_path, monkeypatch):
+    monkeypatch.setattr("logd.app.listeners.file_shares", lambda _: FileShares(16, 21))
+    monkeypatch.setattr("logd.rpc.http2.listener._GRACE_S", 3_600)
+    async with node_at(tmp_path, enforced=False) as node, AsyncExitStack() as stack:
+        # Each takes three of the 21 sockets.
+        assert sum([await over_grpc(node, stack, "") for _ in range(7)]) == 4
+        async with admin_of(node, "") as admin:
+            with pytest.raises(BootstrapError) as raised:
+                await admin.list_clients()
+        assert "--local DATA_DIR" in one_line(raised.value)
+        async with aio.Admin(f"unix:{node.config.listeners.local}") as local:
+            assert len((await local.list_clients()).connections) >= 4
