@@ -230,15 +230,16 @@ class Lifecycle(Generic[E]):
         if engine is not None:
             self._close_by(lambda: self._finished(engine))
 
-    def wait_closed(self, timeout: float | None = None) -> None:
+    def wait_closed(self, timeout: float | None = None) -> bool:
         """Wait until the engine is closed, `timeout` seconds at most, whoever closes it. Not on the
-        I/O thread: it does that."""
-        if self.closing is None:
-            return
-        if self.io is not None and not self.io.runs_this():
-            with contextlib.suppress(FutureTimeoutError):
+        I/O thread: it does that. False: the time ran out."""
+        if self.closing is not None and self.io is not None and not self.io.runs_this():
+            try:
                 wait_for(self.closing, timeout)
-                self.io.log.drain()
+            except FutureTimeoutError:
+                return False
+            self.io.log.drain()
+        return True
 
     async def until_closed(self) -> None:
         """The same on this loop."""

@@ -189,14 +189,14 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
         """The same without waiting. `callback` is called on the client's I/O thread: it must not
-        block. Commits are made in the order of the calls.
+        block. Commits are made in the order of the calls, and those that wait are merged.
 
         Raises ConfigError if `callback` is a coroutine or generator function.
         """
         check_function(ON_COMMIT, callback, can_await=False)
         engine = self._life.use()
         wanted = self._membership.offsets_of(engine, offsets)
-        future = self._life.submit(engine.commit(wanted))
+        future = self._life.submit(engine.commit_merged(wanted))
 
         def tell(done: Future[None]) -> None:
             try:
@@ -225,8 +225,12 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             if engine is not None:
                 engine.fetcher.close()
                 self._life.close(engine)
-            if may_wait:
-                self._life.wait_closed(CLOSE_SECONDS)
+            if may_wait and not self._life.wait_closed(CLOSE_SECONDS):
+                logger.warning(
+                    "close() gave up waiting after %g s; records whose commit is still under way "
+                    "may be read again",
+                    CLOSE_SECONDS,
+                )
 
     def __enter__(self) -> Self:
         return self

@@ -167,14 +167,14 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
         """The same without waiting. `callback` is called on this loop. Commits are made in the
-        order of the calls.
+        order of the calls, and those that wait are merged.
 
         Raises ConfigError if `callback` is a coroutine or generator function.
         """
         check_function(ON_COMMIT, callback, can_await=False)
         engine = self._life.use()
         wanted = self._membership.offsets_of(engine, offsets)
-        future = asyncio.wrap_future(self._life.submit(engine.commit(wanted)))
+        future = asyncio.wrap_future(self._life.submit(engine.commit_merged(wanted)))
         future.add_done_callback(lambda done: tell_committed(done, wanted, callback))
 
     # ---- the end ---------------------------------------------------------------------------

@@ -129,3 +129,20 @@ def test_what_comes_up_while_a_read_returns_counts_for_the_next(what: str) -> No
     record = fetcher.take_one()
     assert record is not None and record.offset == 0
     assert fetcher.take_one() is None
+
+
+def test_of_a_partition_that_came_back_only_records_before_its_new_start_are_refused() -> None:
+    async def main() -> None:
+        world, group = member_world(partitions=1)
+        engine = engine_of(world, auto_commit=False)
+        await join(engine)
+        records = await read(engine, 10)
+        group.expel("m1")
+        group.committed[("t", 0)] = 5
+        await read(engine, 5)
+        with pytest.raises(RebalanceError):
+            engine.reading.finish_records([records[4]])
+        assert engine.reading.finish_records([records[5]]) == {T0: 6}
+        await engine.close()
+
+    run(main)

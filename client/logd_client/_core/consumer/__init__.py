@@ -14,6 +14,7 @@ finished_set      such records as a set, and as the metadata of a commit
 deserializing     keys and values on their way through the application's deserializers
 group_member      one member of a group: its heartbeats and its assignment
 group_reading     which partitions a member reads, and which offsets it may commit
+merged_commits    commits that wait in a row and share one request
 reading_watch     notices partitions that stand still
 stall_watch       notices an application that does not come back for more
 """

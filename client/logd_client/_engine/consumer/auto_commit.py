@@ -67,7 +67,13 @@ class AutoCommit:
     async def last(self, partitions: Iterable[TopicPartition] | None) -> None:
         """Commit what is finished of partitions that go; what cannot be is read again there."""
         if not self._config.auto_commit:
-            await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS)
+            if not await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS):
+                logger.warning(
+                    "group %s: gave up waiting for commits after %g s; their records may be read "
+                    "again",
+                    self._config.group_id,
+                    _LAST_COMMIT_TIMEOUT_MS / 1000,
+                )
             return
         wanted = None if partitions is None else list(partitions)
         await self._offsets.wait_for_sends(wanted)

@@ -17,7 +17,7 @@ from logd_client._core.consumer.deserializing import Deserialize
 from logd_client._core.consumer.fetch_state import FetchConfig, FetchState, News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._core.consumer.group_member import Subscription
-from logd_client._core.consumer.group_reading import FinishedPrefixes, GroupReading
+from logd_client._core.consumer.group_reading import GroupReading
 from logd_client._core.consumer.partition_reader import Frame, Reset
 from logd_client._core.consumer.subscriptions import Plan, Pushed, Subscriptions, no_offset
 from logd_client._core.ports import FreeLock, Lock
@@ -297,10 +297,13 @@ class ConsumerEngine:
 
     async def commit(self, offsets: Mapping[TopicPartition, int]) -> None:
         """Have the group keep these; errors as `GroupOffsets.commit`."""
-        if self.group is not None and isinstance(offsets, FinishedPrefixes):
-            await self.group.offsets.commit(lambda: self.reading.finished(offsets))
-        elif self.group is not None:
+        if self.group is not None:
             await self.group.offsets.commit(offsets)
+
+    async def commit_merged(self, offsets: dict[TopicPartition, int]) -> None:
+        """The same for `commit_async`, whose calls can come faster than they are answered."""
+        if self.group is not None:
+            await self.group.offsets.commit_merged(offsets)
 
     async def lag(self, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
         """Records between the position and the end, as of now."""

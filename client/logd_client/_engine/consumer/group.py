@@ -234,6 +234,7 @@ class GroupSession:
         else:
             await self.auto_commit.last(None)
             await self._end_tasks()
+        await self.offsets.abandon_merged()
 
     async def _end_tasks(self) -> None:
         tasks = [each for each in (self._beating, self._committing) if each is not None]
@@ -300,7 +301,7 @@ class GroupSession:
 
     def _identity(self) -> Identity:
         if not self.subscribed:
-            return Identity()
+            return Identity(membership=self._memberships)
         return Identity(self.member.member_id, self.member.epoch, self._memberships)
 
     # ---- partitions come and go ----------------------------------------------------------------

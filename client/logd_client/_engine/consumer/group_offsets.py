@@ -11,12 +11,13 @@ from typing import Any, NamedTuple
 
 from google.protobuf.message import Message
 from logd_proto.v1 import common_pb2, group_pb2
-from logd_wire.errors import ErrorCode, LogdError, RebalanceError, UnknownTopicError
+from logd_wire.errors import ClosedError, ErrorCode, LogdError, RebalanceError, UnknownTopicError
 
 from logd_client._core.consumer.finished_ahead import Committed
 from logd_client._core.consumer.finished_set import Scope
 from logd_client._core.consumer.group_member import Held
-from logd_client._core.consumer.group_reading import ChosenOffsets, GroupReading
+from logd_client._core.consumer.group_reading import ChosenOffsets, FinishedPrefixes, GroupReading
+from logd_client._core.consumer.merged_commits import MergedCommits
 from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.send_waits import wait_for_sends
@@ -44,6 +45,13 @@ class InTransaction(NamedTuple):
 
     transactional_id: str
     producer: common_pb2.ProducerEpoch
+
+
+class _Merging(NamedTuple):
+    """The task that makes the request of merged commits, and what the others wait for."""
+
+    task: asyncio.Task[None]
+    done: asyncio.Event
 
 
 class GroupOffsets:
@@ -74,6 +82,9 @@ class GroupOffsets:
         self._sequence = 0
         #: Commits go one after the other: an older one must not overtake a newer one.
         self._commit_lock = asyncio.Lock()
+        self._merging: dict[MergedCommits, _Merging] = {}
+        #: Those that wait last in line: a commit that joins them overtakes no other.
+        self._joinable: MergedCommits | None = None
         #: Set whenever the member's epoch changes.
         self.moved = asyncio.Event()
         self.committed_at_ms = clock.monotonic_ms()
@@ -151,30 +162,103 @@ class GroupOffsets:
         """
         limit_ms = self._cluster.config.request_timeout_ms if timeout_ms is None else timeout_ms
         membership = self._identity().membership
+        self._joinable = None
         async with self._commit_lock:
-            offsets = wanted() if callable(wanted) else wanted
-            if within is None and not callable(wanted):
-                await self.wait_for_sends(offsets)
-                offsets = self._reading.stored(offsets)
-            if offsets and not callable(wanted) and membership != self._identity().membership:
-                # It waited, and what was lost meanwhile may have come back from another member.
-                raise self._reading.not_ours(next(iter(offsets)))
-            self.committed_at_ms = self._clock.monotonic_ms()
-            if offsets:
-                await self._commit(offsets, self._clock.monotonic_ms() + limit_ms, within)
+            offsets = await self._ready(wanted, membership, within)
+            for error in (await self._commit(offsets, limit_ms, within)).values():
+                raise error
+
+    async def commit_merged(self, offsets: dict[TopicPartition, int]) -> None:
+        """As `commit`, in one request with the calls of this method that wait next to it."""
+        membership = self._identity().membership
+        if self._joinable is not None and self._joinable.add(offsets, membership):
+            merged = self._joinable
+            await self._merging[merged].done.wait()
+        else:
+            merged = self._joinable = MergedCommits(offsets, membership)
+            await self._commit_in_turn(merged)
+        merged.check(offsets)
+
+    async def _commit_in_turn(self, merged: MergedCommits) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        self._merging[merged] = _Merging(task, asyncio.Event())
+        try:
+            async with self._commit_lock:
+                self._seal(merged)
+                await self._store(merged)
+                # Before the lock is free, so that outcomes are told in the order of the calls.
+                self._merging[merged].done.set()
+        except BaseException:
+            self._seal(merged)
+            for tp, offset in merged.latest().items():
+                merged.refuse(tp, offset, ClosedError("the consumer is closed"))
+            raise
+        finally:
+            self._merging.pop(merged).done.set()
+
+    def _seal(self, merged: MergedCommits) -> None:
+        if self._joinable is merged:
+            self._joinable = None
+
+    async def _store(self, merged: MergedCommits) -> None:
+        """A partition that is refused fails only the commits that name it."""
+        if (held := self._ids()) is not None:
+            for tp, offset in merged.latest().items():
+                if tp not in held:
+                    merged.refuse(tp, offset, self._reading.not_ours(tp))
+        wanted = merged.latest()
+        while wanted:
+            try:
+                offsets = await self._ready(wanted, merged.membership, None)
+                refused = await self._commit(offsets, self._cluster.config.request_timeout_ms, None)
+            except LogdError as error:
+                refused = dict.fromkeys(wanted, error)
+            for tp, refusal in refused.items():
+                merged.refuse(tp, wanted[tp], refusal)
+            wanted = merged.latest(refused)
+
+    async def abandon_merged(self) -> None:
+        """End the calls of `commit_merged` that still wait, so that their callbacks run."""
+        tasks = [each.task for each in self._merging.values()]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _ready(
+        self, wanted: Callable[[], Offsets] | Offsets, membership: int, within: InTransaction | None
+    ) -> Offsets:
+        """What a commit may store, now that it has its turn."""
+        if callable(wanted):
+            return wanted()
+        if within is None:
+            if isinstance(wanted, FinishedPrefixes):
+                return self._reading.finished(wanted)
+            await self.wait_for_sends(wanted)
+            wanted = self._reading.stored(wanted)
+        if wanted and membership != self._identity().membership:
+            # It waited, and what was lost meanwhile may have come back from another member.
+            raise self._reading.not_ours(next(iter(wanted)))
+        return wanted
 
     async def wait_for_sends(self, partitions: Iterable[TopicPartition] | None) -> None:
         await wait_for_sends(self._reading, self._clock, partitions)
 
-    async def until_done(self, timeout_ms: float) -> None:
-        """Wait for the commits that were asked for before, so long at most."""
+    async def until_done(self, timeout_ms: float) -> bool:
+        """Wait for the commits that were asked for before. False: the time ran out."""
         with contextlib.suppress(builtins.TimeoutError):
             async with asyncio.timeout(timeout_ms / 1000), self._commit_lock:
-                return
+                return True
+        return False
 
     async def _commit(
-        self, offsets: Offsets, deadline_ms: float, within: InTransaction | None
-    ) -> None:
+        self, offsets: Offsets, timeout_ms: float, within: InTransaction | None
+    ) -> dict[TopicPartition, LogdError]:
+        """Returns the refusals of single partitions, and raises that of the whole request."""
+        self.committed_at_ms = self._clock.monotonic_ms()
+        if not offsets:
+            return {}
+        deadline_ms = self.committed_at_ms + timeout_ms
         held: list[Held] = []
         missing: dict[TopicPartition, LogdError] = {}
 
@@ -206,7 +290,7 @@ class GroupOffsets:
             return request
 
         answer = await self._call(COMMIT_OFFSETS, request_of, deadline_ms)
-        self._take(offsets, [tp for _, tp in held], answer, missing.values(), within)
+        return missing | self._take(offsets, [tp for _, tp in held], answer, within)
 
     async def _call(
         self,
@@ -248,20 +332,18 @@ class GroupOffsets:
         offsets: Offsets,
         order: list[TopicPartition],
         answer: group_pb2.CommitOffsetsResponse,
-        missing: Iterable[LogdError],
         within: InTransaction | None,
-    ) -> None:
+    ) -> dict[TopicPartition, LogdError]:
         stored: dict[TopicPartition, int] = {}
-        refused = [*missing]
+        refused: dict[TopicPartition, LogdError] = {}
         for tp, outcome in zip(order, answer.outcomes, strict=True):
             if outcome.error.code:
-                refused.append(from_proto(outcome.error, broker=self._coordinator.address))
+                refused[tp] = from_proto(outcome.error, broker=self._coordinator.address)
             else:
                 stored[tp] = offsets[tp]
         if within is None:
             self._reading.committed(stored, is_chosen=isinstance(offsets, ChosenOffsets))
-        if refused:
-            raise refused[0]
+        return refused
 
     async def _with_ids(
         self, partitions: Iterable[TopicPartition], *, must_hold: bool = True
