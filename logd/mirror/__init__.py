@@ -1,0 +1,15 @@
+"""Copying topics from Kafka or another logd cluster with their offsets, as a client of both.
+
+It prints nothing, and writes nothing to the source.
+
+copier                        the copying of partitions
+batches                       what becomes of the source's batches
+continuity                    whether the source's log continues the copy
+comparing                     whether both sides hold the same
+positions                     the copying of groups' positions
+settings                      the settings that a copy gets
+target                        the calls to the cluster that holds the copies
+source                        the calls to the source
+source_types, source_errors   their results and their failures
+properties                    what a Kafka client's properties mean for them
+"""
