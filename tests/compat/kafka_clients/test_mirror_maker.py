@@ -32,7 +32,7 @@ TOPICS = {
         "min.cleanable.dirty.ratio": "1.0E-4",
         "segment.jitter.ms": "5000",
     },
-    "stamped": {"unclean.leader.election.enable": "true", "min.insync.replicas": "2"},
+    "stamped": {"unclean.leader.election.enable": "true"},
 }
 #: The guide leaves these out of the copy.
 TIMES = {"message.timestamp.type": "LogAppendTime", "message.timestamp.before.max.ms": "1"}
