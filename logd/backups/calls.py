@@ -96,7 +96,7 @@ class Calls:
         return await asyncio.wrap_future(on_thread(lambda: work(*arguments)))
 
     async def connect(self) -> ClusterImage:
-        """Fails at once if no node can be reached."""
+        """Read the nodes' addresses and the metadata. Fails at once if no node can be reached."""
         await self._cluster.refresh(())
         return await self.read_image()
 
@@ -142,6 +142,14 @@ class Calls:
             lambda _: self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
         )
 
+    async def at_node(self, node_id: int, method: str, request: Message) -> Any:
+        """Ask one node, once."""
+        if len(self.image.nodes) == 1:
+            return await self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
+        if self._cluster.address_of(node_id) is None:
+            raise NotLeaderError(f"node {node_id} is out of service")
+        return await self._cluster.ask_node(node_id, method, request, timeout_ms=self.timeout_ms)
+
     async def at_leader(
         self, method: str, request: pb.ReadLogRequest | pb.RestoreLogRequest
     ) -> Any:
@@ -150,7 +158,9 @@ class Calls:
 
         async def call(is_repeated: bool) -> Any:
             nonlocal cluster_answers
-            if is_repeated:
+            known = self.image.topics.get(TopicId(request.topic_id))
+            # Of two reads of the image, the older one may have been answered last.
+            if is_repeated or known is None or request.partition >= len(known.partitions):
                 cluster_answers = False
                 await self._cluster.refresh(())
                 await self.read_image()

@@ -1,4 +1,4 @@
-"""Writes batches from any source, at their own offsets, into partitions that are being restored."""
+"""Writes batches from any source, at their own offsets, into restored or mirrored partitions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire import empty_batch
+from logd_wire import empty_batch, read_header
 from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
 
@@ -26,13 +26,13 @@ Source = Callable[[int], Iterator[tuple[bytes, int]]]
 
 
 class LogWriter:
-    """The writer of all logs of one restore. Each of its calls is safe to repeat."""
+    """The writer of all logs of one restore or mirror. Each of its calls is safe to repeat."""
 
     def __init__(self, calls: Calls, backup_id: bytes) -> None:
         """`backup_id` is the id with which the topics, or the whole cluster, are marked."""
         self._calls = calls
         self._backup_id = backup_id
-        #: A node holds the parts of one batch.
+        #: A node holds the parts of only a few batches.
         self._sending_parts = asyncio.Lock()
 
     async def append(self, topic_id: bytes, partition: int, source: Source) -> None:
@@ -45,7 +45,7 @@ class LogWriter:
             runs = packed(source(await self._write(where)), WRITE_BYTES)
             while run := await self._calls.blocking(partial(next, runs, None)):
                 batches, end = run
-                if await self._send(where, b"".join(batches)) != end:
+                if await self.write(topic_id, partition, b"".join(batches)) != end:
                     break
             else:
                 return
@@ -53,6 +53,18 @@ class LogWriter:
             "a partition does not end where this restore has written to",
             hint="stop any other `logd backup restore` into this cluster, and run this one again",
         )
+
+    async def write(self, topic_id: bytes, partition: int, batches: bytes) -> int:
+        """Append batches if they begin at the partition's end, and return its committed end."""
+        where = self._address(topic_id, partition)
+        if len(batches) <= PART_BYTES:
+            return await self._write(where, batches=batches)
+        where.base_offset = read_header(batches).base_offset
+        async with self._sending_parts:
+            for at in range(0, len(batches), PART_BYTES):
+                part, more = batches[at : at + PART_BYTES], at + PART_BYTES < len(batches)
+                end = await self._write(where, batches=part, position=at, more=more)
+            return end
 
     async def trim(self, topic_id: bytes, partition: int, start_offset: int) -> None:
         """Delete the records below `start_offset`."""
@@ -66,15 +78,6 @@ class LogWriter:
         return pb.RestoreLogRequest(
             backup_id=self._backup_id, topic_id=topic_id, partition=partition
         )
-
-    async def _send(self, where: pb.RestoreLogRequest, batches: bytes) -> int:
-        if len(batches) <= PART_BYTES:
-            return await self._write(where, batches=batches)
-        async with self._sending_parts:
-            for at in range(0, len(batches), PART_BYTES):
-                part, more = batches[at : at + PART_BYTES], at + PART_BYTES < len(batches)
-                end = await self._write(where, batches=part, position=at, more=more)
-            return end
 
     async def _write(self, where: pb.RestoreLogRequest, **fields: bytes | int) -> int:
         request = pb.RestoreLogRequest(**fields)  # type: ignore[arg-type]

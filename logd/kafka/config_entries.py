@@ -11,6 +11,7 @@ from logd_wire.limits import MIB
 from logd.kafka.codec import Fields
 from logd.model.group_config import GROUP_SETTINGS, GroupConfigEntry
 from logd.model.ignored_settings import LISTED_BY_KAFKA, REMOVED_FROM_KAFKA
+from logd.model.mirror_source import MIRROR_SETTINGS
 from logd.model.node_config import NodeConfigEntry
 from logd.model.node_settings import ALIASES, SETTINGS_BY_NAME, TOPIC_DEFAULTS_PREFIX
 from logd.model.protection import PROTECTION
@@ -24,7 +25,7 @@ from logd.node.checks import INT32_MAX
 _TOPIC_SETTINGS: Final = {setting.name: setting for setting in ALL_TOPIC_SETTINGS}
 #: Kafka 4 refuses these names.
 _NOT_IN_KAFKA: Final = frozenset(
-    {FLUSH, "retention.records", "validate", RESTORE_SOURCE.name}
+    {FLUSH, "retention.records", "validate", RESTORE_SOURCE.name, *MIRROR_SETTINGS}
     | {setting.name for setting in (PROTECTION, *QUEUE_SETTINGS, *REMOVED_FROM_KAFKA)}
 )
 _KAFKA_S_SEGMENT_BYTES_MIN: Final = MIB

@@ -7,6 +7,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError
 
+from logd.model.mirror_source import MirroredError
 from logd.model.protection import ProtectedError
 from logd.node.caller import ForbiddenError
 
@@ -153,7 +154,7 @@ def code_of(error: LogdError, *, asked_epoch: int = -1) -> Code:
     """The code for a request about a topic. `asked_epoch` is the leader epoch that it names."""
     if isinstance(error, ForbiddenError):
         return Code[f"{error.resource}_AUTHORIZATION_FAILED"]
-    if isinstance(error, ProtectedError):
+    if isinstance(error, ProtectedError | MirroredError):
         return Code.POLICY_VIOLATION
     code = _CODES.get(error.code, Code.UNKNOWN_SERVER_ERROR)
     if code is Code.FENCED_LEADER_EPOCH and asked_epoch > getattr(error, "leader_epoch", -1):

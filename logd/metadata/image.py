@@ -36,6 +36,7 @@ from logd.model.ids import (
     format_id,
 )
 from logd.model.levels import BASE_LEVEL
+from logd.model.mirror_source import MIRROR_COMPLETE, MIRROR_SOURCE, MirrorSource
 from logd.model.names import MOVE_TAG, TRANSACTION_TOPIC_ID, is_internal
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
@@ -74,6 +75,17 @@ class TopicImage:
         """What the topic is being restored from; None for a topic that is served."""
         text = self.config.get(RESTORE_SOURCE.name)
         return RestoreSource.parse(text) if text else None
+
+    @property
+    def mirror_source(self) -> MirrorSource | None:
+        """What the topic mirrors; None for an ordinary topic, and for one that is half restored."""
+        text = self.config.get(MIRROR_SOURCE.name)
+        return MirrorSource.parse(text) if text and not self.restore_source else None
+
+    @property
+    def mirror_complete_ms(self) -> int:
+        """The topic has all that its source had at this time; 0: no such time is known."""
+        return int(self.config.get(MIRROR_COMPLETE.name, 0))
 
     @property
     def config(self) -> dict[str, str]:

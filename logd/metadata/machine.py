@@ -62,6 +62,7 @@ from logd.metadata.ends import report_ends
 from logd.metadata.group_configs import ConfigureGroup, configure_group
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import raise_level, within_level
+from logd.metadata.mirrors import AlterMirror, alter_mirror
 from logd.metadata.nodes import (
     evict,
     fence,
@@ -128,6 +129,7 @@ AnyCommand = (
     | AccessCommand
     | TopologyCommand
     | Restore
+    | AlterMirror
     | SchemaCommand
 )
 
@@ -212,6 +214,8 @@ class MetadataMachine:
                 outcome = report_version(image, command)
             case ConfigureGroup():
                 outcome = configure_group(image, command)
+            case AlterMirror():
+                outcome = alter_mirror(image, settings, command)
             case Restore():
                 outcome = restore(image, settings, command)
             case SetUser() | RemoveUser() | ChangeAcls() | SetMode() | DefineUser() | SetVhost():

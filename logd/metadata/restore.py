@@ -32,6 +32,7 @@ from logd.metadata.topology import ChangeBinding, change_binding
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
 from logd.model.levels import RESTORE_LEVEL
+from logd.model.mirror_source import MIRROR_ID, not_mirrored
 from logd.model.names import RESTORE_TOPIC
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.schemas import NUMBER_MAX
@@ -104,8 +105,16 @@ def check_not_restoring(image: ClusterImage, operation: Operation, resource: Res
 
 
 def check_restoring(image: ClusterImage, backup_id: bytes, topic_id: bytes = b"") -> None:
-    """Raise InvalidRequestError unless this backup is being restored, whole or into this topic."""
+    """Raise InvalidRequestError unless this backup is being restored, whole or into this topic.
+
+    `MIRROR_ID` passes for a mirrored topic.
+    """
     topic = image.topics.get(TopicId(topic_id))
+    if topic and backup_id == MIRROR_ID:
+        check_not_restoring(image, Operation.WRITE, Resource.TOPIC)
+        if topic.mirror_source is None:
+            raise not_mirrored(topic.name)
+        return
     source = topic and topic.restore_source
     if backup_id != (source.backup_id if source else image.topic_ids.get(RESTORE_TOPIC)):
         raise InvalidRequestError(

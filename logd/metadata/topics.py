@@ -45,6 +45,7 @@ from logd.metadata.topic_levels import level_for
 from logd.metadata.vacancies import default_replicas, growing, unjoined, vacancies
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, TopicId, format_id
+from logd.model.mirror_source import being_mirrored
 from logd.model.names import (
     INTERNAL_PREFIX,
     INTERNAL_TOPICS,
@@ -217,6 +218,8 @@ def alter_topic(
     settings: MetadataSettings,
     command: AlterTopic,
     assignment: Assignment = (),
+    *,
+    by_mirror: bool = False,
 ) -> Outcome[TopicImage]:
     """Change configuration and add partitions, in one step."""
     done = done_before(image, command.request_id)
@@ -234,6 +237,8 @@ def alter_topic(
         records += without_eligible(settings, topic, after)
         records += unblocked(replay(image, records), settings, topic.topic_id)
     if assignment or command.partitions not in {0, len(topic.partitions)}:
+        if topic.mirror_source and not by_mirror:
+            raise being_mirrored(topic.name)
         records.append(_more_partitions(image, settings, topic, command.partitions, assignment))
     if len(records) > 1 or after is topic:
         after = replay(image, records).topics[topic.topic_id]

@@ -82,6 +82,8 @@ TRAILER_LEVEL: Final = 18
 QUEUE_KIND_LEVEL: Final = 19
 #: The originals of imported definitions.
 ORIGINALS_LEVEL: Final = 19
+#: Mirrored topics. An older node would take writes for them.
+MIRROR_LEVEL: Final = 19
 
 #: The highest level, which this release's nodes report when they register.
 METADATA_VERSION: Final = 19

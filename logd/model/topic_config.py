@@ -19,6 +19,7 @@ from logd_wire.words import counted
 
 from logd.model.ignored_settings import IGNORED_SETTINGS, check_ignored_value
 from logd.model.levels import BASE_LEVEL, KAFKA_TOPICS_LEVEL
+from logd.model.mirror_source import MIRROR_COMPLETE, MIRROR_SETTINGS, MIRROR_SOURCE
 from logd.model.protection import PROTECTION, is_protected
 from logd.model.queue_config import (
     QUEUE,
@@ -244,6 +245,8 @@ ALL_TOPIC_SETTINGS: Final = (
     *TOPIC_SETTINGS,
     PROTECTION,
     RESTORE_SOURCE,
+    MIRROR_SOURCE,
+    MIRROR_COMPLETE,
     *QUEUE_SETTINGS,
     *IGNORED_SETTINGS.values(),
 )
@@ -251,7 +254,9 @@ ALL_TOPIC_SETTINGS: Final = (
 _BY_NAME: Final[dict[str, StoredSetting]] = {
     setting.name: setting for setting in ALL_TOPIC_SETTINGS
 }
-_OPTIONAL: Final = frozenset({*IGNORED_SETTINGS, PROTECTION.name, RESTORE_SOURCE.name})
+_OPTIONAL: Final = frozenset(
+    {*IGNORED_SETTINGS, *MIRROR_SETTINGS, PROTECTION.name, RESTORE_SOURCE.name}
+)
 
 _Items = tuple[tuple[str, str], ...]
 
@@ -288,6 +293,10 @@ class TopicConfig:
     sets_retention_ms: bool = False
     #: Whether the topic is half restored, and therefore not served.
     is_restoring: bool = False
+    #: Whether only `logd mirror` writes to the topic.
+    is_mirrored: bool = False
+    #: Either of the two, so that an append tests one field.
+    refuses_writes: bool = False
 
     @property
     def expires_early(self) -> bool:
@@ -380,6 +389,8 @@ def _parsed(overrides: _Items, defaults: _Items, replication_factor: int) -> Top
     values["sets_retention_ms"] = texts["retention.ms"][1] != "default"
     values["sets_message_bytes"] = texts["max.message.bytes"][1] != "default"
     values["is_restoring"] = bool(texts[RESTORE_SOURCE.name][0])
+    values["is_mirrored"] = bool(texts[MIRROR_SOURCE.name][0])
+    values["refuses_writes"] = values["is_restoring"] or values["is_mirrored"]
     return TopicConfig(**values, queue=parse_queue_config(dict(overrides)))
 
 

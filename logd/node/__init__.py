@@ -10,7 +10,7 @@ transactions                       the same for transactional ids
 queues, worker_link                the same for jobs and workers
 messages, parcels                  the same for publishing and consuming messages
 security                           the same for users, access rules and the mode
-backups                            the same for backups and restores
+backups, mirrors                   the same for backups and restores, and for mirrored topics
 schemas, schema_intake             the same for the schema registry
 topology, policies                 the same for exchanges, bindings, declared queues and policies
 monitoring                         what monitoring tools may see of queues, exchanges and nodes
@@ -26,6 +26,7 @@ writer                             the write path of one stream, with its byte b
 write_queue                        hands the small writes of all streams to the broker together
 poller                             the read path of a client that asks for each response
 flows, large_batches               what a batch needs if it has schedules or flows, or is large
+batch_parts                        joins the parts of a large batch that is restored or mirrored
 transaction_gauges                 the state of transactions, for metrics and health checks
 client_calls, connections          the limits that clients share, and the operators' reserve
 access, audit                      rights, and the record of denials and changes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidRequestError, LogdError
@@ -14,12 +15,14 @@ from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_rest
 from logd.metadata.topology import SetOriginals
 from logd.model.access import NO_SECRET
 from logd.model.ids import ID_BYTES, TopicId, TopicPartitionId, format_id
+from logd.model.mirror_source import MIRROR_ID, not_mirrored
 from logd.model.names import GROUP_TOPIC, check_group_id
 from logd.model.originals import Original
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.audit import Audit
+from logd.node.batch_parts import BatchParts
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import (
@@ -30,6 +33,7 @@ from logd.node.checks import (
     check_range,
     check_topic_id,
 )
+from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.log_copies import LogPart
@@ -47,17 +51,18 @@ class LogWrite(NamedTuple):
     more: bool
     position: int
     freeze: bool = False
+    base_offset: int = 0
 
 
 class BackupService:
     """A backup has every record and the verifiers of all passwords, so no rule grants it."""
 
-    def __init__(self, broker: Broker, access: Access, audit: Audit) -> None:
+    def __init__(self, broker: Broker, access: Access, audit: Audit, clock: Clock) -> None:
         self._broker = broker
         self._access = access
         self._audit = audit
-        #: The beginning of one batch that is too large for a request.
-        self._parts: dict[TopicPartitionId, bytearray] = {}
+        self._clock = clock
+        self._parts = BatchParts()
 
     async def read_metadata(self, caller: Caller) -> ClusterImage:
         """The image with every change that was answered before, without the cluster's secret."""
@@ -140,19 +145,19 @@ class BackupService:
         check_range("start_offset", write.start_offset, 0, INT64_MAX)
         check_range("position", write.position, 0, BATCH_BYTES_MAX - len(write.batches))
         partition = self._find(key.topic_id, key.partition)
-        check_restoring(self._broker.image, backup_id, key.topic_id)
+        check = partial(self._check_marked, backup_id, partition)
+        check()
         batches = self._joined(key, write) if write.more or write.position else write.batches
         if write.freeze and partition.config.is_restoring and partition.config.queue:
             batches = await self._broker.queues.freezing_batch(partition)
         budget = self._broker.produce_budget(self._access.budget_holder(caller))
         await budget.acquire(len(batches))
         try:
-            self._broker.check_writable()
-            check_restoring(self._broker.image, backup_id, key.topic_id)
-            end_offset = await self._broker.copies.write(partition, batches)
+            end_offset = await self._broker.copies.write(partition, batches, check)
         finally:
             budget.release(len(batches))
         if write.start_offset:
+            check()
             starts = await self._broker.logs.trim(
                 partition.topic, {key.partition: write.start_offset}
             )
@@ -160,17 +165,16 @@ class BackupService:
                 raise refusal
         return end_offset
 
+    def _check_marked(self, backup_id: bytes, partition: Partition) -> None:
+        self._broker.check_writable()
+        check_restoring(self._broker.image, backup_id, partition.id.topic_id)
+        # Producers are admitted by this flag, so no copied batch can follow one of theirs.
+        if backup_id == MIRROR_ID and not partition.config.is_mirrored:
+            raise not_mirrored(partition.topic)
+
     def _joined(self, key: TopicPartitionId, write: LogWrite) -> bytes:
-        """The large batch that this part completes; nothing if a part is missing or to come."""
-        held = self._parts.pop(key, bytearray())
-        self._parts.clear()
-        if len(held) < write.position:
-            return b""
-        held[write.position :] = write.batches
-        if not write.more:
-            return bytes(held)
-        self._parts[key] = held
-        return b""
+        batch, now_ms = (key, write.base_offset), self._clock.monotonic_ms()
+        return self._parts.add(batch, write.position, write.batches, now_ms, more=write.more)
 
     def _find(self, topic_id: bytes, partition: int) -> Partition:
         check_topic_id(topic_id)

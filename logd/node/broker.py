@@ -36,6 +36,7 @@ from logd.metadata import (
     TopicImage,
 )
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId, TopicPartitionId
+from logd.model.mirror_source import being_mirrored
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.restore_source import being_restored
 from logd.model.topic_config import TopicConfig
@@ -304,8 +305,9 @@ class Broker:
     ) -> None:
         """As `produce`, after `check_writable`; what is refused at once is raised."""
         partition = self._partitions.get(key) or self._partitions.copy_of(key, self.image)
-        if partition.config.is_restoring:
-            raise being_restored(partition.topic)
+        if partition.config.refuses_writes:
+            refusal = being_restored if partition.config.is_restoring else being_mirrored
+            raise refusal(partition.topic)
         if partition.config.queue is None:
             partition.submit(records, epoch, acks, reply)
             return

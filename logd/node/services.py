@@ -13,6 +13,7 @@ from logd.node.groups import GroupService
 from logd.node.logins.service import LoginService
 from logd.node.messages import MessageService
 from logd.node.metered_scheduler import MeteredScheduler
+from logd.node.mirrors import MirrorService
 from logd.node.monitoring import MonitoringService
 from logd.node.policies import PolicyService
 from logd.node.queues import QueueService
@@ -59,7 +60,8 @@ class Services:
         self.messages = MessageService(broker, access, self.topology, clock)
         self.schemas = SchemaService(broker, access, audit, clock, has_threads=hashing is not None)
         self.monitoring = MonitoringService(broker, access, clock)
-        self.backups = BackupService(broker, access, audit)
+        self.backups = BackupService(broker, access, audit, clock)
+        self.mirrors = MirrorService(broker, access, audit, clock)
         self.cluster = ClusterService(
             broker,
             access,

@@ -9,6 +9,7 @@ from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata.commands import PartitionReplicas
 from logd.model.ids import NodeId
+from logd.model.mirror_source import MIRROR_SETTINGS
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.node import limits
 from logd.node.checks import check_count
@@ -61,6 +62,11 @@ def check_config(config: Mapping[str, str]) -> None:
             raise InvalidConfigError(
                 f"only `logd backup restore --topic` sets and removes {name}",
                 hint="to give up a restore, delete its topic",
+            )
+        if name in MIRROR_SETTINGS:
+            raise InvalidConfigError(
+                f"only `logd mirror` sets and removes {name}",
+                hint="`logd mirror finish` makes a mirrored topic writable",
             )
         if len(value) > limits.CONFIG_VALUE_CHARACTERS_MAX:
             raise InvalidConfigError(f"{name}: {len(value)} characters are too many")

@@ -42,6 +42,7 @@ from logd.model.ids import (
 )
 from logd.model.ignored_settings import unmet_settings
 from logd.model.levels import KAFKA_TOPICS_LEVEL
+from logd.model.mirror_source import being_mirrored
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, QUEUE_KIND
 from logd.model.setting_origins import restored_settings, with_origins
@@ -355,6 +356,8 @@ class TopicService:
     ) -> dict[int, int | LogdError]:
         """Drop records below each (partition, offset); returns start offsets by partition."""
         topic = self._access.topic(caller, Operation.DELETE, name)
+        if topic.mirror_source:
+            raise being_mirrored(topic.name)
         check_count("partitions", len(before), PARTITIONS_PER_TOPIC_MAX)
         offsets: dict[int, int] = {}
         for partition, offset in before:

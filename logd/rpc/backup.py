@@ -1,4 +1,4 @@
-"""The calls of `logd backup`."""
+"""The calls of `logd backup` and `logd mirror`."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from logd_wire.limits import KIB
 
 from logd.groups import OffsetToCommit
 from logd.metadata import CreateTopic, InconsistentLogError
+from logd.metadata.mirrors import AlterMirror
 from logd.metadata.restore import Restore, RestoreStep
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.originals import Original
@@ -30,6 +31,7 @@ class BackupHandlers:
 
     def __init__(self, edge: Edge) -> None:
         self._backups = edge.services.backups
+        self._mirrors = edge.services.mirrors
         self._offload = edge.offload
 
     async def read_metadata(
@@ -50,6 +52,42 @@ class BackupHandlers:
             caller, request.topic_id, request.partition, request.offset, request.bytes_max
         )
         return pb.ReadLogResponse(**part._asdict())
+
+    async def create_mirror(
+        self, request: pb.CreateMirrorRequest, caller: Caller
+    ) -> pb.CreateMirrorResponse:
+        topic = CreateTopic(
+            topic_id=TopicId(request.topic_id),
+            name=request.name,
+            partitions=request.partitions,
+            config=dict(request.config),
+            validate_only=request.validate_only,
+        )
+        await self._mirrors.create(caller, topic, request.source)
+        return pb.CreateMirrorResponse()
+
+    async def alter_mirror(
+        self, request: pb.AlterMirrorRequest, caller: Caller
+    ) -> pb.AlterMirrorResponse:
+        command = AlterMirror(
+            topic_id=TopicId(request.topic_id),
+            set_config=dict(request.set_config),
+            delete_config=tuple(request.delete_config),
+            partitions=request.partitions,
+            complete_ms=request.complete_ms,
+            finish=request.finish,
+        )
+        await self._mirrors.alter(caller, command)
+        return pb.AlterMirrorResponse()
+
+    async def lease_mirrors(
+        self, request: pb.LeaseMirrorsRequest, caller: Caller
+    ) -> pb.LeaseMirrorsResponse:
+        problems = {TopicId(each.topic_id): each.problem for each in request.topics}
+        leases = self._mirrors.lease(caller, request.holder, problems, release=request.release)
+        return pb.LeaseMirrorsResponse(
+            topics=(pb.MirrorLease(topic_id=key, **each._asdict()) for key, each in leases.items())
+        )
 
     async def restore_metadata(
         self, request: pb.RestoreMetadataRequest, caller: Caller
@@ -89,7 +127,12 @@ class BackupHandlers:
     ) -> pb.RestoreLogResponse:
         key = TopicPartitionId(TopicId(request.topic_id), request.partition)
         write = LogWrite(
-            request.batches, request.start_offset, request.more, request.position, request.freeze
+            request.batches,
+            request.start_offset,
+            request.more,
+            request.position,
+            request.freeze,
+            request.base_offset,
         )
         end_offset = await self._backups.restore_log(caller, request.backup_id, key, write)
         return pb.RestoreLogResponse(end_offset=end_offset)

@@ -215,4 +215,7 @@ def _backup(edge: Edge) -> dict[str, UnaryMethod]:
         "RestoreTopic": UnaryMethod(backup_pb2.RestoreTopicRequest, backup.restore_topic),
         "RestoreOffsets": UnaryMethod(backup_pb2.RestoreOffsetsRequest, backup.restore_offsets),
         "RestoreLog": UnaryMethod(backup_pb2.RestoreLogRequest, backup.restore_log, waits=True),
+        "CreateMirror": UnaryMethod(backup_pb2.CreateMirrorRequest, backup.create_mirror),
+        "AlterMirror": UnaryMethod(backup_pb2.AlterMirrorRequest, backup.alter_mirror),
+        "LeaseMirrors": UnaryMethod(backup_pb2.LeaseMirrorsRequest, backup.lease_mirrors),
     }

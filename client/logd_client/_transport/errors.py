@@ -28,6 +28,9 @@ _LATER_SERVICES: Final = {
     "/logd.v1.Admin/RouteMessage": "call that routes a message",
     "/logd.v1.Admin/PublishMessage": "call that publishes a message",
     "/logd.v1.Admin/AskRegistry": "schema registry",
+    "/logd.v1.Backup/CreateMirror": "mirrored topics",
+    "/logd.v1.Backup/AlterMirror": "mirrored topics",
+    "/logd.v1.Backup/LeaseMirrors": "mirrored topics",
 }
 #: How grpcio, and so an earlier release, words UNIMPLEMENTED. Proxies use that code for "no route".
 _NO_SUCH_METHOD: Final = "Method not found"

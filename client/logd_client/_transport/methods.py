@@ -87,6 +87,9 @@ RESTORE_METADATA: Final = "/logd.v1.Backup/RestoreMetadata"
 RESTORE_TOPIC: Final = "/logd.v1.Backup/RestoreTopic"
 RESTORE_OFFSETS: Final = "/logd.v1.Backup/RestoreOffsets"
 RESTORE_LOG: Final = "/logd.v1.Backup/RestoreLog"
+CREATE_MIRROR: Final = "/logd.v1.Backup/CreateMirror"
+ALTER_MIRROR: Final = "/logd.v1.Backup/AlterMirror"
+LEASE_MIRRORS: Final = "/logd.v1.Backup/LeaseMirrors"
 
 
 def _responses_of(service: str) -> dict[str, type[Message]]:

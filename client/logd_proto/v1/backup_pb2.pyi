@@ -93,7 +93,7 @@ class RestoreTopicResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RestoreLogRequest(_message.Message):
-    __slots__ = ("backup_id", "topic_id", "partition", "batches", "start_offset", "more", "position", "freeze")
+    __slots__ = ("backup_id", "topic_id", "partition", "batches", "start_offset", "more", "position", "freeze", "base_offset")
     BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -102,6 +102,7 @@ class RestoreLogRequest(_message.Message):
     MORE_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     FREEZE_FIELD_NUMBER: _ClassVar[int]
+    BASE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     topic_id: bytes
     partition: int
@@ -110,7 +111,8 @@ class RestoreLogRequest(_message.Message):
     more: bool
     position: int
     freeze: bool
-    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ..., start_offset: _Optional[int] = ..., more: bool = ..., position: _Optional[int] = ..., freeze: bool = ...) -> None: ...
+    base_offset: int
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ..., start_offset: _Optional[int] = ..., more: bool = ..., position: _Optional[int] = ..., freeze: bool = ..., base_offset: _Optional[int] = ...) -> None: ...
 
 class RestoreLogResponse(_message.Message):
     __slots__ = ("end_offset",)
@@ -119,7 +121,7 @@ class RestoreLogResponse(_message.Message):
     def __init__(self, end_offset: _Optional[int] = ...) -> None: ...
 
 class RestoreOffsetsRequest(_message.Message):
-    __slots__ = ("backup_id", "topic_id", "group_id", "offsets")
+    __slots__ = ("backup_id", "topic_id", "group_id", "offsets", "mirror_step")
     class Offset(_message.Message):
         __slots__ = ("partition", "offset", "metadata")
         PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -133,15 +135,21 @@ class RestoreOffsetsRequest(_message.Message):
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    MIRROR_STEP_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     topic_id: bytes
     group_id: str
     offsets: _containers.RepeatedCompositeFieldContainer[RestoreOffsetsRequest.Offset]
-    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ...) -> None: ...
+    mirror_step: str
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ..., mirror_step: _Optional[str] = ...) -> None: ...
 
 class RestoreOffsetsResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("moved", "offsets")
+    MOVED_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    moved: bool
+    offsets: _containers.RepeatedCompositeFieldContainer[RestoreOffsetsRequest.Offset]
+    def __init__(self, moved: bool = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ...) -> None: ...
 
 class SetOriginalsRequest(_message.Message):
     __slots__ = ("originals",)
@@ -152,3 +160,83 @@ class SetOriginalsRequest(_message.Message):
 class SetOriginalsResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class CreateMirrorRequest(_message.Message):
+    __slots__ = ("topic_id", "name", "source", "partitions", "config", "validate_only")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    name: str
+    source: str
+    partitions: int
+    config: _containers.ScalarMap[str, str]
+    validate_only: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., source: _Optional[str] = ..., partitions: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., validate_only: bool = ...) -> None: ...
+
+class CreateMirrorResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class AlterMirrorRequest(_message.Message):
+    __slots__ = ("topic_id", "set_config", "delete_config", "partitions", "complete_ms", "finish")
+    class SetConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    SET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    DELETE_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_MS_FIELD_NUMBER: _ClassVar[int]
+    FINISH_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    set_config: _containers.ScalarMap[str, str]
+    delete_config: _containers.RepeatedScalarFieldContainer[str]
+    partitions: int
+    complete_ms: int
+    finish: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., set_config: _Optional[_Mapping[str, str]] = ..., delete_config: _Optional[_Iterable[str]] = ..., partitions: _Optional[int] = ..., complete_ms: _Optional[int] = ..., finish: bool = ...) -> None: ...
+
+class AlterMirrorResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class MirrorLease(_message.Message):
+    __slots__ = ("topic_id", "holder", "problem")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    holder: str
+    problem: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., holder: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
+
+class LeaseMirrorsRequest(_message.Message):
+    __slots__ = ("holder", "topics", "release")
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    holder: str
+    topics: _containers.RepeatedCompositeFieldContainer[MirrorLease]
+    release: bool
+    def __init__(self, holder: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[MirrorLease, _Mapping]]] = ..., release: bool = ...) -> None: ...
+
+class LeaseMirrorsResponse(_message.Message):
+    __slots__ = ("topics",)
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    topics: _containers.RepeatedCompositeFieldContainer[MirrorLease]
+    def __init__(self, topics: _Optional[_Iterable[_Union[MirrorLease, _Mapping]]] = ...) -> None: ...

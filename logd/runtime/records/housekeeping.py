@@ -29,6 +29,8 @@ _logger = logging.getLogger("logd.partitions")
 
 def retention_in_words(config: TopicConfig, status: RetentionStatus, moment: Moment) -> str:
     """What is deletable now, else what goes next and when."""
+    if config.is_mirrored:
+        return "the topic is mirrored: records go when the source has deleted them"
     if not config.deletes:
         return "no segment is deleted: cleanup.policy is " + (config.cleanup_policy or "empty")
     if config.retention_ms < 0 and config.retention_bytes < 0 and config.retention_records < 0:
@@ -124,7 +126,7 @@ def report_removed(name: str, removed: Sequence[DeletedSegment]) -> None:
 
 def log_config_of(config: TopicConfig, node: NodeConfig) -> LogConfig:
     """The settings of a topic as its logs take them."""
-    deletes = config.deletes
+    deletes = config.deletes and not config.is_mirrored
     return LogConfig(
         segment_bytes=config.segment_bytes,
         segment_ms=config.segment_ms,

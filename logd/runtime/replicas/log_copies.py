@@ -1,8 +1,9 @@
-"""Reads a log as it is stored, for a backup, and fills one from a backup. See decision 42."""
+"""Reads a log as it is stored, and fills one from a backup or a mirror. See decision 42."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -24,7 +25,7 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.id_gaps import full_batches_end, is_id_gap
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import appended_then
+from logd.runtime.records.refusals import appended_then, too_few_in_sync
 from logd.runtime.signal import take_wake
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import Appended
@@ -83,17 +84,25 @@ class LogCopies:
             view.size_bytes,
         )
 
-    async def write(self, partition: Partition, batches: bytes) -> int:
+    async def write(
+        self, partition: Partition, batches: bytes, check: Callable[[], None] = lambda: None
+    ) -> int:
         """Append batches that begin at the end of the log; return that end once it is committed.
 
         They take a follower's way into the log, so no setting for producers refuses or stamps them.
+        `check` may refuse the write; nothing else runs between it and the queueing.
         """
         epoch = partition.leader_epoch
         if batches:
             batches = await self._disk.read(partial(_adopted, batches, epoch))
+        check()
         if not partition.leads(epoch):
             raise NotLeaderError(f"{partition.name} is changing its leader", hint="try again")
         if batches and read_header(batches).base_offset == partition.view.written_end_offset:
+            if len(partition.state.isr) < partition.min_isr:
+                raise too_few_in_sync(
+                    partition.name, partition.state, partition.min_isr, after=False
+                )
             # Shielded: the followers must hear of it even if the caller leaves.
             await shield(self._append(partition, batches))
         return await self._committed(partition, epoch)
@@ -114,6 +123,7 @@ class LogCopies:
             partition.written()
 
         written: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        partition.appended_bytes += len(batches)
         self._driver.append_copied(partition, batches, now_ms, reply_to(written))
         written.add_done_callback(announce)
         return written

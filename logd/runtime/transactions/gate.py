@@ -18,6 +18,7 @@ from logd_wire.errors import InvalidRecordError, InvalidRequestError, LogdError,
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.levels import TRANSACTIONS_LEVEL
+from logd.model.mirror_source import being_mirrored
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Serial, Transactional
 from logd.runtime.peers import (
@@ -194,6 +195,8 @@ class TransactionGate:
 
 
 def _check_target(partition: Partition, acks: int) -> None:
+    if partition.config.is_mirrored:
+        raise being_mirrored(partition.topic)
     if partition.config.queue is not None:
         raise InvalidRecordError(
             f"{partition.topic!a} is a queue, and a transaction cannot write to one",

@@ -88,5 +88,6 @@ class LedLogs:
         """
         if partition.topic == GROUP_TOPIC:
             await self.groups.end_transaction(marker)
-        else:
+        elif not partition.config.is_mirrored:
+            # A mirrored log has no open transaction, and a marker would shift its offsets.
             await partition.append_marker(marker, coordinator_epoch)
