@@ -2,7 +2,10 @@
 
 It prints nothing, and writes nothing to the source.
 
-copier                        the copying of partitions
+copier, partition_copier      the copying of topics, and of one partition
+copied_topic                  what they know about a topic
+logs                          the two logs of a partition
+fetcher                       shared fetches, in bounded memory
 batches                       what becomes of the source's batches
 continuity                    whether the source's log continues the copy
 comparing                     whether both sides hold the same

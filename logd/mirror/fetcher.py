@@ -1,0 +1,175 @@
+"""Merges the fetches of single partitions into one request for each broker, in bounded memory."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from logd_wire.limits import MIB
+
+from logd.mirror.batches import has_whole_batch
+from logd.mirror.source_errors import SourceError, SourceUnavailable
+from logd.mirror.source_types import Fetched, Offsets, Partition
+
+if TYPE_CHECKING:
+    from logd.mirror.source import Source
+
+T = TypeVar("T")
+
+#: A response may exceed it by one batch.
+RESPONSE_BYTES: Final = 4 * MIB
+REQUESTS_AT_ONCE: Final = 3
+#: No request is sent while partitions hold this much.
+HELD_BYTES_MAX: Final = 16 * MIB
+_PARTITIONS_MIN: Final = 16
+
+
+@dataclass(slots=True)
+class _Want:
+    """A partition's place in the queue of its broker."""
+
+    partition: Partition
+    topic_id: bytes
+    offset: int
+    answered: asyncio.Future[None]
+    answer: Fetched | SourceError | None = None
+
+
+class Fetcher:
+    """The queues of partitions that want to fetch. Each is served in order.
+
+    A request never waits at the broker, where it would keep one of the few places from others.
+    """
+
+    def __init__(self, source: Source, tasks: asyncio.TaskGroup) -> None:
+        self._source = source
+        self._tasks = tasks
+        self._queues: dict[int | None, list[_Want]] = {}
+        #: Brokers whose last request has failed for all its partitions.
+        self._silent: set[int | None] = set()
+        self._requests = asyncio.Semaphore(REQUESTS_AT_ONCE)
+        self._asking_offsets = asyncio.Semaphore(REQUESTS_AT_ONCE)
+        self._held_bytes = 0
+        self._released = asyncio.Event()
+
+    async def fetch(
+        self,
+        partition: Partition,
+        topic_id: bytes,
+        offset: int,
+        use: Callable[[Fetched], Awaitable[T]],
+    ) -> T:
+        """The batches count as held until `use` returns, so it must not fetch."""
+        want = _Want(partition, topic_id, offset, asyncio.get_running_loop().create_future())
+        self._enqueue(want)
+        try:
+            await want.answered
+            if isinstance(want.answer, Fetched):
+                return await use(want.answer)
+            assert want.answer is not None
+            # Many partitions may raise the same error.
+            raise want.answer.with_traceback(None)
+        finally:
+            self._held_bytes -= _size(want.answer)
+            want.answer = None
+            self._released.set()
+
+    async def offsets(self, partition: Partition) -> Offsets:
+        async with self._asking_offsets:
+            answer = (await self._source.offsets([partition]))[partition]
+        if isinstance(answer, SourceError):
+            raise answer
+        return answer
+
+    def _enqueue(self, want: _Want) -> None:
+        broker = self._source.leader(want.partition)
+        if broker not in self._queues:
+            self._queues[broker] = []
+            self._tasks.create_task(self._serve(broker))
+        self._queues[broker].append(want)
+
+    async def _serve(self, broker: int | None) -> None:
+        queue = self._queues[broker]
+        count = len(queue)
+        while queue:
+            if broker is None or broker in self._silent:
+                await self._probe(broker, queue[:])
+                self._tidy(broker, len(queue))
+            async with self._requests:
+                while self._held_bytes >= HELD_BYTES_MAX:
+                    self._released.clear()
+                    await self._released.wait()
+                if wants := self._tidy(broker, max(count, _PARTITIONS_MIN)):
+                    await self._request(broker, wants)
+            # In a backlog few partitions fill a response, and naming the others is wasted.
+            count = 2 * sum(want.answered.done() for want in wants)
+            self._tidy(broker, len(wants))
+        del self._queues[broker]
+
+    def _tidy(self, broker: int | None, count: int) -> list[_Want]:
+        """Return those of a queue's first entries that still belong there; remove the others."""
+        queue, staying = self._queues[broker], []
+        for want in queue[:count]:
+            if want.answered.done():
+                continue
+            if self._source.leader(want.partition) == broker:
+                staying.append(want)
+            else:
+                self._enqueue(want)
+        queue[:count] = staying
+        return staying
+
+    async def _probe(self, broker: int | None, wants: list[_Want]) -> None:
+        """Ask for offsets, which needs no memory, so that a broker that hangs takes no place."""
+        answers = await _by_partition(wants, self._source.offsets([w.partition for w in wants]))
+        for want in wants:
+            if isinstance(answer := answers[want.partition], SourceError):
+                self._answer(want, answer)
+            else:
+                self._silent.discard(broker)
+
+    async def _request(self, broker: int | None, wants: list[_Want]) -> None:
+        call = self._source.fetch(
+            {want.partition: want.offset for want in wants},
+            max_bytes=RESPONSE_BYTES,
+            partition_bytes=max(MIB, RESPONSE_BYTES // len(wants)),
+            wait=0,
+            topic_ids={want.partition[0]: want.topic_id for want in wants},
+        )
+        answers = await _by_partition(wants, call)
+        if all(isinstance(each, SourceUnavailable) for each in answers.values()):
+            self._silent.add(broker)
+        for want in wants:
+            answer = answers[want.partition]
+            # Only the first is sure to get a whole batch. One that got none keeps its place.
+            if want is wants[0] or not _is_crowded_out(answer, want.offset):
+                self._answer(want, answer)
+
+    def _answer(self, want: _Want, answer: Fetched | SourceError) -> None:
+        if not want.answered.done():
+            want.answer = answer
+            self._held_bytes += _size(answer)
+            want.answered.set_result(None)
+
+
+async def _by_partition(
+    wants: list[_Want], call: Awaitable[dict[Partition, T | SourceError]]
+) -> dict[Partition, T | SourceError]:
+    try:
+        return await call
+    except SourceError as error:
+        return {want.partition: error for want in wants}
+
+
+def _size(answer: Fetched | SourceError | None) -> int:
+    return len(answer.batches) if isinstance(answer, Fetched) else 0
+
+
+def _is_crowded_out(answer: Fetched | SourceError, offset: int) -> bool:
+    return (
+        isinstance(answer, Fetched)
+        and offset < answer.offsets.stable
+        and not has_whole_batch(answer.batches)
+    )
