@@ -68,11 +68,20 @@ class Raw(NamedTuple):
 class Codec:
     """Reads and writes the value of one field. Each function is compiled at its first use."""
 
-    def __init__(self, field: Field, version: int, flexible: bool, raw: Raw | None = None) -> None:
+    def __init__(
+        self,
+        field: Field,
+        version: int,
+        flexible: bool,
+        raw: Raw | None = None,
+        *,
+        elements_max: int = ELEMENTS_MAX,
+    ) -> None:
         self.field = field
         self.version = version
         self.flexible = flexible
         self.raw = raw
+        self.elements_max = elements_max
 
     @cached_property
     def read(self) -> Read:
@@ -206,7 +215,7 @@ class _ReadSource(_Source):
     def function(self) -> Read:
         with self._function("def read(data, at)"):
             with self._block("try"):
-                self._add(f"left = {ELEMENTS_MAX}")
+                self._add(f"left = {self._codec.elements_max}")
                 self._value(self._codec.field, "value")
             self._add(
                 "except (IndexError, struct.error): raise beyond_end(data) from None",

@@ -14,5 +14,11 @@ settings                      the settings that a copy gets
 target                        the calls to the cluster that holds the copies
 source                        the calls to the source
 source_types, source_errors   their results and their failures
-properties                    what a Kafka client's properties mean for them
+source_topics, source_groups  its leaders, and its groups
+source_brokers                its brokers, and the connections to them
+source_connection             one connection, with its login
+properties                    what a Kafka client's properties mean for a connection
+properties_file               their syntax
+properties_tls                their certificates and keys
+extra                         whether the libraries are installed
 """

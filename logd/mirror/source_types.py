@@ -69,6 +69,8 @@ class GroupListing:
     problems: tuple[SourceError, ...] = ()
     #: Without Describe on the cluster, a user sees only the groups that it may describe.
     maybe_hidden: bool = False
+    #: Not among `names`: they have no committed offsets, so their progress cannot be copied.
+    share_groups: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
