@@ -17,6 +17,7 @@ from logd.groups.classic.handler import ClassicHandler
 from logd.groups.descriptions import classic_described, classic_owners, described, listed
 from logd.groups.group import Group
 from logd.groups.heartbeat_handler import HeartbeatHandler
+from logd.groups.mirrored import MirroredOffsets, MirrorOffsets, OffsetsHere
 from logd.groups.offset_table import Offsets
 from logd.groups.offsets import Committer, Ends, Outcomes
 from logd.groups.pending import PendingOffsets
@@ -99,6 +100,9 @@ class Groups:
             self._upkeep,
             offsets=self._offsets,
             pending=self.pending,
+        )
+        self._mirrored = MirroredOffsets(
+            self._subscriptions, self._offsets, self.pending, self.rewinds, self._read_by
         )
         #: Whether there may be pending offsets of topics that are gone.
         self._pending_of_deleted = True
@@ -241,6 +245,11 @@ class Groups:
         removed = self.rewinds.remove_holders(request.group_id, names, now_ms)
         return Decision((*removed, *stored), None)
 
+    def mirror_offsets(self, request: MirrorOffsets, now_ms: int, wall_ms: int) -> Decision[OffsetsHere]:
+        """Take a mirror's step. Raises UnknownTopicError unless the topic is mirrored."""
+        self._check_topics_known()
+        return self._mirrored.handle(request, now_ms, wall_ms)
+
     def fetch_offsets(self, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """Committed offsets of a group; none where it has none. Raises RebalanceError for a member
         that is not in its newest epoch. They may be on their way into the log, as replies are."""
@@ -264,10 +273,7 @@ class Groups:
         self.check_exists(group_id)
         stored = set(self._offsets.partitions(group_id))
         asked = sorted(set(partitions))
-        group = self._groups.get(group_id)
-        members = () if group is None else group.kept.values()
-        read = frozenset[str]().union(*set(map(self._subscriptions.of, members)))
-        read |= self.classic.reads(group_id, frozenset(self._subscriptions.topics))
+        read = self._read_by(group_id)
         for partition in asked:
             if self._subscriptions.name_of(partition.topic_id) in read:
                 raise GroupNotEmptyError(
@@ -279,6 +285,15 @@ class Groups:
         keys = [OffsetKey(group_id, *each) for each in asked if each in stored]
         keys += (pending_key(each) for at in asked for each in self.pending.at(group_id, at))
         return Decision(tuple(Forgotten(key) for key in keys), None)
+
+    def _read_by(self, group_id: str) -> frozenset[str]:
+        """The topics that the group's members may be reading."""
+        group = self._groups.get(group_id)
+        members = () if group is None else group.kept.values()
+        read = frozenset[str]().union(*set(map(self._subscriptions.of, members)))
+        if group_id in self.classic.groups:
+            read |= self.classic.reads(group_id, frozenset(self._subscriptions.topics))
+        return read
 
     # --- groups ----------------------------------------------------------------------------------
 

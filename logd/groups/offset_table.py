@@ -6,7 +6,7 @@ are small, and which the garbage collector does not visit.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from struct import Struct
 from typing import Final
@@ -133,13 +133,16 @@ class Offsets:
             for number in rows:
                 yield OffsetKey(group_id, topic_id, number)
 
-    def committed_by(self, group_id: str, limit_ms: int) -> Iterator[OffsetKey]:
-        """The group's offsets that were committed at `limit_ms` or earlier."""
+    def committed_by(self, group_id: str, limit_ms: int, is_kept: Callable[[TopicId], bool]) -> Iterator[OffsetKey]:
+        """The group's offsets that were committed at `limit_ms` or earlier, except in kept topics."""
         group = self._groups[group_id]
         if group.oldest_ms > limit_ms:
             return
         times = []
         for topic_id, rows in group.topics.items():
+            if is_kept(topic_id):
+                times.append(group.oldest_ms)
+                continue
             for number, row in rows.items():
                 times.append(_ROW.unpack_from(row)[1])
                 if times[-1] <= limit_ms:

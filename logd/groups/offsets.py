@@ -268,7 +268,8 @@ class Committer:
                 hint=f"the topic has {view.partitions}, from 0 on",
                 code=ErrorCode.UNKNOWN_PARTITION,
             )
-        end = ends.get(partition)
+        # A group that has moved may be ahead of the copy.
+        end = None if view.is_mirrored else ends.get(partition)
         if (asked.offset < 0 and not request.as_given) or (end is not None and asked.offset > end):
             return OffsetOutOfRangeError(
                 f"offset {asked.offset} of {name}[{asked.partition}] cannot be committed",
@@ -309,7 +310,7 @@ class Committer:
         self, group: Group | None, group_id: str, wall_ms: int, since_ms: int = 0
     ) -> Iterator[Forgotten]:
         """The offsets of a group without members that nobody came back for in time, which begins at
-        `since_ms` at the earliest."""
+        `since_ms` at the earliest. Those in mirrored topics stay."""
         if group_id in self._classic.groups:
             return
         if group_id in self._pending:
@@ -319,7 +320,8 @@ class Committer:
         empty_since_ms = max(since_ms, -1 if group is None else group.empty_since_ms)
         limit_ms = wall_ms - self._settings.offsets_retention_ms
         if empty_since_ms <= limit_ms:
-            yield from map(Forgotten, self._offsets.committed_by(group_id, limit_ms))
+            is_kept = self._subscriptions.is_mirrored
+            yield from map(Forgotten, self._offsets.committed_by(group_id, limit_ms, is_kept))
 
     def pending_of_deleted(self) -> Iterator[Forgotten]:
         """The pending offsets of topics that are no more."""

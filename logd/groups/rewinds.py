@@ -50,7 +50,7 @@ class Rewinds:
         self._upkeep = upkeep
         self._offsets = offsets
         self._pending = pending
-        #: When the beginning of a topic's restore last removed members.
+        #: When the beginning of a topic's restore, or `lower`, last removed members.
         self.removed_ms: int | None = None
 
     def topics_changed(
@@ -141,6 +141,15 @@ class Rewinds:
             records += self._rewound(group_id, its_ends)
             records += self._remove_members(group_id, now_ms)
         return Decision(tuple(records), sorted(passed))
+
+    def lower(self, group_id: str, ends: Ends, now_ms: int, *, is_read: bool) -> list[GroupRecord]:
+        """Move one group back to these ends. `is_read`: its members read those partitions."""
+        records = list(self._rewound(group_id, ends))
+        if not (records and is_read):
+            return records
+        self.removed_ms = now_ms
+        # Members go first, so that a repeated call completes a decision that was cut short.
+        return [*self._remove_members(group_id, now_ms), *records]
 
     def _remove_members(self, group_id: str, now_ms: int) -> Iterator[GroupRecord]:
         if (group := self._groups.get(group_id)) is not None and group.kept:

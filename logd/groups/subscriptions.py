@@ -35,6 +35,7 @@ class TopicView:
     partitions: int
     #: Racks that have a replica, for each partition; empty: not known.
     racks: tuple[frozenset[str], ...] = ()
+    is_mirrored: bool = False
 
     @cached_property
     def ids(self) -> tuple[TopicPartitionId, ...]:
@@ -154,6 +155,10 @@ class Subscriptions:
     def is_deleted(self, topic_id: TopicId) -> bool:
         """Whether the topic is known to be gone. Its offsets may still await their tombstones."""
         return self._known and topic_id not in self._names
+
+    def is_mirrored(self, topic_id: TopicId) -> bool:
+        view = self.view_of(topic_id)
+        return view is not None and view.is_mirrored
 
     def view_of(self, topic_id: TopicId) -> TopicView | None:
         """The topic; None: there is no such topic."""

@@ -37,6 +37,7 @@ from logd.groups import (
 )
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
+from logd.groups.mirrored import MirrorOffsets, MirrorStep, OffsetsHere
 from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage
 from logd.metadata.restore import is_restoring
@@ -329,10 +330,21 @@ class GroupCoordinator:
         return await driver.decide(commit)
 
     async def restore_offsets(self, request: Commit) -> None:
-        """Store offsets from a backup. Members that the restore has removed get time to notice,
-        or they would read the restored topic from their old positions."""
+        """Store offsets from a backup."""
         driver = self._coordinators.driver_of(request.group_id)
         await driver.decide(lambda groups, now, wall: groups.restore_offsets(request, now, wall))
+        await self._let_removed_notice(driver)
+
+    async def mirror_offsets(self, request: MirrorOffsets) -> OffsetsHere:
+        """Copy, compare or settle a group's offsets in a mirrored topic."""
+        driver = self._coordinators.driver_of(request.group_id)
+        here = await driver.decide(lambda groups, now, wall: groups.mirror_offsets(request, now, wall))
+        if request.step is MirrorStep.SETTLE:
+            await self._let_removed_notice(driver)
+        return here
+
+    async def _let_removed_notice(self, driver: GroupDriver) -> None:
+        """Give removed members time to notice, or they would read on from their old positions."""
         removed_ms = await driver.read(lambda groups: groups.rewinds.removed_ms)
         if removed_ms is not None:
             left_ms = removed_ms + _REMOVAL_NOTICE_MS - self._clock.monotonic_ms()

@@ -45,4 +45,5 @@ def _view_of(topic: TopicImage, racks: Mapping[NodeId, str]) -> TopicView:
         replicas: frozenset(racks[node] for node in replicas if node in racks)
         for replicas in dict.fromkeys(placed)
     }
-    return TopicView(topic.topic_id, len(topic.partitions), tuple(racks_of[at] for at in placed))
+    in_racks = tuple(racks_of[at] for at in placed)
+    return TopicView(topic.topic_id, len(topic.partitions), in_racks, bool(topic.mirror_source))

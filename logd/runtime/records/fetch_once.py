@@ -296,7 +296,8 @@ class OnceFetcher:
                 self._listen(position, partition)
             offset, end, size = position.offset, partition.readable_end(survey.read_committed), 0
             view = partition.view
-            if not view.start_offset <= offset <= view.written_end_offset:
+            is_written = view.start_offset <= offset <= view.written_end_offset
+            if not (is_written or partition.awaits_copy(offset)):
                 # The read says so. An offset that is written but not committed is in range.
                 size, survey.is_refused = 1, True
             elif offset < end:

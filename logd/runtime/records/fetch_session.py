@@ -484,7 +484,9 @@ class FetchSession:
             partition = subscription.partition
             end = partition.readable_end(subscription.committed)
             is_new = subscription.told != (end, partition.view.start_offset)
-            if is_new and 0 <= end <= subscription.offset <= partition.high_watermark:
-                frame = frame_of(subscription, b"", subscription.offset, ())
+            offset = subscription.offset
+            is_valid = offset <= partition.high_watermark or partition.config.is_mirrored
+            if is_new and is_valid and 0 <= end <= offset:
+                frame = frame_of(subscription, b"", offset, ())
                 frames.append(subscription.tell(frame))
         return frames

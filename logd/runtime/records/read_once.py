@@ -42,8 +42,8 @@ async def read_once(
 ) -> Chunk:
     """Read whole batches. `committed`: below the stable end, and none that is aborted."""
     view, limit = partition.view, partition.known_end(committed)
-    if limit < offset <= view.written_end_offset:
-        # It is there, and not committed yet.
+    if limit < offset <= view.written_end_offset or partition.awaits_copy(offset):
+        # It is not committed yet, or not copied yet.
         result = ReadResult(b"", offset)
     else:
         read = partial(_read_committed, view) if committed else view.read

@@ -1,0 +1,239 @@
+"""Copying the positions of the source's groups. Each group's coordinator decides what is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+
+from logd_proto.v1 import backup_pb2 as pb
+from logd_wire.commit_metadata import METADATA_BYTES_MAX
+from logd_wire.errors import InvalidGroupError, LogdError
+
+from logd.backups.calls import Calls, in_parallel, may_pass
+from logd.groups.mirrored import MirrorStep
+from logd.metadata import TopicImage
+from logd.mirror.source_errors import SourceError
+from logd.mirror.source_types import GroupPositions, Position
+from logd.model.ids import TopicId
+from logd.model.mirror_source import MIRROR_ID
+from logd.model.names import check_group_id
+
+if TYPE_CHECKING:
+    from logd.mirror.source import Source
+
+#: Calls in flight. Those at one coordinator share a sync.
+_AT_ONCE: Final = 16
+#: Unchanged positions are offered again this often, because a group may be deleted here.
+OFFER_AGAIN_MS: Final = 60_000
+
+#: By partition number.
+_InTopic = dict[int, Position]
+_State = Literal["copied", "behind", "moved", "failed"]
+
+
+class GroupState(NamedTuple):
+    """How a group's positions in one copy relate to those on the source."""
+
+    group: str
+    topic: str
+    #: `copied`: they are equal, so a group that has stopped on the source may start here.
+    state: _State
+    problem: str | None = None
+
+    @property
+    def moved(self) -> bool:
+        return self.state == "moved"
+
+
+class _Offer(NamedTuple):
+    """What one group has committed in one topic of the source."""
+
+    group: str
+    topic: TopicImage
+    positions: _InTopic
+    #: False if a position is in an open transaction, or in a partition that the copy lacks.
+    is_whole: bool
+
+    @property
+    def key(self) -> tuple[str, TopicId]:
+        return self.group, self.topic.topic_id
+
+    def state(self, state: _State, problem: str | None = None) -> GroupState:
+        where = f"group {self.group[:255]!r}, topic {self.topic.name}"
+        return GroupState(self.group, self.topic.name, state, problem and f"{where}: {problem}")
+
+
+class _Answered(NamedTuple):
+    """The last positions that a coordinator has answered to."""
+
+    positions: _InTopic
+    state: GroupState
+    at_ms: float
+
+
+class Positions:
+    """The copier of all groups' positions. It warns once of each problem, while that lasts."""
+
+    def __init__(self, calls: Calls, source: Source, warn: Callable[[str], None]) -> None:
+        self._calls = calls
+        self._source = source
+        self._warn = warn
+        self._answered: dict[tuple[str, TopicId], _Answered] = {}
+        self._warned: set[str] = set()
+        #: Why the last result may lack groups.
+        self.unread: list[str] = []
+
+    async def copy(self, topics: Collection[TopicImage]) -> list[GroupState]:
+        """Send what has changed since the last call. Raises SourceError and LogdError."""
+        states = await self._round(MirrorStep.COPY, topics)
+        problems = {*self.unread, *(each.problem for each in states if each.problem)}
+        for problem in sorted(problems - self._warned):
+            self._warn(problem)
+        self._warned = problems
+        return states
+
+    async def compare(self, topics: Collection[TopicImage]) -> list[GroupState]:
+        """Write nothing. Raises SourceError and LogdError."""
+        return await self._round(MirrorStep.COMPARE, topics)
+
+    async def _round(self, step: MirrorStep, topics: Collection[TopicImage]) -> list[GroupState]:
+        offers = await self._read({topic.name: topic for topic in topics}) if topics else []
+        for gone in self._answered.keys() - {offer.key for offer in offers}:
+            del self._answered[gone]
+        states = []
+        outages = 0
+
+        async def send(offer: _Offer) -> None:
+            nonlocal outages
+            try:
+                state = await self._state(step, offer)
+            except LogdError as error:
+                outages += may_pass(error)
+                if outages > _AT_ONCE:
+                    # Each of the others would wait as long, while its positions grow old.
+                    raise
+                state = offer.state("behind" if may_pass(error) else "failed", error.message)
+            is_short = state.state == "copied" and not offer.is_whole
+            states.append(state._replace(state="behind") if is_short else state)
+
+        await in_parallel(send, offers, _AT_ONCE)
+        return sorted(states)
+
+    async def _read(self, topics: Mapping[str, TopicImage]) -> list[_Offer]:
+        listing = await self._source.groups()
+        unread = [f"groups may be missing: {problem}" for problem in listing.problems]
+        offers: list[_Offer] = []
+        for group, found in (await self._source.positions(listing.names)).items():
+            if isinstance(found, SourceError):
+                unread.append(f"the positions of group {group[:255]!r} cannot be read: {found}")
+            else:
+                offers += _offers(group, found, topics)
+        self.unread = unread
+        return offers
+
+    async def _state(self, step: MirrorStep, offer: _Offer) -> GroupState:
+        if problem := _unfit_name(offer.group):
+            return offer.state("failed", problem)
+        now_ms, before = self._calls.clock.monotonic_ms(), self._answered.get(offer.key)
+        is_copy = step is MirrorStep.COPY
+        is_same = before is not None and before.positions == offer.positions
+        if is_copy and before and is_same and now_ms < before.at_ms + OFFER_AGAIN_MS:
+            return before.state
+        sent = {
+            number: Position(offset, "" if _is_too_large(metadata) else metadata)
+            for number, (offset, metadata) in offer.positions.items()
+        }
+        moved, here = await _ask(self._calls, step, offer.group, offer.topic, sent)
+        if moved:
+            state = offer.state("moved", _conflict(offer.positions, here, before))
+        else:
+            problem = unfit(offer.group, (each.metadata for each in offer.positions.values()))
+            is_equal = is_copy or sent.items() <= here.items()
+            state = offer.state("copied" if is_equal else "behind", problem)
+        if is_copy:
+            self._answered[offer.key] = _Answered(offer.positions, state, now_ms)
+        return state
+
+
+async def settle(
+    calls: Calls, topics: Collection[TopicImage], ends: Mapping[str, Sequence[int]] | None = None
+) -> dict[str, list[str]]:
+    """Prepare all groups' positions for the end of mirroring; returns warnings by topic.
+
+    Their retention restarts. Those beyond `ends` are lowered, or they would skip new records.
+    """
+    warnings: dict[str, list[str]] = {topic.name: [] for topic in topics}
+
+    async def settle_group(group: str) -> None:
+        names = {each.topic for each in await calls.groups.committed(group)}
+        for topic in (each for each in topics if each.name in names):
+            its_ends = dict(enumerate((ends or {}).get(topic.name, ())))
+            limits = {number: Position(end, "") for number, end in its_ends.items()}
+            _, before = await _ask(calls, MirrorStep.SETTLE, group, topic, limits)
+            warnings[topic.name] += (
+                f"group {group!r} goes back from {offset} to {its_ends[number]} in "
+                f"{topic.name}[{number}]: it has read records that were not copied"
+                for number, (offset, _) in before.items()
+                if offset > its_ends.get(number, offset)
+            )
+
+    groups = await calls.groups.list_groups()
+    await in_parallel(settle_group, (each.group_id for each in groups), _AT_ONCE)
+    return {name: sorted(lines) for name, lines in warnings.items()}
+
+
+def unfit(group_id: str, metadata: Iterable[str]) -> str | None:
+    """What cannot be copied of a group whose positions have this metadata."""
+    if problem := _unfit_name(group_id):
+        return problem
+    if any(map(_is_too_large, metadata)):
+        return f"metadata above {METADATA_BYTES_MAX} bytes is left out, and its offset is copied"
+    return None
+
+
+def _unfit_name(group_id: str) -> str | None:
+    try:
+        check_group_id(group_id)
+    except InvalidGroupError as error:
+        return f"its positions are not copied, because logd refuses its name ({error.hint})"
+    return None
+
+
+def _is_too_large(metadata: str) -> bool:
+    return len(metadata.encode()) > METADATA_BYTES_MAX
+
+
+def _offers(group: str, found: GroupPositions, topics: Mapping[str, TopicImage]) -> Iterator[_Offer]:
+    by_topic: dict[str, _InTopic] = {name: {} for name, _ in found.pending}
+    pending = set(by_topic)
+    for (name, number), position in found.committed.items():
+        by_topic.setdefault(name, {})[number] = position
+    for name, positions in by_topic.items():
+        if topic := topics.get(name):
+            fit = {at: each for at, each in positions.items() if at < len(topic.partitions)}
+            yield _Offer(group, topic, fit, name not in pending and len(fit) == len(positions))
+
+
+def _conflict(there: _InTopic, here: _InTopic, before: _Answered | None) -> str | None:
+    """The warning for a moved group, if it has also gone on at the source."""
+    has_committed = before is not None and not there.items() <= before.positions.items()
+    is_further = any(at not in here or each.offset > here[at].offset for at, each in there.items())
+    if is_further or (has_committed and not there.items() <= here.items()):
+        return (
+            "it has moved here, but has commits on the source that are not copied, so records may "
+            "be processed twice; stop its consumers on one side"
+        )
+    return None
+
+
+async def _ask(
+    calls: Calls, step: MirrorStep, group: str, topic: TopicImage, positions: _InTopic
+) -> tuple[bool, _InTopic]:
+    """Whether the group has moved, and its positions here before the step."""
+    request = pb.RestoreOffsetsRequest(
+        backup_id=MIRROR_ID, topic_id=topic.topic_id, group_id=group, mirror_step=step
+    )
+    for number, (offset, metadata) in positions.items():
+        request.offsets.add(partition=number, offset=offset, metadata=metadata)
+    answer = await calls.restore_offsets(request)
+    return answer.moved, {it.partition: Position(it.offset, it.metadata) for it in answer.offsets}
