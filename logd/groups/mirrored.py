@@ -97,8 +97,11 @@ class MirroredOffsets:
     ) -> list[GroupRecord]:
         ends = {TopicPartitionId(it.topic_id, it.partition): it.offset for it in request.offsets}
         is_read = self._subscriptions.name_of(request.topic_id) in self._read_by(request.group_id)
-        lowered = self._rewinds.lower(request.group_id, ends, now_ms, is_read=is_read)
-        return [
-            replace(each, commit_ms=wall_ms) if isinstance(each, OffsetCommitted) else each
-            for each in (*stored, *lowered)
-        ]
+        records: list[GroupRecord] = [replace(each, commit_ms=wall_ms) for each in stored]
+        for each in self._rewinds.lower(request.group_id, ends, now_ms, is_read=is_read):
+            if isinstance(each, OffsetCommitted):
+                # It no longer counts as copied, or a running mirror could raise it again.
+                records.append(replace(each, commit_ms=wall_ms, sequence=max(each.sequence, 0)))
+            else:
+                records.append(each)
+        return records

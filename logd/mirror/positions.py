@@ -217,12 +217,13 @@ def _offers(group: str, found: GroupPositions, topics: Mapping[str, TopicImage])
 def _conflict(there: _InTopic, here: _InTopic, before: _Answered | None) -> str | None:
     """The warning for a moved group, if it has also gone on at the source."""
     has_committed = before is not None and not there.items() <= before.positions.items()
-    is_further = any(at not in here or each.offset > here[at].offset for at, each in there.items())
-    if is_further or (has_committed and not there.items() <= here.items()):
+    if has_committed and not there.items() <= here.items():
         return (
-            "it has moved here, but has commits on the source that are not copied, so records may "
-            "be processed twice; stop its consumers on one side"
+            "it has moved here, but still commits on the source, so records may be processed "
+            "twice; stop its consumers on one side"
         )
+    if any(at not in here or each.offset > here[at].offset for at, each in there.items()):
+        return "it has moved here, but is further on the source, so records may be processed twice"
     return None
 
 

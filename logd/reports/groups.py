@@ -94,7 +94,10 @@ def total_lost(lags: Iterable[GroupLag]) -> int:
 def lag_problem(lag: GroupLag) -> str | None:
     if lag.end_offset is not None and (beyond := (lag.committed or 0) - lag.end_offset) > 0:
         skipped = counted(beyond, "new record")
-        return f"beyond the end, and may skip {skipped}: move it with `logd group seek`"
+        return (
+            f"beyond the end, and may skip {skipped}: move it with `logd group seek`, "
+            "unless the topic is mirrored"
+        )
     if lag.error or not lag.lost:
         return lag.error or None
     return f"lost {counted(lag.lost, 'unread record')} to retention or a trim"
