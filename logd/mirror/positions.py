@@ -24,7 +24,11 @@ if TYPE_CHECKING:
 #: Calls in flight. Those at one coordinator share a sync.
 _AT_ONCE: Final = 16
 #: Unchanged positions are offered again this often, because a group may be deleted here.
-OFFER_AGAIN_MS: Final = 60_000
+_OFFER_AGAIN_MS: Final = 60_000
+#: Sooner for a moved group, whose deletion is how a user undoes the move.
+_OFFER_MOVED_AGAIN_MS: Final = 5_000
+#: A problem is reported again if it returns after this long.
+_QUIET_MS: Final = 600_000
 
 #: By partition number.
 _InTopic = dict[int, Position]
@@ -70,6 +74,10 @@ class _Answered(NamedTuple):
     state: GroupState
     at_ms: float
 
+    def holds_for(self, positions: _InTopic, now_ms: float) -> bool:
+        valid_ms = _OFFER_MOVED_AGAIN_MS if self.state.moved else _OFFER_AGAIN_MS
+        return positions == self.positions and now_ms < self.at_ms + valid_ms
+
 
 class Positions:
     """The copier of all groups' positions. It warns once of each problem, while that lasts."""
@@ -79,7 +87,8 @@ class Positions:
         self._source = source
         self._warn = warn
         self._answered: dict[tuple[str, TopicId], _Answered] = {}
-        self._warned: set[str] = set()
+        #: When each reported problem was last seen.
+        self._warned: dict[str, float] = {}
         #: Why the last result may lack groups.
         self.unread: list[str] = []
 
@@ -87,9 +96,11 @@ class Positions:
         """Send what has changed since the last call. Raises SourceError and LogdError."""
         states = await self._round(MirrorStep.COPY, topics)
         problems = {*self.unread, *(each.problem for each in states if each.problem)}
-        for problem in sorted(problems - self._warned):
+        now_ms = self._calls.clock.monotonic_ms()
+        recent = {text: ms for text, ms in self._warned.items() if now_ms < ms + _QUIET_MS}
+        for problem in sorted(problems - recent.keys()):
             self._warn(problem)
-        self._warned = problems
+        self._warned = recent | dict.fromkeys(problems, now_ms)
         return states
 
     async def compare(self, topics: Collection[TopicImage]) -> list[GroupState]:
@@ -136,8 +147,7 @@ class Positions:
             return offer.state("failed", problem)
         now_ms, before = self._calls.clock.monotonic_ms(), self._answered.get(offer.key)
         is_copy = step is MirrorStep.COPY
-        is_same = before is not None and before.positions == offer.positions
-        if is_copy and before and is_same and now_ms < before.at_ms + OFFER_AGAIN_MS:
+        if is_copy and before and before.holds_for(offer.positions, now_ms):
             return before.state
         sent = {
             number: Position(offset, "" if _is_too_large(metadata) else metadata)
