@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
     from logd_client import Admin
     from logd_client._engine.admin.engine import AdminEngine
+    from logd_client._engine.admin.group_admin import GroupAdmin
     from logd_client.transaction_info import TransactionInfo
 
 T = TypeVar("T")
@@ -90,6 +91,10 @@ class Calls:
         self.timeout_ms = engine.cluster.config.request_timeout_ms
         #: The newest that was read.
         self.image = ClusterImage()
+
+    @property
+    def groups(self) -> GroupAdmin:
+        return self._engine.groups
 
     async def blocking(self, work: Callable[[*Ts], T], *arguments: *Ts) -> T:
         """Use the store without holding up the event loop."""
@@ -187,7 +192,7 @@ class Calls:
                 raise UnavailableError(error.message, hint=error.hint, retriable=True) from error
             raise
 
-    async def restore_offsets(self, request: pb.RestoreOffsetsRequest) -> None:
+    async def restore_offsets(self, request: pb.RestoreOffsetsRequest) -> Any:
         """Send them to the group's coordinator."""
         cluster, timeout_ms = self._cluster, self.timeout_ms / 2
 
@@ -201,7 +206,7 @@ class Calls:
                 return await cluster.ask(method, request, timeout_ms=timeout_ms)
             return await cluster.ask_node(node_id, method, request, timeout_ms=timeout_ms)
 
-        await self._patiently(call)
+        return await self._patiently(call)
 
     async def _patiently(self, call: Callable[[bool], Awaitable[Any]]) -> Any:
         deadline_ms, pause_ms = self.clock.monotonic_ms() + self.timeout_ms, 0

@@ -245,7 +245,9 @@ class Groups:
         removed = self.rewinds.remove_holders(request.group_id, names, now_ms)
         return Decision((*removed, *stored), None)
 
-    def mirror_offsets(self, request: MirrorOffsets, now_ms: int, wall_ms: int) -> Decision[OffsetsHere]:
+    def mirror_offsets(
+        self, request: MirrorOffsets, now_ms: int, wall_ms: int
+    ) -> Decision[OffsetsHere]:
         """Take a mirror's step. Raises UnknownTopicError unless the topic is mirrored."""
         self._check_topics_known()
         return self._mirrored.handle(request, now_ms, wall_ms)

@@ -133,8 +133,10 @@ class Offsets:
             for number in rows:
                 yield OffsetKey(group_id, topic_id, number)
 
-    def committed_by(self, group_id: str, limit_ms: int, is_kept: Callable[[TopicId], bool]) -> Iterator[OffsetKey]:
-        """The group's offsets that were committed at `limit_ms` or earlier, except in kept topics."""
+    def committed_by(
+        self, group_id: str, limit_ms: int, is_kept: Callable[[TopicId], bool]
+    ) -> Iterator[OffsetKey]:
+        """The group's offsets that were committed by `limit_ms`, except in kept topics."""
         group = self._groups[group_id]
         if group.oldest_ms > limit_ms:
             return

@@ -213,7 +213,9 @@ def _is_too_large(metadata: str) -> bool:
     return len(metadata.encode()) > METADATA_BYTES_MAX
 
 
-def _offers(group: str, found: GroupPositions, topics: Mapping[str, TopicImage]) -> Iterator[_Offer]:
+def _offers(
+    group: str, found: GroupPositions, topics: Mapping[str, TopicImage]
+) -> Iterator[_Offer]:
     by_topic: dict[str, _InTopic] = {name: {} for name, _ in found.pending}
     pending = set(by_topic)
     for (name, number), position in found.committed.items():

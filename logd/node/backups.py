@@ -6,10 +6,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire.commit_metadata import METADATA_BYTES_MAX
 from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.groups import Commit, OffsetToCommit
+from logd.groups.mirrored import MirrorOffsets, OffsetsHere
 from logd.metadata import ClusterImage, CreateTopic
 from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
 from logd.metadata.topology import SetOriginals
@@ -132,6 +134,19 @@ class BackupService:
             image.topic(each.topic_id).partition(each.partition)
             check_restoring(image, backup_id, each.topic_id)
         await self._broker.groups.restore_offsets(Commit(group_id, "", -1, offsets))
+
+    async def mirror_offsets(self, caller: Caller, request: MirrorOffsets) -> OffsetsHere:
+        self._access.check_backup(caller, "mirror topics")
+        check_group_id(request.group_id)
+        check_topic_id(request.topic_id)
+        check_count("offsets", len(request.offsets), limits.GROUP_PARTITIONS_MAX)
+        topic = self._broker.image.topic(request.topic_id)
+        check_restoring(self._broker.image, MIRROR_ID, request.topic_id)
+        for each in request.offsets:
+            topic.partition(each.partition)
+            check_range("offset", each.offset, 0, INT64_MAX)
+            check_count("bytes of metadata", len(each.metadata.encode()), METADATA_BYTES_MAX)
+        return await self._broker.groups.mirror_offsets(request)
 
     async def restore_log(
         self,

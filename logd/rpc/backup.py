@@ -10,6 +10,7 @@ from logd_wire.errors import InvalidRequestError
 from logd_wire.limits import KIB
 
 from logd.groups import OffsetToCommit
+from logd.groups.mirrored import MirrorOffsets, MirrorStep
 from logd.metadata import CreateTopic, InconsistentLogError
 from logd.metadata.mirrors import AlterMirror
 from logd.metadata.restore import Restore, RestoreStep
@@ -146,5 +147,17 @@ class BackupHandlers:
             )
             for each in request.offsets
         )
-        await self._backups.restore_offsets(caller, request.backup_id, request.group_id, offsets)
-        return pb.RestoreOffsetsResponse()
+        group_id, step = request.group_id, request.mirror_step
+        if not step:
+            await self._backups.restore_offsets(caller, request.backup_id, group_id, offsets)
+            return pb.RestoreOffsetsResponse()
+        if step not in list(MirrorStep):
+            raise InvalidRequestError(
+                f"{step[:64]!a} is no step of a mirror", hint="use copy, compare or settle"
+            )
+        asked = MirrorOffsets(MirrorStep(step), group_id, TopicId(request.topic_id), offsets)
+        here = await self._backups.mirror_offsets(caller, asked)
+        answer = pb.RestoreOffsetsResponse(moved=here.moved)
+        for each in here.offsets:
+            answer.offsets.add(partition=each.partition, offset=each.offset, metadata=each.metadata)
+        return answer

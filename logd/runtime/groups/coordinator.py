@@ -338,7 +338,9 @@ class GroupCoordinator:
     async def mirror_offsets(self, request: MirrorOffsets) -> OffsetsHere:
         """Copy, compare or settle a group's offsets in a mirrored topic."""
         driver = self._coordinators.driver_of(request.group_id)
-        here = await driver.decide(lambda groups, now, wall: groups.mirror_offsets(request, now, wall))
+        here = await driver.decide(
+            lambda groups, now, wall: groups.mirror_offsets(request, now, wall)
+        )
         if request.step is MirrorStep.SETTLE:
             await self._let_removed_notice(driver)
         return here

@@ -78,7 +78,8 @@ class Partition(Replica):
         context: PartitionContext,
         traffic: Traffic,
     ) -> None:
-        # The base class calls `reconfigure`, which reads this.
+        # The base class calls `reconfigure`, which reads these.
+        self._is_mirrored = False
         self.uses_reserve = topic == GROUP_TOPIC or key.topic_id == TRANSACTION_TOPIC_ID
         super().__init__(
             key=key,
@@ -104,7 +105,12 @@ class Partition(Replica):
         # A round that checks records cannot be planned.
         wants_checks = config.validates_records or bounds_ages(config)
         self.checks_records = wants_checks and not self.uses_reserve
+        is_finished = self._is_mirrored and not config.is_mirrored
+        self._is_mirrored = config.is_mirrored
         super().reconfigure(config)
+        if is_finished:
+            # Readers beyond the end are out of range from here on.
+            self._notify()
 
     def attach(self, decider: Decider) -> None:
         """Let `decider` see the writes, and decide in place of any earlier one."""
@@ -267,7 +273,11 @@ class Partition(Replica):
         if offset < self.readable_end(committed):
             return False
         view = self.view
-        return view.start_offset <= offset <= view.written_end_offset
+        return view.start_offset <= offset <= view.written_end_offset or self.awaits_copy(offset)
+
+    def awaits_copy(self, offset: int) -> bool:
+        """Whether `offset` is beyond the end of a mirrored log, which counts as in range."""
+        return self.config.is_mirrored and offset > self.view.written_end_offset
 
     def read_failed(self, error: LogdError) -> LogdError:
         """What a reader is told: to try again, unless every replica lacks what it wanted."""

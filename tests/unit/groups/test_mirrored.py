@@ -46,14 +46,17 @@ def test_only_changes_are_written_also_after_a_failover(rig):
     mirror(rig, 9, 9, step=MirrorStep.COMPARE)
     mirror(rig, 5, 2)
     mirror(rig, 5, metadata="é")
-    assert [(it.partition, it.offset, it.metadata) for it in rig.log[2:]] == [(1, 2, ""), (0, 5, "é")]
+    assert [(it.partition, it.offset, it.metadata) for it in rig.log[2:]] == [
+        (1, 2, ""),
+        (0, 5, "é"),
+    ]
 
 
 MOVES = {
     "a member": lambda rig: rig.join("ann"),
     "a member with a pattern": lambda rig: rig.join("ann", topics=(), pattern="ord.*"),
     "a Kafka member": lambda rig: rig.join("ann", as_given=True),
-    "a classic member": lambda rig: (rig.enter("pod.1"), rig.sync("pod.1", 1, ["pod.1"])),
+    "a classic member": lambda rig: (rig.enter("a"), rig.after(500), rig.sync("a", 1, "a")),
     "a member that left": lambda rig: (rig.commit(*joined(rig, "a"), 5), rig.heartbeat("a", -1)),
     "a seek to the same offset": lambda rig: rig.commit("", -1, 5),
     "a Kafka client without membership": lambda rig: send(rig, None, 5, as_given=True),

@@ -67,7 +67,10 @@ def test_a_size_above_the_limit_is_named():
 def test_kafka_3_s_difference_becomes_both_bounds(after, result):
     settings = {"message.timestamp.after.max.ms": after} if after else {}
     config, _ = translated(settings | {"message.timestamp.difference.max.ms": "5"}, own=True)
-    assert config == {"message.timestamp.before.max.ms": "5", "message.timestamp.after.max.ms": result}
+    assert config == {
+        "message.timestamp.before.max.ms": "5",
+        "message.timestamp.after.max.ms": result,
+    }
 
 
 def test_only_differences_are_set():
