@@ -36,6 +36,7 @@ _PLACES: Final = {
     "outbox": "logd.cli.commands.outbox:app",
     "cluster": "logd.cli.commands.cluster:app",
     "backup": "logd.cli.commands.backup:app",
+    "mirror": "logd.cli.commands.mirror:app",
     "config": "logd.cli.commands.cluster:config_app",
     "user": "logd.cli.commands.user:app",
     "acl": "logd.cli.commands.acl:app",
