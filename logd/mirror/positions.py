@@ -13,7 +13,7 @@ from logd.backups.calls import Calls, in_parallel, may_pass
 from logd.groups.mirrored import MirrorStep
 from logd.metadata import TopicImage
 from logd.mirror.source_errors import SourceError
-from logd.mirror.source_types import GroupPositions, Position
+from logd.mirror.source_types import GroupPositions, Position, SourceTopic
 from logd.model.ids import TopicId
 from logd.model.mirror_source import MIRROR_ID
 from logd.model.names import check_group_id
@@ -55,7 +55,7 @@ class _Offer(NamedTuple):
     group: str
     topic: TopicImage
     positions: _InTopic
-    #: False if a position is in an open transaction, or in a partition that the copy lacks.
+    #: False if some are left out: in an open transaction, a new partition or a re-created topic.
     is_whole: bool
 
     @property
@@ -139,8 +139,15 @@ class Positions:
                 unread.append(f"the positions of group {group[:255]!r} cannot be read: {found}")
             else:
                 offers += _offers(group, found, topics)
+        # Asked last, so that no position in a re-created topic passes for one in the old topic.
+        there = await self._source.topics({each.topic.name for each in offers}) if offers else {}
         self.unread = unread
-        return offers
+        return [
+            each
+            if _is_copy(each.topic, there.get(each.topic.name))
+            else each._replace(positions={}, is_whole=False)
+            for each in offers
+        ]
 
     async def _state(self, step: MirrorStep, offer: _Offer) -> GroupState:
         if problem := _unfit_name(offer.group):
@@ -211,6 +218,11 @@ def _unfit_name(group_id: str) -> str | None:
 
 def _is_too_large(metadata: str) -> bool:
     return len(metadata.encode()) > METADATA_BYTES_MAX
+
+
+def _is_copy(topic: TopicImage, of: SourceTopic | None) -> bool:
+    mark = topic.mirror_source
+    return of is not None and mark is not None and mark.topic_id in ("", of.topic_id.hex())
 
 
 def _offers(

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Final
 
+from logd_client._sql.topic_ids import restored_id
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import LogdError
@@ -70,7 +72,7 @@ class Target:
     ) -> TopicImage | None:
         """Return a new mirrored topic, or None if it is only validated. Raises TopicExistsError."""
         request = pb.CreateMirrorRequest(
-            topic_id=self.calls.new_id(),
+            topic_id=_id_of_copy(source, self.calls.new_id()),
             name=name,
             source=str(source),
             partitions=partitions,
@@ -184,6 +186,13 @@ class Target:
         )
         answer: pb.ReadLogResponse = await self.calls.at_leader(methods.READ_LOG, request)
         return answer
+
+
+def _id_of_copy(source: MirrorSource, random: bytes) -> bytes:
+    """Derived as for a restored topic, so that `run(database=)` finds its positions."""
+    if not re.fullmatch("[0-9a-f]{32}", source.topic_id):
+        return random
+    return restored_id(bytes.fromhex(source.topic_id), MIRROR_ID, random)
 
 
 @contextlib.asynccontextmanager
