@@ -13,7 +13,7 @@ from logd.backups.calls import Calls, in_parallel, may_pass
 from logd.groups.mirrored import MirrorStep
 from logd.metadata import TopicImage
 from logd.mirror.source_errors import SourceError
-from logd.mirror.source_types import GroupPositions, Position, SourceTopic
+from logd.mirror.source_types import GroupListing, GroupPositions, Position, SourceTopic
 from logd.model.ids import TopicId
 from logd.model.mirror_source import MIRROR_ID
 from logd.model.names import check_group_id
@@ -95,17 +95,19 @@ class Positions:
     async def copy(self, topics: Collection[TopicImage]) -> list[GroupState]:
         """Send what has changed since the last call. Raises SourceError and LogdError."""
         states = await self._round(MirrorStep.COPY, topics)
-        problems = {*self.unread, *(each.problem for each in states if each.problem)}
-        now_ms = self._calls.clock.monotonic_ms()
-        recent = {text: ms for text, ms in self._warned.items() if now_ms < ms + _QUIET_MS}
-        for problem in sorted(problems - recent.keys()):
-            self._warn(problem)
-        self._warned = recent | dict.fromkeys(problems, now_ms)
+        self._report({*self.unread, *(each.problem for each in states if each.problem)})
         return states
 
     async def compare(self, topics: Collection[TopicImage]) -> list[GroupState]:
         """Write nothing. Raises SourceError and LogdError."""
         return await self._round(MirrorStep.COMPARE, topics)
+
+    def _report(self, problems: set[str]) -> None:
+        now_ms = self._calls.clock.monotonic_ms()
+        recent = {text: ms for text, ms in self._warned.items() if now_ms < ms + _QUIET_MS}
+        for problem in sorted(problems - recent.keys()):
+            self._warn(problem)
+        self._warned = recent | dict.fromkeys(problems, now_ms)
 
     async def _round(self, step: MirrorStep, topics: Collection[TopicImage]) -> list[GroupState]:
         offers = await self._read({topic.name: topic for topic in topics}) if topics else []
@@ -132,6 +134,7 @@ class Positions:
 
     async def _read(self, topics: Mapping[str, TopicImage]) -> list[_Offer]:
         listing = await self._source.groups()
+        self._report(set(omissions(listing)))
         unread = [f"groups may be missing: {problem}" for problem in listing.problems]
         offers: list[_Offer] = []
         for group, found in (await self._source.positions(listing.names)).items():
@@ -197,6 +200,14 @@ async def settle(
     groups = await calls.groups.list_groups()
     await in_parallel(settle_group, (each.group_id for each in groups), _AT_ONCE)
     return {name: sorted(lines) for name, lines in warnings.items()}
+
+
+def omissions(listing: GroupListing) -> Iterator[str]:
+    """Warnings about groups that no retry will copy."""
+    if listing.maybe_hidden:
+        yield "groups may be missing: the user lacks Describe on the source cluster"
+    for group in listing.share_groups:
+        yield f"share group {group[:255]!r} is not copied: it has no committed offsets"
 
 
 def unfit(group_id: str, metadata: Iterable[str]) -> str | None:

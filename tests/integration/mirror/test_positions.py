@@ -18,6 +18,7 @@ from logd.mirror.source_errors import SourceDenied
 from logd.mirror.source_types import GroupListing, GroupPositions, Position
 from logd.mirror.target import Target
 from logd.model.mirror_source import MirrorSource
+from logd.node.caller import Caller
 from tests.integration.kafka import test_foreign_records as foreign
 from tests.integration.kafka.test_groups import column, committing
 from tests.support.kafka import batch, fetching, kafka_node
@@ -154,7 +155,7 @@ async def test_groups_that_do_not_fit_are_named_and_the_others_are_copied(pair):
         topics = pair.source.topics
 
         async def groups(self):
-            return GroupListing(tuple(groups))
+            return GroupListing(tuple(groups), maybe_hidden=True, share_groups=("jobs",))
 
         async def positions(self, _names):
             return groups
@@ -162,7 +163,9 @@ async def test_groups_that_do_not_fit_are_named_and_the_others_are_copied(pair):
     positions = Positions(pair.target.calls, Kafka(), pair.warnings.append)
     for _ in range(2):
         assert await pair.states(positions.copy) == ["failed", "copied", "behind", "behind"]
-    name, metadata, denied = pair.warnings
+    hidden, share, name, metadata, denied = pair.warnings
+    assert "lacks Describe" in hidden
+    assert "share group 'jobs'" in share
     assert "refuses its name" in name
     assert "group 'g', topic c: metadata above 4096 bytes" in metadata
     assert (positions.unread, await pair.stored()) == ([denied], (2, ""))
@@ -186,6 +189,11 @@ async def test_kafka_s_readers_wait_until_the_finish(pair):
     assert b"second" in bytes((await waiting)["records"])
     await pair.finish()
     assert (await pair.fetch(9))["error_code"] == Code.OFFSET_OUT_OF_RANGE
+
+
+async def test_a_single_read_ahead_of_the_copy_is_empty(pair):
+    chunk = await pair.new.node.services.records.read(Caller("test"), "c", 0, 5, wait_ms=1)
+    assert (chunk.records, chunk.next_offset) == (b"", 5)
 
 
 async def test_a_reader_that_waits_at_the_finish_is_told(pair):
