@@ -8,7 +8,14 @@ from typing import TYPE_CHECKING, Final
 
 from logd.backups.calls import in_parallel
 from logd.mirror.batches import Span
-from logd.mirror.continuity import Digest, MissingKeys, SourceChangedError, TailComparison, digests
+from logd.mirror.continuity import (
+    ALL_HASHES,
+    Digest,
+    MissingKeys,
+    SourceChangedError,
+    TailComparison,
+    digests,
+)
 from logd.mirror.copied_topic import CopiedTopic
 from logd.mirror.fetcher import Fetcher
 from logd.mirror.logs import CopyLog, SourceLog, TargetLimits
@@ -67,13 +74,25 @@ async def check_tail(
 async def check_tombstones(source: SourceLog, copy: CopyLog, source_start: int) -> None:
     """Raises SourceChangedError if the copy keeps a key that the source has deleted and forgotten.
 
-    It may read both logs whole. Its span counts as held by nobody, so only one may run at a time.
+    It may read both logs whole. The fetcher does not count its memory, so run one at a time.
     """
+    ranges = [ALL_HASHES]
+    while ranges:
+        missing = MissingKeys(ranges.pop())
+        source_start = await _read_both(source, copy, source_start, missing)
+        missing.conclude(source_start)
+        ranges += missing.given_up
+
+
+async def _read_both(
+    source: SourceLog, copy: CopyLog, source_start: int, missing: MissingKeys
+) -> int:
+    """Returns where the source starts afterwards."""
 
     async def take(span: Span, offsets: Offsets) -> tuple[Span, Offsets]:
         return span, offsets
 
-    missing, offset = MissingKeys(), max(source_start, copy.start)
+    offset = max(source_start, copy.start)
     copied = _records(copy, offset)
     ahead = await anext(copied, None)
     while ahead or missing:
@@ -93,7 +112,7 @@ async def check_tombstones(source: SourceLog, copy: CopyLog, source_start: int) 
     while ahead:
         missing.in_copy(ahead)
         ahead = await anext(copied, None)
-    missing.conclude(source_start)
+    return source_start
 
 
 async def _records(copy: CopyLog, offset: int) -> AsyncIterator[Digest]:

@@ -16,6 +16,7 @@ from logd.mirror.batches import Batch
 
 #: Bounds the memory of `MissingKeys`.
 MISSING_KEYS_MAX: Final = 250_000
+ALL_HASHES: Final = range(-(2**63), 2**63)
 
 
 class SourceChangedError(LogdError):
@@ -36,11 +37,6 @@ class Digest(NamedTuple):
     content: int
     key: int | None
     has_value: bool
-
-    @property
-    def outlives_compaction(self) -> bool:
-        """Whether only a later record of its key can remove it."""
-        return self.key is not None and self.has_value
 
 
 def digests(batch: Batch) -> list[Digest]:
@@ -103,8 +99,9 @@ class TailComparison:
 
     def conclude(self, source_start: int) -> None:
         """Raises SourceChangedError for a missing record that no cleaning explains."""
-        if self._uncopied_last and self._uncopied_last.outlives_compaction:
-            raise diverged(self._uncopied_last.offset)
+        # No later record can have replaced the last one in the copy.
+        if (last := self._uncopied_last) and last.key is not None and last.has_value:
+            raise diverged(last.offset)
         if not self._compacts and (offset := max(self._unseen, default=-1)) >= source_start:
             raise diverged(offset)
 
@@ -114,28 +111,35 @@ class MissingKeys:
 
     It takes both logs in the order of their offsets, and at equal offsets the copy first. A key
     that remains was deleted by a tombstone which the source no longer has.
+
+    When it is full, it gives up half of its range of hashes. Those need another reading.
     """
 
-    def __init__(self, keys_max: int = MISSING_KEYS_MAX) -> None:
-        self._offsets: dict[int | None, int] = {}
+    def __init__(self, hashes: range, keys_max: int = MISSING_KEYS_MAX) -> None:
+        self._offsets: dict[int, int] = {}
+        self._hashes = hashes
         self._keys_max = keys_max
+        self.given_up: list[range] = []
 
     def __len__(self) -> int:
         return len(self._offsets)
 
     def in_copy(self, record: Digest) -> None:
-        if not record.outlives_compaction:
+        if record.key is None or record.key not in self._hashes:
+            return
+        if not record.has_value:
             self._offsets.pop(record.key, None)
             return
         self._offsets[record.key] = record.offset
         if len(self._offsets) > self._keys_max:
-            raise SourceChangedError(
-                "the source may have removed tombstones that were not copied: the copy was behind"
-                f" for longer than delete.retention.ms, and over {self._keys_max} keys have changed"
-            )
+            middle = (self._hashes.start + self._hashes.stop) // 2
+            self.given_up.append(range(middle, self._hashes.stop))
+            self._hashes = range(self._hashes.start, middle)
+            self._offsets = {key: at for key, at in self._offsets.items() if key < middle}
 
     def in_source(self, record: Digest) -> None:
-        self._offsets.pop(record.key, None)
+        if record.key is not None:
+            self._offsets.pop(record.key, None)
 
     def conclude(self, source_start: int) -> None:
         if (offset := max(self._offsets.values(), default=-1)) >= source_start:

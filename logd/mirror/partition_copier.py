@@ -60,6 +60,17 @@ class _Next(Enum):
     CHECK_TOMBSTONES = auto()
 
 
+class _Doubt(Enum):
+    """The state of a copy that is so far behind that a gap may hide a tombstone.
+
+    A check is costly, so there is one before the first gap and one after catching up.
+    """
+
+    NONE = auto()
+    CHECKED = auto()
+    GAPS_SINCE_CHECK = auto()
+
+
 class PartitionCopier:
     """The copier of one partition. After any failure it starts again from the copy's end."""
 
@@ -74,7 +85,7 @@ class PartitionCopier:
         self._count = count
         self._source = SourceLog(shared.fetcher, topic, index)
         self._copy = CopyLog(shared.target, shared.limits, topic, index)
-        #: The next offset to fetch. It is above the copy's end until the first write.
+        #: The next offset to fetch; 0 before the first check. An empty copy may end below it.
         self._offset = 0
         #: A batch of this leader epoch continues the copy. A truncation begins another epoch.
         self._epoch: int | None = None
@@ -82,8 +93,7 @@ class PartitionCopier:
         self._goal: tuple[int, int] | None = None
         #: No tombstone that the copy needs was written before this time.
         self._tombstones_from_ms = topic.complete_ms
-        #: Gaps that may hide a tombstone, since the copy last caught up.
-        self._doubtful_gaps = 0
+        self._doubt = _Doubt.NONE
         self._retry_ms = _RETRY_MS_MIN
         self._verdicts = 0
         #: The copy has all that the source had at this time; 0: not known.
@@ -106,15 +116,15 @@ class PartitionCopier:
                 await self._check()
                 await self._follow()
                 continue
-            except (EndMovedError, OutOfRange):
-                pass  # The next check tells what they mean.
             except (LogdError, SourceError) as error:
                 self._verdicts += isinstance(error, _VERDICTS)
                 if self._verdicts >= _VERDICTS_TO_STOP:
                     return self._named(error, retriable=False)
-                if self.waiting is None:
+                if is_first := self._retry_ms == _RETRY_MS_MIN:
                     self.waiting_since_ms = self._clock.monotonic_ms()
-                self.waiting = self._named(error, retriable=True)
+                # The next check usually resolves or explains these two.
+                if not (is_first and isinstance(error, EndMovedError | OutOfRange)):
+                    self.waiting = self._named(error, retriable=True)
             await self._pause(self._retry_ms)
             self._retry_ms = min(2 * self._retry_ms, _RETRY_MS_MAX)
 
@@ -132,6 +142,9 @@ class PartitionCopier:
         else:
             async with self._shared.filling:
                 await copy.append(leading_gap(copy.end, offsets.start))
+        # An earlier run may have ended between a gap and its check.
+        if tail and not self._offset and self._may_miss_tombstones():
+            await self._check_tombstones(offsets)
         self._offset = max(copy.end, offsets.start)
 
     async def _follow(self) -> None:
@@ -144,7 +157,6 @@ class PartitionCopier:
                 return
             if step is _Next.CHECK_TOMBSTONES:
                 await self._check_tombstones(offsets)
-                self._doubtful_gaps = 1
                 continue
             await self._note_progress(offsets, asked_ms)
             if self._offset >= offsets.stable:
@@ -162,9 +174,9 @@ class PartitionCopier:
         if batches := span.data_batches:
             continuity.check_boundary(batches[0], copy.end)
         if span.has_gaps and self._may_miss_tombstones():
-            if not self._doubtful_gaps:
+            if self._doubt is _Doubt.NONE:
                 return _Next.CHECK_TOMBSTONES, offsets
-            self._doubtful_gaps += 1
+            self._doubt = _Doubt.GAPS_SINCE_CHECK
         await copy.append(stored_batches(span, copy.end, compacts=self.topic.compacts))
         self._offset, self._epoch = span.end, span.last_epoch
         self._count(
@@ -181,18 +193,16 @@ class PartitionCopier:
         goal, goal_ms = self._goal
         has_caught_up = end >= min(goal, offsets.stable)
         if has_caught_up:
-            # The first gap was checked. One check here covers all later ones.
-            if self._doubtful_gaps > 1:
+            if self._doubt is _Doubt.GAPS_SINCE_CHECK:
                 await self._check_tombstones(offsets)
-            self._doubtful_gaps = 0
+            self._doubt = _Doubt.NONE
+            self._copy.reset_patience()
         await self._copy.trim(offsets.start)
         if end >= goal:
             self.complete_ms, self._goal = goal_ms, None
             self._tombstones_from_ms = max(self._tombstones_from_ms, goal_ms)
         self.has_caught_up |= has_caught_up
         self.waiting, self._verdicts, self._retry_ms = None, 0, _RETRY_MS_MIN
-        if has_caught_up:
-            self._copy.reset_patience()
 
     def _may_miss_tombstones(self) -> bool:
         kept_ms = self.topic.tombstones_ms
@@ -201,6 +211,7 @@ class PartitionCopier:
     async def _check_tombstones(self, offsets: Offsets) -> None:
         async with self._shared.checking_tombstones:
             await check_tombstones(self._source, self._copy, offsets.start)
+        self._doubt = _Doubt.CHECKED
 
     async def _pause(self, period_ms: int) -> None:
         """Partitions wake at multiples of the period, so that they share a request."""
