@@ -73,6 +73,7 @@ nav:
       - jobs/testing.md
   - Migrating:
       - migrating/kafka.md
+      - migrating/kafka-move.md
       - migrating/rabbitmq.md
       - migrating/rabbitmq-move.md
       - migrating/celery.md

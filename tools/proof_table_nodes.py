@@ -189,6 +189,13 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_rabbitmq_move.py",
     ),
     of_nodes(
+        "mirror",
+        "the guide's commands move a secured Kafka 4.3.1 to three secured nodes under load, with "
+        "20 kills of the mirror and 4 of leaders: every committed record is at its offset, and no "
+        "aborted one is visible; a truncated, trimmed or re-created source stops only that topic",
+        "mirror_guide/test_from_kafka.py",
+    ),
+    of_nodes(
         "schemas",
         "20 clients register schemas at three nodes under 20 kills of the controller: every "
         "answered id resolves to its schema on every node, and no incompatible version gets in",
