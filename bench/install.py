@@ -175,6 +175,8 @@ _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
     "kafka": (install_kafka, f"kafka-{KAFKA_VERSION}"),
     "kcat": (install_kcat, "debian"),
     "nats": (install_nats, "nats"),
+    "pyspark": (partial(install_packages, ("pyspark==4.3.0",)), "pyspark"),
+    "quixstreams": (partial(install_packages, ("quixstreams==3.28.1",)), "quixstreams"),
     "redis": (install_redis, "debian"),
     "rabbitmq": (install_rabbitmq, "debian"),
 }
