@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from logd.model.ignored_settings import IGNORED_SETTINGS
+from logd.model.mirror_source import MIRROR_COMPLETE, MIRROR_SOURCE
 from logd.model.node_settings import ALIASES, NODE_SETTINGS, environment_name
 from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
@@ -72,7 +73,8 @@ def render() -> str:
         for _, setting in NODE_SETTINGS
     )
     topic = _table(
-        (f"`{setting.name}`", setting) for setting in (*TOPIC_SETTINGS, PROTECTION, RESTORE_SOURCE)
+        (f"`{setting.name}`", setting)
+        for setting in (*TOPIC_SETTINGS, PROTECTION, RESTORE_SOURCE, MIRROR_SOURCE, MIRROR_COMPLETE)
     )
     queue = _table((f"`{setting.name}`", setting) for setting in QUEUE_SETTINGS)
     aliases = "".join(f"- `{alias}`: `{name}`\n" for alias, name in ALIASES.items())

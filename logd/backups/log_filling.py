@@ -77,7 +77,9 @@ class LogFiller:
             if header.is_transactional:
                 yield outcomes.restored(header, batch), end
                 continue
-            is_late = header.is_control and header.base_offset >= log.decided_end
+            # The control batches of a stream are markers that a mirror has copied.
+            is_turn = header.is_control and self._ends.is_queue(name)
+            is_late = is_turn and header.base_offset >= log.decided_end
             yield as_control(empty_batch(header.base_offset, end, 0)) if is_late else batch, end
         yield from empty_batches(end, log.end_offset)
 

@@ -196,6 +196,8 @@ class Restoration:
         if topic.topic_id in target.topics:
             return
         self._progress.show(f"creating {topic.name}")
+        if topic.mirror_source:
+            self._progress.say(mirror_note(topic.name))
         default = target.topics[TopicId(self._backup.backup_id)].replication_factor
         fitted = factor or fitted_factor(self._backup, topic, target, default)
         factor = default if topic.internal else fitted
@@ -268,3 +270,10 @@ def fitted_config(topic: TopicImage, factor: int, progress: Progress) -> dict[st
         config[MIN_ISR] = str(factor)
         progress.say(f"{topic.name}: {MIN_ISR} is lowered to {factor}, its replicas here")
     return config
+
+
+def mirror_note(name: str) -> str:
+    return (
+        f"{name} is mirrored, and stays read-only: continue with `logd mirror run`, or make it "
+        "writable with `logd mirror finish`"
+    )

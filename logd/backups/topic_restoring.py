@@ -30,6 +30,7 @@ from logd.backups.restoring import (
     continues,
     fitted_config,
     fitted_factor,
+    mirror_note,
 )
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
@@ -39,6 +40,7 @@ from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.declarations import declaration_of
 from logd.model.ids import TopicId
 from logd.model.levels import TOPIC_RESTORE_LEVEL, level_notice
+from logd.model.mirror_source import MIRROR_SETTINGS, MIRROR_SOURCE
 from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
@@ -47,7 +49,7 @@ from logd.reports.errors import NotFound, UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
 
 _OFFSETS_AT_ONCE: Final = 100
-_FIXED: Final = frozenset({QUEUE, QUEUE_NAME, RESTORE_SOURCE.name})
+_FIXED: Final = frozenset({QUEUE, QUEUE_NAME, RESTORE_SOURCE.name, *MIRROR_SETTINGS})
 
 
 class TopicRequest(NamedTuple):
@@ -172,9 +174,9 @@ class _TopicRestoration:
         else:
             topic = await self._create(name, request)
         self._progress.say(f"{name} comes from {described(backup)}")
-        for note in _retention_notes(topic):
+        for note in _notes_on(topic):
             self._progress.say(note)
-        groups = [] if request.no_offsets else await self._restore_offsets(topic.topic_id)
+        groups = [] if request.no_offsets else await self._restore_offsets(topic)
         if groups and self._is_copy(topic.name):
             self._progress.say("groups get a lag in the copy too; --no-offsets avoids that")
         size, paused = sum(backup.logs[each].size for each in logs), is_queue(topic.config)
@@ -238,6 +240,9 @@ class _TopicRestoration:
         config = {**fitted_config(saved, factor, self._progress), **request.config}
         config[RESTORE_SOURCE.name] = str(self._source)
         config.pop(QUEUE_NAME, None)
+        if name != saved.name:
+            # A mirror finds its topics by name, so none would ever continue or finish this one.
+            config = {key: value for key, value in config.items() if key not in MIRROR_SETTINGS}
         is_for_amqp = is_queue(config) and len(saved.partitions) == 1
         stored_name = topic_name_for(target, name) if is_for_amqp else name
         check_topic_name(stored_name)
@@ -263,7 +268,7 @@ class _TopicRestoration:
         await calls.anywhere(methods.RESTORE_TOPIC, creation)
         return (await calls.read_image()).topic(TopicId(creation.topic_id))
 
-    async def _restore_offsets(self, topic_id: TopicId) -> list[str]:
+    async def _restore_offsets(self, topic: TopicImage) -> list[str]:
         """Returns the groups that have offsets in the topic."""
         groups: dict[str, list[pb.RestoreOffsetsRequest.Offset]] = {}
         self._progress.begin("reading groups", 0)
@@ -274,14 +279,14 @@ class _TopicRestoration:
                 if is_saved and each.topic_id == self._saved.topic_id:
                     offset = pb.RestoreOffsetsRequest.Offset(
                         partition=each.partition,
-                        offset=each.offset,
+                        offset=self._position_in(topic, each.partition, each.offset),
                         metadata=_without_first_offset(each.metadata),
                     )
                     groups.setdefault(each.group_id, []).append(offset)
         requests = (
             pb.RestoreOffsetsRequest(
                 backup_id=self._backup.backup_id,
-                topic_id=topic_id,
+                topic_id=topic.topic_id,
                 group_id=group_id,
                 offsets=offsets[at : at + _OFFSETS_AT_ONCE],
             )
@@ -290,6 +295,12 @@ class _TopicRestoration:
         )
         await in_parallel(self._calls.restore_offsets, requests)
         return sorted(groups)
+
+    def _position_in(self, topic: TopicImage, partition: int, offset: int) -> int:
+        """A mirrored position may be ahead of the log. Only a mirror would fill that gap."""
+        if self._saved.mirror_source is None or MIRROR_SOURCE.name in topic.config:
+            return offset
+        return min(offset, self._backup.logs[log_name(self._saved.topic_id, partition)].end_offset)
 
     async def _serve(self, topic_id: TopicId) -> None:
         records = self._queue_records(await self._calls.read_image(), topic_id)
@@ -331,7 +342,10 @@ def _logs_of(topic: TopicImage | None) -> list[str]:
     return [log_name(topic.topic_id, each.partition) for each in topic.partitions] if topic else []
 
 
-def _retention_notes(topic: TopicImage) -> Iterator[str]:
+def _notes_on(topic: TopicImage) -> Iterator[str]:
+    if MIRROR_SOURCE.name in topic.config:
+        yield mirror_note(topic.name)
+        return
     for name, value in () if is_queue(topic.config) else topic.overrides:
         if name.startswith("retention.") and int(value) >= 0:
             yield f"{name}={value} applies at once; a restore with -c {name}=-1 keeps all records"

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from logd.model.mirror_source import MIRROR_SOURCE
 from logd.reports.diagnosis import problems_of
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ def topic_document(info: TopicInfo, states: Mapping[int, str]) -> dict[str, Any]
         **_queue_name(info),
         "id": info.id,
         "internal": info.internal,
+        **_mirrored(info),
         "durability": info.durability,
         "partitions": [
             {
@@ -57,6 +59,7 @@ def summary_document(info: TopicInfo) -> dict[str, Any]:
         **_queue_name(info),
         "id": info.id,
         "internal": info.internal,
+        **_mirrored(info),
         "partitions": len(info.partitions),
         "replication_factor": max((len(item.replicas) for item in info.partitions), default=0),
         "records": records,
@@ -86,6 +89,10 @@ def compaction_document(copy: CompactedPartition) -> dict[str, Any]:
         "outcome": copy.outcome,
         "done": copy.done,
     }
+
+
+def _mirrored(info: TopicInfo) -> dict[str, bool]:
+    return {"mirrored": True} if MIRROR_SOURCE.name in info.config else {}
 
 
 def _queue_name(info: TopicInfo) -> dict[str, str]:

@@ -201,6 +201,9 @@ GRPC = {
     ),
     "Backup/RestoreTopic": needs(SUPER, "INVALID_REQUEST", **T, name="u"),
     "Backup/RestoreOffsets": needs(SUPER, "INVALID_REQUEST", **T, group_id="g", offsets=[{}]),
+    "Backup/CreateMirror": needs(SUPER, topic_id=ID, name="u", source="c/t"),
+    "Backup/AlterMirror": needs(SUPER, "INVALID_REQUEST", **T),
+    "Backup/LeaseMirrors": needs(SUPER),
     "Backup/RestoreLog": needs(SUPER, "INVALID_REQUEST", **T),
 }
 

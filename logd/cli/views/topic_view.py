@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from logd.cli.options import Format, Invocation
 from logd.cli.terminal.output import TitledTable, emit
+from logd.model.mirror_source import MIRROR_SOURCE, MirrorSource
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.reports.diagnosis import problems_of
 from logd.reports.nodes import states_of
@@ -28,10 +29,7 @@ def emit_list(invocation: Invocation, topics: Sequence[TopicInfo], *, wide: bool
     document = [summary_document(info) for info in topics]
     keys = ("partitions", "replication_factor", "records", "size_bytes", "id")
     rows = [
-        [
-            info.shown_name + " (being restored)" * (RESTORE_SOURCE.name in info.config),
-            *(each[key] for key in keys),
-        ]
+        [_name_and_state(info), *(each[key] for key in keys)]
         for info, each in zip(topics, document, strict=True)
     ]
     header = ["NAME", "PARTITIONS", "REPLICAS", "RECORDS", "BYTES", "ID"]
@@ -44,6 +42,12 @@ def emit_list(invocation: Invocation, topics: Sequence[TopicInfo], *, wide: bool
     )
     if wide:
         _explain_queue_records(invocation, topics)
+
+
+def _name_and_state(info: TopicInfo) -> str:
+    if RESTORE_SOURCE.name in info.config:
+        return f"{info.shown_name} (being restored)"
+    return info.shown_name + " (mirrored)" * (MIRROR_SOURCE.name in info.config)
 
 
 def emit_description(
@@ -108,6 +112,9 @@ def _summary_table(info: TopicInfo) -> TitledTable:
         ["bytes", summary["size_bytes"]],
         ["durability", info.durability],
     ]
+    if source := info.config.get(MIRROR_SOURCE.name):
+        cluster = MirrorSource.parse(source).cluster_id
+        rows.append(["mirrored", f"from cluster {cluster}; read-only until `logd mirror finish`"])
     return f"{info.shown_name}: summary", ["FIELD", "VALUE"], rows
 
 

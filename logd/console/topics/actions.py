@@ -26,6 +26,7 @@ from logd.console.topics.whole import consume_command, record_at
 from logd.console.typed import plain
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
 from logd.model.amqp_values import to_bytes
+from logd.model.mirror_source import MIRROR_SOURCE, being_mirrored
 from logd.model.protection import check_unprotected
 from logd.model.queue_config import is_queue
 from logd.reports.places import Bound
@@ -208,6 +209,8 @@ async def trim(request: PageRequest) -> Response:
     topic = await request.admin.describe_topic(request.path["name"])
     await request.require("DELETE", "topic", topic.name)
     check_unprotected(topic.name, topic.config, "trimmed")
+    if MIRROR_SOURCE.name in topic.config:
+        raise being_mirrored(topic.name)
     before = spelled(request.required("before"))
     selection = selection_of(before)
     if selection.until is not None:

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from logd_wire import BatchHeader, iter_headers, read_header
-from logd_wire.control import is_marker
 from logd_wire.errors import InvalidRequestError, LogdError, NotLeaderError
 from logd_wire.isolation import AbortedBatches
 
@@ -255,7 +254,7 @@ def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
         read = view.read(offset, bytes_max=bytes_max, limit_offset=end)
         aborted = AbortedBatches(view.aborted(offset, read.next_offset))
         for _, header in iter_headers(read.records):
-            if header.records_count and not is_marker(header) and not aborted.holds(header):
+            if header.records_count and not header.is_control and not aborted.holds(header):
                 return offset, _time_of(view, header)
             offset = header.next_offset
         bytes_max = room = room - len(read.records)

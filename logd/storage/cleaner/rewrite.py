@@ -28,7 +28,7 @@ A tombstone or marker that ends the log stays until a record follows it. Kafka's
 they have read a whole log by the record at its last offset.
 
 Whatever cannot be believed, or read, or made smaller ends the pass with CleaningError.
-Other control batches are kept as they are.
+A marker that a mirror has copied belongs to no transaction, and goes like any other.
 
 A queue has no first reading. Its records and decisions stay if the plan names their offsets.
 """
@@ -42,7 +42,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader, KeyMap, filter_batch, iter_keys
-from logd_wire.control import is_marker, without_transaction
+from logd_wire.control import without_transaction
 from logd_wire.errors import LogdError, RecordTooLargeError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
@@ -165,7 +165,7 @@ class Rewriter:
     def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
         header = found.header
         self._records[0] += header.records_count
-        if is_marker(header) and header.base_offset < self.mapped_end:
+        if header.is_control and header.records_count == 1 and header.base_offset < self.mapped_end:
             self._rewrite_marker(writer, found, source)
             return
         if header.base_offset >= self.mapped_end or header.is_control:

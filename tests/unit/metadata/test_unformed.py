@@ -39,6 +39,7 @@ from logd.metadata import (
 from logd.metadata.access import DefineUser, SetVhost
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic, EvictNode
 from logd.metadata.group_configs import ConfigureGroup
+from logd.metadata.mirrors import AlterMirror
 from logd.metadata.restore import Restore, RestoreStep
 from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema, SetNormalize
 from logd.model.access import Mode
@@ -86,6 +87,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         DeleteSchemas("s", 1, False, id_of("r")),
         SetNormalize("s", "true", id_of("r")),
         ConfigureSubject("s", True, "", False, id_of("r")),
+        AlterMirror(topic_id("t")),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),

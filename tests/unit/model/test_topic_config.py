@@ -64,6 +64,8 @@ def test_the_largest_record_fits_a_topic_as_it_is_made(compression: Compression)
 def test_the_table_and_the_attributes_are_the_same() -> None:
     names = [setting.name for setting in TOPIC_SETTINGS]
     fields = [field.name for field in dataclasses.fields(TopicConfig)]
+    assert fields.pop() == "refuses_writes"
+    assert fields.pop() == "is_mirrored"
     assert fields.pop() == "is_restoring"
     assert fields.pop() == "sets_retention_ms"
     assert fields.pop() == "queue", "it has a table of its own"
