@@ -14,6 +14,7 @@ from logd.backups.folder import Backup, Folder, log_name
 from logd.backups.job_ids import LogEnds
 from logd.backups.log_writer import LogWriter, empty_batches
 from logd.backups.transactions import Outcomes
+from logd.groups.mirrored import COPIED
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
 from logd.metadata import TopicImage
 from logd.runtime.groups.driver import GROUP_RECORDS
@@ -108,7 +109,13 @@ class LogFiller:
         now_ms = round(self._calls.clock.wall_ms())
         offsets = self.saved_offsets(name)
         renewed = (
-            replace(each, leader_epoch=-1, member_epoch=-1, sequence=0, commit_ms=now_ms)
+            replace(
+                each,
+                leader_epoch=-1,
+                member_epoch=-1,
+                sequence=COPIED if each.sequence == COPIED else 0,
+                commit_ms=now_ms,
+            )
             for each in offsets
         )
         for batch in encode_decision(GROUP_RECORDS, renewed, now_ms) if offsets else ():

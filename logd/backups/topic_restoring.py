@@ -32,6 +32,7 @@ from logd.backups.restoring import (
     fitted_factor,
     mirror_note,
 )
+from logd.groups.mirrored import COPIED
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
@@ -270,7 +271,8 @@ class _TopicRestoration:
 
     async def _restore_offsets(self, topic: TopicImage) -> list[str]:
         """Returns the groups that have offsets in the topic."""
-        groups: dict[str, list[pb.RestoreOffsetsRequest.Offset]] = {}
+        # By group, and by whether a mirror had copied them.
+        groups: dict[tuple[str, bool], list[pb.RestoreOffsetsRequest.Offset]] = {}
         self._progress.begin("reading groups", 0)
         for log in self._group_logs:
             for each in await self._calls.blocking(self._filler.saved_offsets, log):
@@ -282,19 +284,20 @@ class _TopicRestoration:
                         offset=self._position_in(topic, each.partition, each.offset),
                         metadata=_without_first_offset(each.metadata),
                     )
-                    groups.setdefault(each.group_id, []).append(offset)
+                    groups.setdefault((each.group_id, each.sequence == COPIED), []).append(offset)
         requests = (
             pb.RestoreOffsetsRequest(
                 backup_id=self._backup.backup_id,
                 topic_id=topic.topic_id,
                 group_id=group_id,
+                copied=copied,
                 offsets=offsets[at : at + _OFFSETS_AT_ONCE],
             )
-            for group_id, offsets in groups.items()
+            for (group_id, copied), offsets in groups.items()
             for at in range(0, len(offsets), _OFFSETS_AT_ONCE)
         )
         await in_parallel(self._calls.restore_offsets, requests)
-        return sorted(groups)
+        return sorted({group_id for group_id, _ in groups})
 
     def _position_in(self, topic: TopicImage, partition: int, offset: int) -> int:
         """A mirrored position may be ahead of the log. Only a mirror would fill that gap."""

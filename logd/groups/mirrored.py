@@ -18,7 +18,7 @@ from logd.groups.subscriptions import Subscriptions
 from logd.model.ids import TopicId, TopicPartitionId, format_id
 
 #: The `sequence` of a copied offset. That of a client's commit is never negative.
-_COPIED: Final = -1
+COPIED: Final = -1
 
 
 class MirrorStep(StrEnum):
@@ -73,7 +73,7 @@ class MirroredOffsets:
             raise UnknownTopicError(f"no topic {format_id(topic_id)} is being mirrored")
         stored = tuple(filter(None, (self._offsets.get(group_id, at) for at in view.ids)))
         moved = (
-            any(each.sequence != _COPIED for each in stored)
+            any(each.sequence != COPIED for each in stored)
             or any(each.offset.topic_id == topic_id for each in self._pending.of(group_id))
             or name in self._read_by(group_id)
         )
@@ -85,7 +85,7 @@ class MirroredOffsets:
             # The source's leader epochs mean nothing here: a client would suspect a truncation.
             records += (
                 OffsetCommitted(
-                    group_id, topic_id, number, offset, -1, metadata, wall_ms, name, -1, _COPIED
+                    group_id, topic_id, number, offset, -1, metadata, wall_ms, name, -1, COPIED
                 )
                 for _, number, offset, _, metadata in offsets
                 if (number, offset, metadata) not in known

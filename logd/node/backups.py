@@ -11,7 +11,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.groups import Commit, OffsetToCommit
-from logd.groups.mirrored import MirrorOffsets, OffsetsHere
+from logd.groups.mirrored import COPIED, MirrorOffsets, OffsetsHere
 from logd.metadata import ClusterImage, CreateTopic
 from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
 from logd.metadata.topology import SetOriginals
@@ -124,7 +124,13 @@ class BackupService:
             await self._broker.submit(topic)
 
     async def restore_offsets(
-        self, caller: Caller, backup_id: bytes, group_id: str, offsets: tuple[OffsetToCommit, ...]
+        self,
+        caller: Caller,
+        backup_id: bytes,
+        group_id: str,
+        offsets: tuple[OffsetToCommit, ...],
+        *,
+        copied: bool = False,
     ) -> None:
         self._access.check_backup(caller, _RESTORE)
         check_group_id(group_id)
@@ -133,7 +139,8 @@ class BackupService:
         for each in offsets:
             image.topic(each.topic_id).partition(each.partition)
             check_restoring(image, backup_id, each.topic_id)
-        await self._broker.groups.restore_offsets(Commit(group_id, "", -1, offsets))
+        commit = Commit(group_id, "", -1, offsets, sequence=COPIED if copied else 0)
+        await self._broker.groups.restore_offsets(commit)
 
     async def mirror_offsets(self, caller: Caller, request: MirrorOffsets) -> OffsetsHere:
         self._access.check_backup(caller, "mirror topics")

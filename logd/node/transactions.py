@@ -12,7 +12,6 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd.metadata import PartitionImage
 from logd.model.access import Operation, Resource
 from logd.model.ids import TopicPartitionId
-from logd.model.mirror_source import MIRROR_SOURCE, being_mirrored
 from logd.model.names import GROUP_TOPIC
 from logd.model.queue_config import is_queue
 from logd.model.transactions import PRODUCER_EPOCH_MAX, ProducerEpoch
@@ -99,10 +98,7 @@ class TransactionService:
             topic.partition(number)
         except LogdError as error:
             return error.with_traceback(None)
-        config = topic.config
-        if MIRROR_SOURCE.name in config:
-            return being_mirrored(name)
-        if is_queue(config):
+        if is_queue(topic.config):
             return InvalidRequestError(
                 f"{name!a} is a queue, and a transaction cannot write to a queue",
                 hint="send the job outside of the transaction, or through an outbox",

@@ -149,7 +149,9 @@ class BackupHandlers:
         )
         group_id, step = request.group_id, request.mirror_step
         if not step:
-            await self._backups.restore_offsets(caller, request.backup_id, group_id, offsets)
+            await self._backups.restore_offsets(
+                caller, request.backup_id, group_id, offsets, copied=request.copied
+            )
             return pb.RestoreOffsetsResponse()
         if step not in list(MirrorStep):
             raise InvalidRequestError(

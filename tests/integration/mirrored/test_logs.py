@@ -4,10 +4,12 @@ import asyncio
 
 import pytest
 from logd_client import TopicPartition
+from logd_proto.v1.backup_pb2 import RestoreOffsetsRequest
 from logd_wire import empty_batch, filter_batch, iter_headers
 from logd_wire.errors import LogdError, NotEnoughReplicasError
 
 from logd.backups import log_writer
+from logd.model.mirror_source import MIRROR_ID
 from logd.testing import run
 from tests.integration.backup.rig import Backups, partition_of, table, write
 from tests.integration.backup.test_logs import COMPACT, forget_tombstones
@@ -38,7 +40,7 @@ def test_a_waiting_reader_of_committed_records_is_woken(nodes, flush):
         options = {"auto_offset_reset": "earliest", "isolation_level": "read_committed"}
         async with cluster.consumer("t", **options) as consumer:
             for at in (0, 10, 20):
-                waiting = asyncio.ensure_future(consumer.getone())
+                waiting = asyncio.ensure_future(anext(aiter(consumer)))
                 await asyncio.sleep(3)
                 run_of_three = empty_batch(at, at + 8, 0) + batch(at + 8) + marker(at + 9)
                 async with asyncio.timeout(0.2):
@@ -106,7 +108,7 @@ def test_a_marker_is_no_lag_and_is_not_found_by_time():
         async with cluster.consumer("t", group_id="g", enable_auto_commit=False) as member:
             await asyncio.sleep(5)
             await member.commit({TopicPartition("t", 0): 1})
-        assert (await cluster.admin().describe_group("g")).lag == 0
+        assert [each.records for each in await cluster.admin().group_lag("g")] == [0]
         await target.write(topic_id, 0, batch(2, time_ms=4_000))
         find = cluster.process.node.broker.list_offset
         assert [(await find(topic_id, 0, at))[0] for at in (3_000, 4_500)] == [2, -1]
@@ -126,6 +128,14 @@ def test_several_mirrors_send_large_batches_at_once(monkeypatch):
     run(scenario)
 
 
+async def takes_a_position(target, topic_id, group_id):
+    request = RestoreOffsetsRequest(
+        backup_id=MIRROR_ID, topic_id=topic_id, group_id=group_id, mirror_step="copy"
+    )
+    request.offsets.add(offset=1)
+    return not (await target.calls.restore_offsets(request)).moved
+
+
 def test_a_restored_topic_is_mirrored_unless_it_gets_another_name(tmp_path):
     backups = Backups(tmp_path)
 
@@ -139,11 +149,14 @@ def test_a_restored_topic_is_mirrored_unless_it_gets_another_name(tmp_path):
         assert (topic.mirror_source, topic.mirror_complete_ms) == (SOURCE, 7)
         assert await target.write(topic.topic_id, 0, batch(3)) == 4
         assert (offsets(cluster), await markers_of(target, topic.topic_id)) == ([0, 1, 3], [2])
+        assert await takes_a_position(target, topic.topic_id, "stayed")
+        assert not await takes_a_position(target, topic.topic_id, "g")
 
     async def scenario(old):
         target, topic_id = await mirrored(old, records=2)
         await target.write(topic_id, 0, marker(2))
         await target.set_complete(topic_id, 7)
+        assert await takes_a_position(target, topic_id, "stayed")
         async with old.consumer("t", group_id="g", enable_auto_commit=False) as member:
             await asyncio.sleep(5)
             await member.commit({TopicPartition("t", 0): 50})

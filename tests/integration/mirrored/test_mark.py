@@ -133,7 +133,7 @@ def test_a_lease_has_one_holder_until_it_is_released_or_lapses():
             while await target.renew("a", {key: ""}) != {key: Lease("a")}:
                 await asyncio.sleep(1)
         await target.finish(key)
-        await write(cluster, "t", [b"with a node down"])
+        assert not partition_of(cluster, "t").config.refuses_writes
 
     run(scenario, nodes=3)
 

@@ -73,17 +73,22 @@ def test_a_kafka_consumer_reads_past_the_markers(node):
         assert [consumer.poll(60).offset() for _ in range(3)] == [0, 2, 4]
 
 
+def result_of(futures):
+    [future] = futures.values()
+    return future.result(60)
+
+
 @pytest.mark.filterwarnings("ignore:alter_configs has been deprecated")
 def test_kafkas_admin_calls_keep_the_mark_and_the_log(node):
     admin = AdminClient({"bootstrap.servers": node.kafka})
-    for futures, cause in (
-        (admin.create_partitions([NewPartitions("t", 2)]), REFUSAL),
-        (admin.delete_records([TopicPartition("t", 0, 1)]), "POLICY_VIOLATION"),
-        (admin.alter_configs([ConfigResource("topic", "t", {"mirror.source": ""})]), REFUSAL),
+    for call, request, cause in (
+        (admin.create_partitions, NewPartitions("t", 2), REFUSAL),
+        (admin.delete_records, TopicPartition("t", 0, 1), "POLICY_VIOLATION"),
+        (admin.alter_configs, ConfigResource("topic", "t", {"mirror.source": ""}), REFUSAL),
     ):
         with pytest.raises(KafkaException, match=cause):
-            futures.popitem()[1].result(60)
-    admin.alter_configs([ConfigResource("topic", "t", {})]).popitem()[1].result(60)
+            result_of(call([request]))
+    result_of(admin.alter_configs([ConfigResource("topic", "t", {})]))
 
 
 def test_amqp_does_not_reach_it(node):
