@@ -50,6 +50,8 @@ def read_config(path: Path | None) -> SourceConfig:
 
 def parse_config(data: bytes) -> SourceConfig:
     given = Properties(data)
+    if not given.unused():
+        given.warnings.append("--from-config has no properties, so there is no TLS and no login")
     if given.take("config.providers"):
         raise BadSourceConfig("config.providers is not supported: put the values into the file")
     protocol = _protocol(given)

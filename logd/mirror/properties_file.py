@@ -81,6 +81,8 @@ def read_file(what: str, path: str | Path) -> bytes:
             data = file.read(FILE_BYTES_MAX + 1)
     except OSError as error:
         raise BadSourceConfig(f"cannot read {what}: {error.strerror}") from None
+    except UnicodeError:
+        raise BadSourceConfig(f"cannot read {what}: its name needs a UTF-8 locale") from None
     if len(data) > FILE_BYTES_MAX:
         raise BadSourceConfig(f"{what} is larger than 16 MiB")
     return data

@@ -72,7 +72,10 @@ class Source:
         return (await self._brokers.metadata(()))["cluster_id"] or ""
 
     async def topics(self, names: Collection[str] | None = None) -> dict[str, SourceTopic]:
-        """Those of `names` that exist or are forbidden; by default, all that the user may see."""
+        """Those of `names` that exist or are forbidden; by default, all that the user may see.
+
+        A topic that was returned before and is forbidden stays listed, with its error.
+        """
         return await self._topics.refresh(names)
 
     def leader(self, partition: Partition) -> int | None:

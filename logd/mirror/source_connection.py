@@ -1,7 +1,7 @@
 """One connection to a broker of the source. Only this module imports aiokafka.
 
-aiokafka supplies SCRAM and the names of error codes. Its requests lack topic ids and Kafka 4's
-groups, and its connection logs passwords, so messages go through the node's codec (decision 168).
+aiokafka supplies SCRAM. Its requests lack topic ids and Kafka 4's groups, and its connection
+logs passwords, so messages go through the node's codec (decision 168).
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from struct import Struct
 from typing import Final
 
 from aiokafka.conn import ScramAuthenticator
-from aiokafka.errors import for_code
 from logd_wire.limits import KIB, MIB
 
 from logd.kafka.codec import Codec, Fields, codec_of
@@ -60,6 +59,7 @@ _RESPONSE_ELEMENTS_MAX: Final = 10_000_000
 _TLS_ALERT: Final = b"\x15\x03"
 #: The share of a login's lifetime after which its connection is replaced.
 _SESSION_SHARE: Final = 0.8
+_CODE_NAMES: Final = {code.value: code.name for code in Code}
 _DENIED: Final = (
     Code.TOPIC_AUTHORIZATION_FAILED,
     Code.GROUP_AUTHORIZATION_FAILED,
@@ -85,8 +85,7 @@ def error_of(code: int, subject: str, right: str) -> SourceError:
     if code in _DENIED:
         return SourceDenied(f"the source's user lacks the right {right} on {subject}")
     kind = SourceError if code in _LASTING else SourceUnavailable
-    known = for_code(code)
-    name = known.message if known.errno == code else f"error {code}"
+    name = _CODE_NAMES.get(code, f"error {code}")
     return kind(f"the source answers {name} for {subject}")
 
 
@@ -121,7 +120,8 @@ class Connection:
             if not self._config.login and await self._needs_login():
                 raise LoginRefused(
                     f"{self._address} needs a login: set security.protocol to SASL_SSL or"
-                    " SASL_PLAINTEXT in --from-config, with a user and a password"
+                    " SASL_PLAINTEXT in --from-config, with a user and a password, or give a client"
+                    " certificate that may log in"
                 ) from None
             raise
 
