@@ -139,6 +139,13 @@ async def test_only_the_first_batch_exceeds_the_bound(source):
         assert not fetched[second].batches
 
 
+async def test_partitions_of_several_topics_may_come_in_any_order(front, source):
+    await front.node.broker.topics.create_topic("u", partitions=1)
+    order = (T1, ("u", 0), T0)
+    fetched = await source.fetch(dict.fromkeys(order, 0))
+    assert [fetched[each].offsets.high for each in order] == [1, 0, 2]
+
+
 async def test_a_topic_created_again_is_not_read(front, source):
     ids = {"t": (await source.topics())["t"].topic_id}
     await front.node.broker.topics.delete_topic("t")
