@@ -201,7 +201,7 @@ GRPC = {
     ),
     "Backup/RestoreTopic": needs(SUPER, "INVALID_REQUEST", **T, name="u"),
     "Backup/RestoreOffsets": needs(SUPER, "INVALID_REQUEST", **T, group_id="g", offsets=[{}]),
-    "Backup/CreateMirror": needs(SUPER, topic_id=ID, name="u", source="c/t"),
+    "Backup/CreateMirror": needs(SUPER, topic_id=b"m" * 16, name="u", source="c/t"),
     "Backup/AlterMirror": needs(SUPER, "INVALID_REQUEST", **T),
     "Backup/LeaseMirrors": needs(SUPER),
     "Backup/RestoreLog": needs(SUPER, "INVALID_REQUEST", **T),
