@@ -103,6 +103,14 @@ class Copier:
     def progress(self) -> dict[str, TopicProgress]:
         return {each.topic.name: each.progress() for each in self._topics.values()}
 
+    def checked_topics(self) -> set[TopicId]:
+        """Those whose logs at the source were all found to continue their copies."""
+        return {
+            topic_id
+            for topic_id, followed in self._topics.items()
+            if followed.is_started and all(each.is_checked for each in followed.partitions)
+        }
+
     def has_caught_up(self, patience_ms: float) -> bool:
         """Whether every partition has done so once.
 

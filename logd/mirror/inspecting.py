@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from logd_wire.errors import UnknownTopicError
 
 from logd.backups.calls import UnavailableError
 from logd.metadata import TopicImage
 from logd.mirror.choosing import REMEDY, Action, Plan, Selection
-from logd.mirror.positions import GroupState, Positions, unfit
+from logd.mirror.positions import GroupState, Positions, omissions, unfit
 from logd.mirror.source_errors import SourceError
 from logd.mirror.source_types import Offsets, Partition
 from logd.mirror.target import Lease, Target
@@ -19,8 +19,6 @@ from logd.mirror.topics import carry_out, ends_of, source_offsets, survey
 
 if TYPE_CHECKING:
     from logd.mirror.source import Source
-
-_HIDDEN_GROUPS: Final = "groups may be missing: the user lacks Describe on the source cluster"
 
 
 class PartitionStatus(NamedTuple):
@@ -141,9 +139,7 @@ async def dry_run(
         else:
             records[name] += there.high - there.start
     listing, groups = await source.groups(), []
-    if listing.maybe_hidden:
-        warn(_HIDDEN_GROUPS)
-    for problem in listing.problems:
+    for problem in (*listing.problems, *omissions(listing)):
         warn(str(problem))
     for group, found in sorted((await source.positions(listing.names)).items()):
         if isinstance(found, SourceError):

@@ -99,6 +99,8 @@ class PartitionCopier:
         #: The copy has all that the source had at this time; 0: not known.
         self.complete_ms = 0
         self.has_caught_up = False
+        #: Whether the source was found to continue the copy. An outage does not change that.
+        self.is_checked = False
         #: The last failure, until a fetch succeeds, and the monotonic time of the first.
         self.waiting: LogdError | None = None
         self.waiting_since_ms = 0.0
@@ -114,9 +116,11 @@ class PartitionCopier:
         while True:
             try:
                 await self._check()
+                self.is_checked = True
                 await self._follow()
                 continue
             except (LogdError, SourceError) as error:
+                self.is_checked &= not isinstance(error, (*_VERDICTS, OutOfRange))
                 self._verdicts += isinstance(error, _VERDICTS)
                 if self._verdicts >= _VERDICTS_TO_STOP:
                     return self._named(error, retriable=False)

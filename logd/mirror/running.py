@@ -91,6 +91,7 @@ class Mirror:
         try:
             await in_parallel(lambda loop: loop(), loops, len(loops))
         finally:
+            self._publish_totals()
             await self._target.release(self._holder, list(self._claims))
 
     async def _repeat(self, what: str, work: Callable[[], Awaitable[None]], every_ms: int) -> None:
@@ -102,9 +103,11 @@ class Mirror:
             except (LogdError, SourceError) as error:
                 if not self._is_outage(error):
                     raise
-                if health.failures.get(what) != str(error):
-                    logger.warning("cannot follow the %s, and will try again: %s", what, error)
-                health.failures = {**health.failures, what: str(error)}
+                # That error's hint names an option of the Python client.
+                reason = error.message if isinstance(error, BootstrapError) else str(error)
+                if health.failures.get(what) != reason:
+                    logger.warning("cannot follow the %s, and will try again: %s", what, reason)
+                health.failures = {**health.failures, what: reason}
             else:
                 if what in health.failures:
                     logger.info("following the %s again", what)
@@ -228,16 +231,17 @@ class Mirror:
                 level = logging.ERROR if state == STOPPED else logging.WARNING
                 logger.log(level, "%s is %s: %s", name, state, printable(problem))
         health.topics = states
-        health.copied_bytes = self._copier.copied_bytes
-        health.copied_records = self._copier.copied_records
+        self._publish_totals()
         health.has_started |= all(it.holder == self._holder for it in self._claims.values())
 
+    def _publish_totals(self) -> None:
+        self._health.copied_bytes = self._copier.copied_bytes
+        self._health.copied_records = self._copier.copied_records
+
     async def _copy_positions(self) -> None:
-        # The positions of a stopped topic may count other records than the copy has.
-        progress = self._copier.progress()
-        going = {name for name, it in progress.items() if it.lag is not None and not it.stopped}
-        topics = [topic for topic in self._held() if topic.name in going]
-        groups = await self._positions.copy(topics)
+        # In a log that has changed, a position counts other records than the copy has.
+        checked = self._copier.checked_topics()
+        groups = await self._positions.copy([it for it in self._held() if it.topic_id in checked])
         self._health.failed_groups = len({it.group for it in groups if it.state == "failed"})
 
     async def _log_progress(self) -> None:

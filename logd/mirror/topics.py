@@ -46,7 +46,10 @@ async def survey(source: Source, target: Target, selection: Selection) -> list[P
 def check_start(selection: Selection, plans: list[Plan]) -> None:
     """Raise the reason for which a named topic cannot be copied."""
     if (plan := refused_at_start(selection, plans)) and plan.reason:
-        raise type(plan.reason)(f"{plan.name} cannot be mirrored: {plan.reason}")
+        error = type(plan.reason)(f"{plan.name} cannot be mirrored: {plan.reason}")
+        if isinstance(error, LogdError):
+            error.retriable = False
+        raise error
 
 
 async def carry_out(target: Target, plan: Plan, *, validate_only: bool = False) -> Plan:
