@@ -149,6 +149,7 @@ nav:
       - reference/management-api.md
       - reference/backups.md
       - reference/job-ids.md
+      - reference/mirror.md
       - reference/console.md
       - reference/policies.md
       - reference/values-as-json.md

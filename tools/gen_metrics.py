@@ -122,6 +122,16 @@ add up all clusters that a Prometheus scrapes. The annotation `runbook` names th
 The first alert finds a node that service discovery has dropped by its series of the last hour. It
 therefore fires for an hour after a node is removed on purpose, or is scraped at a new address.
 
+[mirror-alerts.yml](../../cluster/mirror-alerts.yml), on the metrics of a
+[mirror](mirror.md#health-and-metrics):
+
+| Alert | Severity | When | For |
+| --- | --- | --- | --- |
+| `LogdMirrorTopicIsStopped` | critical | a topic cannot go on | 1m |
+| `LogdMirrorIsBehind` | warning | a topic lacks over 100 000 records | 15m |
+| `LogdMirrorIsNotReady` | warning | it is waiting, or has a stopped topic | 5m |
+| `LogdMirrorIsDown` | warning | a target of the job `mirror-logd` does not answer | 5m |
+
 [queue-alerts.yml](../../cluster/queue-alerts.yml) and
 [transaction-alerts.yml](../../cluster/transaction-alerts.yml):
 

@@ -14,6 +14,7 @@ from logd_client import Admin, App
 
 from tests.acceptance.sick.cluster import FAULTS, SickCluster
 from tests.integration.cli.conftest import Shell, clean_environ
+from tests.support.mirror import MirrorProcess
 from tests.support.nodes import ROOT, RealNode
 from tests.support.quorum import wait_for
 
@@ -279,3 +280,18 @@ def test_the_newest_backup_is_old(operator, tmp_path):
     operator.step()
     operator.step()
     assert "orders" in operator.aside(f"backup show {tmp_path}/spare")
+
+
+@pytest.mark.usefixtures("node")
+def test_a_mirror_is_held_up(operator, tmp_path):
+    with RealNode(tmp_path / "source").with_kafka() as source:
+        operator.aside(f"topic create payments -p 1 -b {source.address}")
+        operator.aside(f"produce payments -b {source.address}", b"copied\n")
+        flags = ["--from", source.kafka, "--topic", "payments"]
+        with MirrorProcess(flags, operator.shell.environ, tmp_path / "mirror.log") as mirror:
+            wait_for("it is copied", lambda: mirror.metric("copied_records_total") == 1)
+            operator.aside(f"topic delete payments -y -b {source.address}")
+            operator.diagnose()
+            assert "may be missing" in operator.step()
+    operator.aside("produce payments", b"new\n")
+    assert operator.aside("consume payments -o start -e") == "copied\nnew\n"

@@ -11,9 +11,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from logd.backups.folder import Folder
 from logd.backups.repeating import ContinuousBackup
 from logd.cli.actions.backup_port import BackupEndpoints
+from logd.cli.actions.mirror_port import MirrorEndpoints
 from logd.http.exposition import process_metrics, render
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
+from logd.mirror.running import Health
+from logd.mirror.topic_state import TopicState
 from logd.observe import METRICS, MetricKind
 from logd.runtime.pacing import unpaced
 from logd.testing import run
@@ -34,7 +37,10 @@ for _metric in METRICS.values():
         SERIES[f"{_metric.name}_bucket"] = (*_metric.labels, "le")
     else:
         SERIES[_metric.name] = _metric.labels
-for _family in BackupEndpoints(ContinuousBackup(Folder(ROOT), None, 60)).collect():
+for _family in (
+    *BackupEndpoints(ContinuousBackup(Folder(ROOT), None, 60)).collect(),
+    *MirrorEndpoints(Health(topics={"orders": TopicState(lag=0)}), "kafka:9092").collect(),
+):
     SERIES |= {sample.name: tuple(sample.labels) for sample in _family.samples}
 
 _GROUPING = r"\b(?:by|without|on|ignoring) ?\((.*?)\)"

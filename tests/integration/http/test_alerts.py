@@ -221,6 +221,28 @@ FAULTS = [
         {},
         "71%",
     ),
+    (
+        "LogdMirrorTopicIsStopped",
+        {'logd_mirror_topic_stopped{topic="t"}': "0 1 0 1x9"},
+        4,
+        {"topic": "t"},
+        "",
+    ),
+    (
+        "LogdMirrorIsBehind",
+        {'logd_mirror_lag_records{topic="t"}': "100000x4 100001x20"},
+        20,
+        {"topic": "t"},
+        "",
+    ),
+    ("LogdMirrorIsNotReady", {'logd_mirror_up{source="k"}': "0x2 1 0x9"}, 9, {"source": "k"}, ""),
+    (
+        "LogdMirrorIsDown",
+        {'up{job="mirror-logd",instance="m"}': "0x9", f"up{{{_TWO}}}": "0x9"},
+        5,
+        {"job": "mirror-logd", "instance": "m"},
+        "",
+    ),
     ("LogdTransactionHoldsReadersBack", {OLDEST: "0x8 60+60x11"}, 11, {}, ""),
 ]
 

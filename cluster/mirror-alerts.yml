@@ -1,0 +1,37 @@
+# Alerts on `logd mirror run`. List this file under `rule_files` in prometheus.yml.
+groups:
+  - name: logd-mirrors
+    interval: 60s
+    rules:
+      - alert: LogdMirrorTopicIsStopped
+        expr: max by (job, topic) (logd_mirror_topic_stopped) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          runbook: docs/operating/runbook.md#a-mirror-is-held-up
+          summary: "The copy of {{ $labels.topic }} cannot go on. `logd mirror status` says why."
+      - alert: LogdMirrorIsBehind
+        expr: max by (job, topic) (logd_mirror_lag_records) > 100000
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#a-mirror-is-held-up
+          summary: "The copy of {{ $labels.topic }} is far behind its source."
+      - alert: LogdMirrorIsNotReady
+        expr: min by (job, source) (logd_mirror_up) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#a-mirror-is-held-up
+          summary: "The mirror of {{ $labels.source }} is held up. Its log says why."
+      - alert: LogdMirrorIsDown
+        expr: up{job=~"mirror-logd.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#a-mirror-is-held-up
+          summary: "The mirror at {{ $labels.instance }} does not answer. Its log says why."

@@ -1,0 +1,148 @@
+"""`logd mirror run` and `status`, from a second logd node."""
+
+import pytest
+
+from tests.integration.mirror.clusters import two_clusters
+from tests.support.quorum import PATIENCE_S, wait_for
+
+
+@pytest.fixture(scope="module")
+def both(tmp_path_factory):
+    with two_clusters(tmp_path_factory.mktemp("mirror")) as clusters:
+        yield clusters
+
+
+def test_a_move_follows_the_source_and_ends_with_writable_topics(both):
+    old, new = both.old, both.new
+    old.create("move", "abcd")
+    old.create("remove", "x")
+    old.admin.delete_records("move", {0: 1})
+    old.commit("movers", "move", 3)
+    with both.mirror("move.*") as mirror:
+        both.wait_copied(mirror, "move")
+        mirror.wait_ready()
+        assert "logd mirror finish" in new.write("move", "x", code=1)
+        old.admin.alter_topic("move", partitions=2, set_config={"retention.ms": 10**10})
+        old.write("move", "e", partition=1)
+        old.create("move.eu", "f")
+        both.wait_copied(mirror, "move", "move.eu")
+        assert "10000000000" in new.run("topic describe move -F json")[0]
+        wait_for("the position is copied", lambda: new.position("movers", "move") == 3)
+        wait_for("the lag is reported", lambda: both.status("move")["lag"] == 0)
+        wait_for("the lag is exported", lambda: mirror.metric("lag_records", "move") == 0)
+        table = new.run(f"mirror status {both.source} --topic move -F wide")[0]
+        assert "move\t0\t4\t4\t0" in table
+        assert "movers\tmove\tcopied" in table
+        both.finish("move")
+        new.write("move", "g")
+        mirror.wait_logged("move is finished")
+        old.write("move.eu", "h")
+        both.wait_copied(mirror, "move.eu")
+        mirror.stop()
+    assert "ERROR" not in mirror.log.read_text()
+    assert [new.read("move"), new.read("move", 1), new.read("move.eu")] == ["bcdg", "e", "fh"]
+    assert both.status("move.eu")["state"] == "no mirror"
+    new.run("topic describe remove", 4)
+
+
+def test_a_dry_run_lists_what_is_copied_and_what_is_not(both):
+    both.old.create("dry-new", "abc")
+    both.old.commit("driers", "dry-new", 1)
+    both.old.create("dry-taken")
+    both.new.create("dry-taken")
+    both.old.run("queue create dry-queue")
+    found = both.new.json(f"mirror run {both.source} --topic dry-* --topic __.* --dry-run")
+    assert [(each["topic"], each["action"], each["records"]) for each in found["topics"]] == [
+        ("dry-new", "copy", 3),
+        ("dry-queue", "skip", None),
+        ("dry-taken", "skip", None),
+    ]
+    assert found["groups"] == ["driers"]
+    both.new.run("topic describe dry-new", 4)
+
+
+def test_what_cannot_be_mirrored_is_refused_at_the_start(both):
+    both.old.create("taken", "old")
+    both.new.create("taken", "new")
+    both.old.commit("takers", "taken", 1)
+    both.old.run("queue create jobs")
+    for flags, code, text in [
+        (f"{both.source} --topic taken", 4, "never overwrites"),
+        (f"{both.source} --topic missing", 4, "no such topic"),
+        (f"{both.source} --topic jobs", 2, "is a queue"),
+        (f"{both.source} --topic __consumer_offsets", 2, "is internal"),
+        (f"--from {both.new.node.kafka} --topic .*", 2, "this cluster itself"),
+        ("--topic taken", 2, "--from"),
+    ]:
+        done = both.new.shell.process("mirror", "run", *flags.split())
+        assert (done.returncode, text in done.stderr.decode()) == (code, True), done
+    assert both.new.read("taken") == "new"
+    both.old.run("topic describe missing", 4)
+
+
+def test_a_second_mirror_ends_and_a_killed_one_is_replaced(both):
+    both.old.create("twice", "a")
+    with both.mirror("twice") as first:
+        first.wait_ready()
+        with both.mirror("twice") as second:
+            assert second.process.wait(PATIENCE_S) == 4
+        error = second.log.read_text().splitlines()[-1]
+        assert "another mirror copies twice" in error
+        assert f"pid {first.process.pid}" in error
+        first.check_alive()
+        first.kill()
+        both.old.write("twice", "b")
+        both.wait_copied(first.start(), "twice")
+    assert both.new.read("twice") == "ab"
+
+
+def test_a_trimmed_and_a_recreated_topic_stop_and_the_others_continue(both):
+    old, new = both.old, both.new
+    both.copied(trimmed="ab", again="ab", sound="ab")
+    old.write("trimmed", "cde")
+    old.admin.delete_records("trimmed", {0: 4})
+    old.admin.delete_topic("again")
+    old.create("again", "vwxyz")
+    old.write("sound", "c")
+    assert both.status("sound", both.source)["lag"] == 1
+    for topic in ("trimmed", "again"):
+        old.commit("late", topic, 5)
+        assert both.status(topic, both.source)["state"] == "stopped"
+    with both.mirror("trimmed", "again", "sound") as mirror:
+        for topic in ("trimmed", "again"):
+            both.wait_state(topic, "stopped")
+            mirror.wait_logged(f"{topic} is stopped")
+        old.commit("late", "sound", 1)
+        wait_for("positions are copied", lambda: new.position("late", "sound") == 1)
+        assert (new.position("late", "trimmed"), new.position("late", "again")) == (None, None)
+        assert "created it again" in new.run("mirror status", 10)[0]
+        assert "topic_stopped" in mirror.get("/readyz")[1]
+        assert [mirror.metric("topic_stopped", each) for each in ("again", "sound")] == [1, 0]
+        both.wait_copied(mirror, "sound")
+        assert [new.read(each) for each in ("trimmed", "again", "sound")] == ["ab", "ab", "abc"]
+        new.admin.delete_topic("again")
+        both.wait_copied(mirror, "again")
+    assert new.read("again") == "vwxyz"
+
+
+def test_it_outlives_outages_of_both_sides(tmp_path):
+    with two_clusters(tmp_path) as both:
+        both.old.create("orders", "a")
+        both.old.node.kill()
+        both.new.node.kill()
+        with both.mirror("orders") as mirror:
+            mirror.wait_logged("will try again")
+            both.new.node.start()
+            both.old.node.start()
+            for node in (both.old.node, both.new.node):
+                mirror.wait_ready()
+                node.kill()
+                wait_for("it is not ready", lambda: "mirror_waiting" in mirror.get("/readyz")[1])
+                assert mirror.get("/healthz")[0] == 200
+                node.start()
+                both.old.write("orders", "b")
+                both.wait_copied(mirror, "orders")
+            assert both.new.read("orders") == "abb"
+            both.old.node.freeze()
+            both.new.node.freeze()
+            mirror.stop()
