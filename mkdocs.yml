@@ -148,6 +148,7 @@ nav:
       - reference/schema-registry.md
       - reference/management-api.md
       - reference/backups.md
+      - reference/mirror-source.md
       - reference/job-ids.md
       - reference/mirror.md
       - reference/console.md
