@@ -12,7 +12,6 @@ from logd_wire import job_headers
 from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidRequestError, SerializationError
 
-from logd_client.serializers import json_deserializer
 from logd_client.values import Record
 
 #: The only key of the result of a job whose own result would arrive changed. It says where.
@@ -423,7 +422,7 @@ def moment_of(time_ms: int | None) -> datetime | None:
 
 def _decoded(what: str, raw: bytes | None) -> Any:
     try:
-        return json_deserializer(raw) if raw else None
+        return json.loads(raw) if raw else None
     except (ValueError, RecursionError) as error:
         raise SerializationError(
             f"{what} is not JSON: {error}",
