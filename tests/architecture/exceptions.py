@@ -38,6 +38,7 @@ OPENS_FILES: dict[str, str] = {
     "logd/node/logins/founding.py": "security.admin_password_file lies outside the data directory",
     "logd/platform/boot.py": "the kernel shows the boot's id as a file",
     "logd/platform/cgroups.py": "the kernel shows the limits as files",
+    "logd/mirror/properties_file.py": "the properties and certificates that --from-config names",
     "logd/platform/folders.py": "it locks and syncs the folders of backups",
     "logd/platform/hardware.py": "the kernel shows the processor's name in a file",
     "logd/platform/streams.py": "a console of Windows is written through a file of its own kind",
