@@ -94,10 +94,9 @@ def read_span(fetched: Fetched, offset: int) -> Span:
     return Span(batches, end, has_gaps, first_epoch, last_epoch)
 
 
-def stored_batches(span: Span, end: int, *, compacts: bool) -> Iterator[tuple[bytes, int]]:
+def stored_batches(span: Span, end: int) -> Iterator[tuple[bytes, int]]:
     """The batches that continue a copy from `end` to the end of `span`, each with its end."""
-    # The cleaner would never remove a marker that belongs to no transaction.
-    for header, data in span.data_batches if compacts else span.batches:
+    for header, data in span.batches:
         if header.base_offset < end:
             # logd sends a last batch without its empty tail, and whole once others follow it.
             continue

@@ -92,7 +92,7 @@ class Fetcher:
 
     async def _serve(self, broker: int | None) -> None:
         queue = self._queues[broker]
-        count = len(queue)
+        count = max(len(queue), _PARTITIONS_MIN)
         while queue:
             if broker is None or broker in self._silent:
                 await self._probe(broker, queue[:])
@@ -101,10 +101,9 @@ class Fetcher:
                 while self._held_bytes >= HELD_BYTES_MAX:
                     self._released.clear()
                     await self._released.wait()
-                if wants := self._tidy(broker, max(count, _PARTITIONS_MIN)):
+                if wants := self._tidy(broker, count):
                     await self._request(broker, wants)
-            # In a backlog few partitions fill a response, and naming the others is wasted.
-            count = 2 * sum(want.answered.done() for want in wants)
+            count = _next_count(wants)
             self._tidy(broker, len(wants))
         del self._queues[broker]
 
@@ -143,8 +142,8 @@ class Fetcher:
             self._silent.add(broker)
         for want in wants:
             answer = answers[want.partition]
-            # Only the first is sure to get a whole batch. One that got none keeps its place.
-            if want is wants[0] or not _is_crowded_out(answer, want.offset):
+            # Only a lone partition is sure to get a whole batch. Others keep their place.
+            if len(wants) == 1 or not _is_crowded_out(answer, want.offset):
                 self._answer(want, answer)
 
     def _answer(self, want: _Want, answer: Fetched | SourceError) -> None:
@@ -161,6 +160,14 @@ async def _by_partition(
         return await call
     except SourceError as error:
         return {want.partition: error for want in wants}
+
+
+def _next_count(asked: list[_Want]) -> int:
+    """How many partitions the next request names. In a backlog, a few fill the response."""
+    if asked and not asked[0].answered.done():
+        # logd fills a response in an order of its own.
+        return 1
+    return max(2 * sum(want.answered.done() for want in asked), _PARTITIONS_MIN)
 
 
 def _size(answer: Fetched | SourceError | None) -> int:

@@ -181,7 +181,7 @@ class PartitionCopier:
             if self._doubt is _Doubt.NONE:
                 return _Next.CHECK_TOMBSTONES, offsets
             self._doubt = _Doubt.GAPS_SINCE_CHECK
-        await copy.append(stored_batches(span, copy.end, compacts=self.topic.compacts))
+        await copy.append(stored_batches(span, copy.end))
         self._offset, self._epoch = span.end, span.last_epoch
         self._count(
             sum(len(each.data) for each in batches),

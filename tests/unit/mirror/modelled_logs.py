@@ -123,6 +123,8 @@ class Source:
     def __init__(self):
         self.logs, self.ids = {}, {}
         self.is_down = False
+        #: In which it fills a response.
+        self.order = iter
         self.requests = self.sent_bytes = 0
 
     def leader(self, partition):
@@ -142,7 +144,7 @@ class Source:
     async def fetch(self, wanted, *, max_bytes, partition_bytes, topic_ids, **_):
         await self._reach(wanted)
         answers, size = {}, 0
-        for partition, offset in wanted.items():
+        for partition, offset in self.order(wanted.items()):
             log, room = self.logs[partition], min(partition_bytes, max_bytes - size)
             if topic_ids[partition[0]] != self.ids[partition[0]]:
                 answers[partition] = TopicGone("another id")

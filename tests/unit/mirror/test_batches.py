@@ -14,9 +14,9 @@ from logd.mirror.source_types import Fetched, Offsets
 from tests.unit.mirror.modelled_logs import Log, changed
 
 
-def copied(fetched, offset=0, *, compacts=False):
+def copied(fetched, offset=0):
     copy = Log(end=offset)
-    for batch, end in stored_batches(read_span(fetched, offset), offset, compacts=compacts):
+    for batch, end in stored_batches(read_span(fetched, offset), offset):
         copy.append(batch)
         assert copy.end == end
     return copy
@@ -45,10 +45,9 @@ def test_only_committed_records_are_copied_from_any_offset(offset):
     assert not read_span(fetched, offset).has_gaps
 
 
-@pytest.mark.parametrize(("compacts", "markers"), [(False, [1, 5, 7, 8]), (True, [])])
-def test_markers_stay_unless_the_topic_is_compacted(compacts, markers):
-    copy = copied(with_transactions().fetch(0), compacts=compacts)
-    assert [h.base_offset for h in map(read_header, copy.batches) if h.is_control] == markers
+def test_markers_stay():
+    copy = copied(with_transactions().fetch(0))
+    assert [h.base_offset for h in map(read_header, copy.batches) if h.is_control] == [1, 5, 7, 8]
 
 
 def test_a_cut_batch_is_left_for_the_next_fetch():

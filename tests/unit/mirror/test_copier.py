@@ -213,15 +213,17 @@ async def test_partitions_that_hang_hold_up_no_other_and_recover(side):
     assert [each.end for _, each in pairs] == [1] * 5
 
 
+@pytest.mark.parametrize("order", [iter, reversed])
 @on_virtual_loop
-async def test_a_large_batch_and_a_small_one_get_their_turn_beside_backlogs():
+async def test_a_large_batch_and_a_small_one_get_their_turn_beside_backlogs(order):
     world = World()
+    world.source.order = order
     logs = [world.partition()[0] for _ in range(6)]
     for log in logs[:4] * 6:
         log.add(bytes(1_000_000))
     logs[4].add(bytes(5_000_000))
     logs[5].add(b"small")
-    assert (await world.run()).lag == 0
+    assert (await world.run(0.2)).lag == 0
     assert len(set(world.target.written[:12])) == 6
 
 
