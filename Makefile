@@ -143,6 +143,7 @@ bench-full: $(DEV) ## the same with every setting and longer rounds, and what gr
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.schemas --seconds 5
+	$(BIN)/python -m bench.mirror
 	$(BIN)/python -m bench.sizing --rounds 3
 	$(BIN)/python -m bench.steps --rounds 3
 	$(BIN)/python -m bench.growth --only active

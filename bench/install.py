@@ -48,21 +48,12 @@ _ERLANG = (
     "xmerl",
 )
 _DEBIAN_RABBITMQ = (*(f"erlang-{name}" for name in _ERLANG), "rabbitmq-server")
-_POM = f"""\
+_POM = """\
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>bench</groupId><artifactId>kafka</artifactId><version>1</version>
   <packaging>pom</packaging>
-  <dependencies>
-    <dependency>
-      <groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId>
-      <version>{KAFKA_VERSION}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId>
-      <version>{KAFKA_VERSION}</version>
-    </dependency>
-  </dependencies>
+  <dependencies>{}</dependencies>
 </project>
 """
 
@@ -87,6 +78,10 @@ def clients(part: str = "clients") -> Path:
 
 def kafka_libraries() -> Path:
     return cache() / f"kafka-{KAFKA_VERSION}"
+
+
+def mirror_maker_libraries() -> Path:
+    return cache() / f"mirror-maker-{KAFKA_VERSION}"
 
 
 def nats_server() -> Path:
@@ -127,8 +122,13 @@ def install_packages(packages: Sequence[str], folder: Path) -> None:
     _run([*pip, *packages], cwd=folder)
 
 
-def install_kafka(folder: Path) -> None:
-    (folder / "pom.xml").write_text(_POM)
+def install_kafka(artifacts: Sequence[str], folder: Path) -> None:
+    dependencies = "".join(
+        f"<dependency><groupId>org.apache.kafka</groupId><artifactId>{name}</artifactId>"
+        f"<version>{KAFKA_VERSION}</version></dependency>"
+        for name in artifacts
+    )
+    (folder / "pom.xml").write_text(_POM.format(dependencies))
     copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime"]
     _run([*copy, f"-DoutputDirectory={folder}"], cwd=folder)
 
@@ -172,8 +172,9 @@ _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
     **{name: (partial(install_packages, each), name) for name, each in _JOB_LIBRARIES.items()},
     "confluent-avro": (partial(install_packages, ("confluent-kafka[avro]",)), "confluent-avro"),
     "flower": (partial(install_packages, ("flower",)), "flower"),
-    "kafka": (install_kafka, f"kafka-{KAFKA_VERSION}"),
+    "kafka": (partial(install_kafka, ("kafka_2.13", "kafka-tools")), f"kafka-{KAFKA_VERSION}"),
     "kcat": (install_kcat, "debian"),
+    "mirror-maker": (partial(install_kafka, ("connect-mirror",)), f"mirror-maker-{KAFKA_VERSION}"),
     "nats": (install_nats, "nats"),
     "pyspark": (partial(install_packages, ("pyspark==4.3.0",)), "pyspark"),
     "quixstreams": (partial(install_packages, ("quixstreams==3.28.1",)), "quixstreams"),

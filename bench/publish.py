@@ -23,6 +23,7 @@ from bench.flows import tables as flows_tables
 from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
 from bench.links import tables as links_tables
+from bench.mirror import tables as mirror_tables
 from bench.runner import Tables
 from bench.sheet import Comparison, lost_rows, table
 from bench.single import tables as single_tables
@@ -41,6 +42,7 @@ _PARTS: dict[str, Tables] = {
     "links": links_tables,
     "crowd": crowd_tables,
     "transactions": transactions_tables,
+    "mirror": mirror_tables,
     "sizing": sizing_tables,
     "steps": steps_tables,
     "console": Report("console"),
@@ -60,6 +62,7 @@ _SECTIONS = {
     "bullmq": "[BullMQ](#bullmq)",
     "amqp": "[AMQP](#rabbitmqs-clients)",
     "transactions": "[transactions](#transactions-and-the-outbox)",
+    "mirror": "[mirror](#a-mirror-of-kafka)",
     "links": "[links](#slow-and-distant-links)",
 }
 

@@ -1,0 +1,1 @@
+"""`logd mirror` beside MirrorMaker. See `python -m bench.mirror --help`."""
