@@ -88,6 +88,5 @@ class LedLogs:
         """
         if partition.topic == GROUP_TOPIC:
             await self.groups.end_transaction(marker)
-        elif not partition.config.is_mirrored:
-            # A mirrored log has no open transaction, and a marker would shift its offsets.
+        else:
             await partition.append_marker(marker, coordinator_epoch)
