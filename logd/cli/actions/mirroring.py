@@ -15,13 +15,11 @@ from logd.backups.calls import Calls, Progress, run_with
 from logd.cli.connection.connect import open_admin
 from logd.cli.exits import UsageProblem, complain
 from logd.cli.options import Invocation, confirm
-from logd.cli.views import mirror_view
 from logd.mirror import finishing, inspecting, source_errors
 from logd.mirror.choosing import Selection
 from logd.mirror.extra import require_extra
 from logd.mirror.properties import read_config
 from logd.mirror.target import Target
-from logd.mirror.topic_state import STOPPED
 from logd.mirror.topics import check_start
 
 if TYPE_CHECKING:
@@ -91,23 +89,22 @@ class MirrorCommand:
     def _on_given(self, work: Callable[[Source | None, Target], Awaitable[T]]) -> T:
         return self.on_both(work) if self.address else self.on_target(lambda it: work(None, it))
 
-    def dry_run(self) -> None:
-        found = self.on_both(
+    def dry_run(self) -> inspecting.DryRun:
+        return self.on_both(
             lambda source, target: inspecting.dry_run(source, target, self.selection, self._warn)
         )
-        mirror_view.show_dry_run(self._invocation, found)
+
+    def check_start(self, found: inspecting.DryRun) -> None:
+        """Raise the error with which `run` would end."""
         with _with_exit_codes():
             check_start(self.selection, found.plans)
 
-    def status(self) -> bool:
-        """Returns whether all topics can go on."""
-        found = self._on_given(
+    def status(self) -> inspecting.Status:
+        return self._on_given(
             lambda source, target: inspecting.status(source, target, self.selection, self._warn)
         )
-        mirror_view.show_status(self._invocation, found)
-        return all(topic.state.state != STOPPED for topic in found.topics)
 
-    def finish(self, *, force: bool) -> None:
+    def finish(self, *, force: bool) -> list[finishing.Finished]:
         invocation, selection = self._invocation, self.selection
         if not (force or self.address):
             raise UsageProblem("name the source with --from HOST:PORT; if it is lost, add --force")
@@ -127,4 +124,4 @@ class MirrorCommand:
         finished = self._on_given(cut_over)
         for topic in finished:
             topic.warnings.extend(copies.get(topic.name, ()))
-        mirror_view.show_finished(invocation, finished)
+        return finished

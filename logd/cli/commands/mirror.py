@@ -62,13 +62,16 @@ def run(
     ] = "",
 ) -> None:
     from logd.cli.actions.mirroring import MirrorCommand
+    from logd.cli.views.mirror_view import show_dry_run
 
     invocation = invocation_of(ctx)
     command = MirrorCommand(invocation, topics, source, config)
     if dry_run:
         if address:
             invocation.warn_of_unused("--admin", "with --dry-run")
-        command.dry_run()
+        found = command.dry_run()
+        show_dry_run(invocation, found)
+        command.check_start(found)
     else:
         from logd.cli.actions.mirror_service import serve
 
@@ -95,8 +98,13 @@ def status(
     config: _FromConfig = None,
 ) -> None:
     from logd.cli.actions.mirroring import MirrorCommand
+    from logd.cli.views.mirror_view import show_status
+    from logd.mirror.topic_state import STOPPED
 
-    if not MirrorCommand(invocation_of(ctx), topics or [".*"], source, config).status():
+    invocation = invocation_of(ctx)
+    found = MirrorCommand(invocation, topics or [".*"], source, config).status()
+    show_status(invocation, found)
+    if any(topic.state.state == STOPPED for topic in found.topics):
         raise typer.Exit(ExitCode.UNHEALTHY)
 
 
@@ -127,5 +135,7 @@ def finish(
     ] = False,
 ) -> None:
     from logd.cli.actions.mirroring import MirrorCommand
+    from logd.cli.views.mirror_view import show_finished
 
-    MirrorCommand(invocation_of(ctx), topics, source, config).finish(force=force)
+    invocation = invocation_of(ctx)
+    show_finished(invocation, MirrorCommand(invocation, topics, source, config).finish(force=force))
