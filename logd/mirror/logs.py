@@ -17,7 +17,7 @@ from logd.mirror import continuity
 from logd.mirror.batches import Batch, Span, read_span
 from logd.mirror.continuity import Digest, digests
 from logd.mirror.copied_topic import CopiedTopic
-from logd.mirror.fetcher import RESPONSE_BYTES, Fetcher
+from logd.mirror.fetcher import Fetcher
 from logd.mirror.source_errors import OutOfRange, SourceUnavailable
 from logd.mirror.source_types import Fetched, Offsets
 from logd.runtime.records.id_gaps import headers_around_gaps
@@ -30,6 +30,8 @@ T = TypeVar("T")
 #: So many of the copy's last records are compared at most.
 TAIL_RECORDS: Final = 32
 _TAIL_READ_BYTES: Final = 256 * KIB
+#: A node maps each buffer of 2 MiB or more anew, and pays for its pages.
+_WRITE_BYTES: Final = 2 * MIB - 64 * KIB
 _PATIENCE_SECONDS: Final = 5
 _PATIENCE_SECONDS_MAX: Final = 160
 
@@ -133,7 +135,7 @@ class CopyLog:
             self.start = (await self._target.read(*self._where)).start_offset if self.end else 0
 
     async def append(self, batches: Iterable[tuple[bytes, int]]) -> None:
-        for run, end in packed(batches, RESPONSE_BYTES):
+        for run, end in packed(batches, _WRITE_BYTES):
             if (leader_id := self._leader_id()) < 0:
                 raise UnavailableError("the copy has no leader", hint="see `logd cluster health`")
             data = b"".join(run)
