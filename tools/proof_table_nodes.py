@@ -196,6 +196,12 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "mirror_guide/test_from_kafka.py",
     ),
     of_nodes(
+        "mirror-applications",
+        "Java and Python groups, Quix Streams and Spark stop midway on Kafka 4.3.1, and resume on "
+        "three nodes after `logd mirror`: nothing is skipped or repeated",
+        "test_mirror_applications.py",
+    ),
+    of_nodes(
         "schemas",
         "20 clients register schemas at three nodes under 20 kills of the controller: every "
         "answered id resolves to its schema on every node, and no incompatible version gets in",
