@@ -74,9 +74,9 @@ class Processes:
         for start in starts:
             self.start(*start)
 
-    def wait_for_port(self, port: int) -> None:
+    def wait_for_port(self, port: int, seconds: float = _START_SECONDS) -> None:
         """Return when something listens there; raises ServerError when nothing does."""
-        deadline = time.monotonic() + _START_SECONDS
+        deadline = time.monotonic() + seconds
         while True:
             with contextlib.suppress(OSError), socket.create_connection((HOST, port), 1):
                 return

@@ -10,6 +10,8 @@ from tests.support.certificates import Authority
 from tests.support.nodes import free_port
 from tools.processes import HOST, Processes
 
+#: A killed broker recovers all its logs before it listens.
+_START_S = 300
 _SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 _SCRIPTS = {
     "kafka-acls.sh": "org.apache.kafka.tools.AclCommand",
@@ -87,7 +89,7 @@ class SecuredKafka:
             self._running[number] = broker = Processes(self.folder)
             broker.start(f"kafka-{number}", java("-Xmx512m", "kafka.Kafka", self._config(number)))
         for number, port in self._ports.items():
-            self._running[number].wait_for_port(port)
+            self._running[number].wait_for_port(port, _START_S)
 
     def kill_node(self, number):
         self._running.pop(number).kill()

@@ -90,13 +90,10 @@ class Move:
         self.shop.write_large_record()
 
     def wait_for_progress(self):
-        """Until the target has records that the source has not yet acknowledged at this call."""
-        ends = {
-            topic: max(offset for index, offset in self.shop.committed[topic].copy() if not index)
-            for topic in (ORDERS, PAYMENTS, TRIMMED)
-        }
-        for topic, last in ends.items():
-            self._target.wait_for_record(topic, last + 1)
+        """Until the target has an order that is sent after this call, and a newer payment."""
+        paid = [offset for index, offset in self.shop.committed[PAYMENTS].copy() if index == 0]
+        self._target.wait_for_record(ORDERS, self.shop.unsent_order())
+        self._target.wait_for_record(PAYMENTS, max(paid, default=0) + 1)
 
     def kill_mirror(self):
         self._operator.stop_mirror(signal.SIGKILL)

@@ -3,7 +3,7 @@
 import itertools
 import os
 import threading
-from collections import defaultdict
+from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -33,7 +33,7 @@ class Shop:
         #: By topic, then by partition and offset.
         self.committed = defaultdict(dict)
         self.aborted = 0
-        self._site, self._numbers, self._errors = site, defaultdict(itertools.count), []
+        self._site, self._sent, self._errors = site, Counter(), []
         self._stopping = threading.Event()
 
     @contextmanager
@@ -49,13 +49,21 @@ class Shop:
                     writer.result()
         assert not self._errors
 
+    def unsent_order(self):
+        """An offset of partition 0 that no order has reached."""
+        return self._sent[ORDERS] // PARTITIONS + 1
+
     def write_large_record(self):
         producer = self._site.producer()
         self._send(producer, LARGE, self.committed[LARGE], self._errors, os.urandom(10_000_000))
+        # Each start of the mirror fetches a partition's last batch, so that one is kept small.
+        for _ in range(PARTITIONS):
+            self._send(producer, LARGE, self.committed[LARGE], self._errors)
         assert not producer.flush(PATIENCE_S)
 
     def _send(self, producer, topic, acknowledged, errors, filling=b"tea " * 25):
-        number = next(self._numbers[topic])
+        number = self._sent[topic]
+        self._sent[topic] += 1
         key, headers = b"%d" % (number % _KEYS), [("number", b"%d" % number), ("empty", None)]
         value = None if topic == STOCK and number % 7 == 0 else b"%d %b" % (number, filling)
 
