@@ -137,18 +137,21 @@ class Move:
             newest = {expected[place].key: place for place in sorted(expected)}
             expected = {place: expected[place] for place in {*newest.values(), *copied}}
         else:
-            assert not _differences(copied, source.records(topic, "read_committed")), topic
+            _assert_equal(topic, copied, source.records(topic, "read_committed"))
         if topic == TRIMMED:
             expected = {place: each for place, each in expected.items() if place >= (0, _TRIMS[1])}
         if topic == STAMPED:
-            # The answer to a repeated send need not have the time of the append.
+            # The source has replaced the producer's times.
             copied, expected = (
                 {at: r[:-1] for at, r in each.items()} for each in (copied, expected)
             )
-        assert copied and not _differences(copied, expected), topic
+        _assert_equal(topic, copied, expected)
         return len(copied)
 
 
-def _differences(left, right):
-    """The first few places, since pytest would take minutes to show two whole topics."""
-    return [place for place in sorted(left | right) if left.get(place) != right.get(place)][:10]
+def _assert_equal(topic, copied, expected):
+    """Names only the first difference, since a topic is too large to show."""
+    assert copied, f"{topic} is empty"
+    for place in sorted(copied | expected):
+        found, wanted = copied.get(place), expected.get(place)
+        assert found == wanted, f"{topic} at {place} has {found!r:.400}, not {wanted!r:.400}"

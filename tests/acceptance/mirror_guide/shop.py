@@ -3,6 +3,7 @@
 import itertools
 import os
 import threading
+import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -66,15 +67,19 @@ class Shop:
         self._sent[topic] += 1
         key, headers = b"%d" % (number % _KEYS), [("number", b"%d" % number), ("empty", None)]
         value = None if topic == STOCK and number % 7 == 0 else b"%d %b" % (number, filling)
+        # Kafka answers a repeated batch with one time for all records, so reports cannot tell it.
+        now_ms = time.time_ns() // 1_000_000
 
         def note(error, sent):
             if error:
                 errors.append(error)
             else:
-                record = Record(key, value, headers, sent.timestamp()[1])
+                record = Record(key, value, headers, now_ms)
                 acknowledged[sent.partition(), sent.offset()] = record
 
-        producer.produce(topic, value, key, number % PARTITIONS, note, headers=headers)
+        producer.produce(
+            topic, value, key, number % PARTITIONS, note, timestamp=now_ms, headers=headers
+        )
 
     def _write_streams(self):
         producers = dict.fromkeys((ORDERS, STOCK, TRIMMED, STAMPED), self._site.producer())
