@@ -67,7 +67,8 @@ class Move:
                 yield
                 operator.follow("Watch the lag")
                 self.move_consumers()
-                assert ORDERS in operator.refusal(operator.commands("5. Producers")[0])
+                refusal = operator.refusal(operator.commands("5. Producers")[0])
+                assert "still being written" in refusal or "a transaction is open" in refusal
                 with pytest.raises(KafkaException):
                     self._target.write(ORDERS, [b"too early"])
             registry.register("shop.orders-value", Schema('"bytes"'), id=42)
