@@ -2,8 +2,8 @@
 
 It prints nothing, and writes nothing to the source.
 
-running, finishing            `logd mirror run` and `finish`; start here
-inspecting, topic_state       `status` and the dry run, and what a mirror reports to them
+running, finishing            `logd mirror run` and `logd mirror finish`; start here
+inspecting, topic_state       `logd mirror status`, the dry run, and what a mirror tells them
 choosing, topics              which topics are copied, and the creation of their copies
 copier, partition_copier      the copying of topics, and of one partition
 copied_topic                  what they know about a topic

@@ -1,6 +1,5 @@
 """The copier between a modelled source and the code of real nodes."""
 
-
 from logd.mirror.comparing import differences
 from logd.mirror.copier import CopiedTopic, copy_rest
 from logd.testing import run
