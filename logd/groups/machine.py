@@ -248,7 +248,7 @@ class Groups:
     def mirror_offsets(
         self, request: MirrorOffsets, now_ms: int, wall_ms: int
     ) -> Decision[OffsetsHere]:
-        """Take a mirror's step. Raises UnknownTopicError unless the topic is mirrored."""
+        """Take a mirror's step. Raises UnknownTopicError if the topic does not allow it."""
         self._check_topics_known()
         return self._mirrored.handle(request, now_ms, wall_ms)
 

@@ -30,6 +30,8 @@ class MirrorStep(StrEnum):
     COMPARE = "compare"
     #: Lower the group's offsets to them, and restart the retention of all.
     SETTLE = "settle"
+    #: After the finish: store them in place of copied ones, which a late `COPY` may have changed.
+    REPAIR = "repair"
 
 
 class MirrorOffsets(NamedTuple):
@@ -69,8 +71,10 @@ class MirroredOffsets:
     def handle(self, request: MirrorOffsets, now_ms: int, wall_ms: int) -> Decision[OffsetsHere]:
         step, group_id, topic_id, offsets = request
         name = self._subscriptions.name_of(topic_id)
-        if name is None or not (view := self._subscriptions.topics[name]).is_mirrored:
+        is_allowed = step is MirrorStep.REPAIR or self._subscriptions.is_mirrored(topic_id)
+        if name is None or not is_allowed:
             raise UnknownTopicError(f"no topic {format_id(topic_id)} is being mirrored")
+        view = self._subscriptions.topics[name]
         stored = tuple(filter(None, (self._offsets.get(group_id, at) for at in view.ids)))
         moved = (
             any(each.sequence != COPIED for each in stored)
@@ -80,6 +84,14 @@ class MirroredOffsets:
         records: list[GroupRecord] = []
         if step is MirrorStep.SETTLE:
             records += self._settled(request, stored, now_ms, wall_ms)
+        elif step is MirrorStep.REPAIR:
+            copied = {each.partition: each for each in stored if each.sequence == COPIED}
+            # They count as commits, in case this coordinator has not heard of the finish yet.
+            records += (
+                replace(copied[number], offset=offset, metadata=metadata, sequence=0)
+                for _, number, offset, _, metadata in offsets
+                if number in copied
+            )
         elif step is MirrorStep.COPY and not moved:
             known = {(each.partition, each.offset, each.metadata) for each in stored}
             # The source's leader epochs mean nothing here: a client would suspect a truncation.

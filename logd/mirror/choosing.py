@@ -13,7 +13,7 @@ from logd.metadata import TopicImage
 from logd.mirror.settings import translate
 from logd.mirror.source_errors import SourceError, SourceUnavailable
 from logd.mirror.source_types import SourceSetting, SourceTopic
-from logd.model.mirror_source import MirrorSource
+from logd.model.mirror_source import MIRROR_SOURCE, MirrorSource
 from logd.model.names import INTERNAL_TOPICS, TRANSACTION_TOPIC
 from logd.model.queue_config import is_queue
 
@@ -79,6 +79,8 @@ class Plan(NamedTuple):
     config: Mapping[str, str] = {}
     #: The settings that are not copied.
     notes: tuple[str, ...] = ()
+    #: Whether the source's topic is itself mirrored from a third cluster.
+    is_chained: bool = False
 
     @property
     def is_outage(self) -> bool:
@@ -115,7 +117,8 @@ def plan_for(
         return Plan(name, Action.STOP if here else Action.SKIP, reason, here)
     config, notes = translate(settings)
     action = Action.CONTINUE if here else Action.COPY
-    return Plan(name, action, None, here, mark, there.partitions, config, notes)
+    is_chained = MIRROR_SOURCE.name in settings and bool(settings[MIRROR_SOURCE.name].value)
+    return Plan(name, action, None, here, mark, there.partitions, config, notes, is_chained)
 
 
 def _refusal(
@@ -132,7 +135,7 @@ def _refusal(
     if here.mirror_source.cluster_id != cluster_id:
         return TopicExistsError(
             f"it is mirrored from another cluster, {here.mirror_source.cluster_id}",
-            hint="check --from",
+            hint="check --from, or stop that cluster's mirror and delete the topic here",
         )
     return None
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from logd.backups.calls import in_parallel
@@ -18,7 +20,7 @@ from logd.mirror.continuity import (
 )
 from logd.mirror.copied_topic import CopiedTopic
 from logd.mirror.fetcher import Fetcher
-from logd.mirror.logs import CopyLog, SourceLog, TargetLimits
+from logd.mirror.logs import TAIL_RECORDS, CopyLog, SourceLog, TargetLimits
 from logd.mirror.source_errors import SourceUnavailable
 from logd.mirror.source_types import Offsets
 
@@ -31,13 +33,69 @@ _PARTITIONS_AT_ONCE: Final = 32
 
 async def differences(source: Source, target: Target, topic: CopiedTopic) -> list[str]:
     """What differs in the starts, ends and last records, a line for each such partition."""
+    return await _compare(source, target, topic, partial(_difference, compacts=topic.compacts))
+
+
+async def has_same_history(source: Source, target: Target, topic: CopiedTopic) -> bool:
+    """Whether an offset means the same on both sides, although the copy may be short."""
+
+    async def check(there: SourceLog, copy: CopyLog) -> str:
+        await copy.locate()
+        offsets, _ = await there.bounds(copy.end)
+        await check_tail(there, copy, await copy.tail(), offsets.start, compacts=topic.compacts)
+        is_known = topic.source_id or offsets.start <= copy.end
+        return "" if is_known else "neither an id nor a record links the logs"
+
+    return not await _compare(source, target, topic, check)
+
+
+async def missing_here(source: Source, target: Target, topic: CopiedTopic) -> list[str]:
+    """A line for each partition of a writable topic that lacks the source's last records.
+
+    Those that retention or compaction may have removed here are not missed.
+    """
+
+    async def check(there: SourceLog, here: CopyLog) -> str:
+        await here.locate_writable()
+        tail = {each.offset: each for each in await _source_tail(there, here.start)}
+        if not tail:
+            return ""
+        found, last = {}, max(tail)
+        async for record in _records(here, min(tail)):
+            if record.offset in tail:
+                found[record.offset] = record
+            if record.offset >= last:
+                break
+        lost = [at for at in (found if topic.compacts else tail) if found.get(at) != tail[at]]
+        return f"the source's record at offset {lost[0]} is not here" if lost else ""
+
+    return await _compare(source, target, topic, check)
+
+
+async def _source_tail(source: SourceLog, lowest: int) -> Sequence[Digest]:
+    """The last records, from `lowest` on. The step back grows while it finds none."""
+    offsets, _ = await source.bounds(0)
+    tail: deque[Digest] = deque(maxlen=TAIL_RECORDS)
+    start, end, step = max(lowest, offsets.start), offsets.stable, TAIL_RECORDS
+    while end > start and not tail:
+        await source.scan(max(end - step, start), end, tail.extend)
+        end, step = end - step, 4 * step
+    return tail
+
+
+async def _compare(
+    source: Source,
+    target: Target,
+    topic: CopiedTopic,
+    check: Callable[[SourceLog, CopyLog], Awaitable[str]],
+) -> list[str]:
     found: dict[int, str] = {}
     limits = TargetLimits()
 
     async def compare(index: int) -> None:
         logs = SourceLog(fetcher, topic, index), CopyLog(target, limits, topic, index)
         try:
-            found[index] = await _difference(*logs, compacts=topic.compacts)
+            found[index] = await check(*logs)
         except SourceChangedError as error:
             found[index] = error.message
 

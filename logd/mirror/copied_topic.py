@@ -14,7 +14,7 @@ class CopiedTopic(NamedTuple):
 
     name: str
     topic_id: TopicId
-    #: Empty if the source has no topic ids.
+    #: Empty if the source has no topic ids, or the topic is not mirrored.
     source_id: bytes
     #: So many exist on both sides.
     partitions: int
@@ -25,12 +25,11 @@ class CopiedTopic(NamedTuple):
 
     @classmethod
     def of(cls, image: TopicImage) -> CopiedTopic:
-        assert image.mirror_source is not None, "the topic is mirrored"
         config = parse_topic_config(image.config, replication_factor=image.replication_factor)
         return cls(
             image.name,
             image.topic_id,
-            bytes.fromhex(image.mirror_source.topic_id),
+            bytes.fromhex(image.mirror_source.topic_id) if image.mirror_source else b"",
             len(image.partitions),
             config.delete_retention_ms if config.compacts else None,
             image.mirror_complete_ms,

@@ -8,6 +8,7 @@ Every step is safe to repeat, and no mark is removed before all topics have pass
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from logd_wire import iter_headers
@@ -19,7 +20,7 @@ from logd.backups.calls import Progress, in_parallel
 from logd.backups.choosing import find_topic
 from logd.metadata import TopicImage
 from logd.mirror.choosing import Action, Plan, Selection
-from logd.mirror.comparing import differences
+from logd.mirror.comparing import differences, has_same_history, missing_here
 from logd.mirror.copier import CopiedTopic, copy_rest
 from logd.mirror.positions import Positions, settle
 from logd.mirror.source_errors import SourceError, SourceUnavailable
@@ -96,6 +97,7 @@ class Cutover:
         #: The topics that were compared with the source, and its offsets at that time.
         self._plans: list[Plan] = []
         self._offsets: dict[Partition, Offsets] = {}
+        self._positions: Positions | None = None
 
     async def run(self, source: Source | None) -> list[Finished]:
         target = self._target
@@ -115,7 +117,7 @@ class Cutover:
         # They may have gained partitions.
         copies = {name: it for name, it in (await target.mirrored()).items() if name in copies}
         ends = {name: await ends_of(target, it) for name, it in (topics | copies).items()}
-        settled = await settle(target.calls, copies.values(), ends if self._force else None)
+        settled = await settle(target.calls, copies.values(), ends)
         for name, lines in settled.items():
             self._warn(name, *lines)
         for name, lines in self._obstacles.items():
@@ -123,6 +125,8 @@ class Cutover:
             if name in copies:
                 self._warn(name, _may_be_missing(copies[name]))
         await in_parallel(target.finish, [topic.topic_id for topic in copies.values()])
+        if self._positions:
+            await self._positions.repair(copies, ends)
         if source and not self._force:
             await self._check_afterwards(source)
         return [
@@ -146,10 +150,14 @@ class Cutover:
     async def _catch_up(self, source: Source, copies: Mapping[str, TopicImage]) -> None:
         clock = self._target.calls.clock
         for plan in await survey(source, self._target, self._selection):
+            if plan.is_chained and plan.copy:
+                self._object([plan.name], "the source's topic is itself mirrored: finish it first")
             if plan.name not in copies:
                 await self._check_uncopied(source, plan)
             elif (done := await carry_out(self._target, plan)).reason:
-                self._object([plan.name], str(done.reason))
+                self._object([plan.name], self._in_words(done.reason))
+                if done.copy:
+                    await self._name_uncopied_groups(source, done.copy)
             else:
                 self._plans.append(done)
         if not self._plans:
@@ -176,9 +184,16 @@ class Cutover:
                     self._object(
                         [plan.name], "it is not mirrored, and the source has records beyond its end"
                     )
+                    return
+            topic = CopiedTopic.of(here)._replace(partitions=min(plan.partitions, len(ends)))
+            try:
+                lines = await missing_here(source, self._target, topic)
+            except (LogdError, SourceError) as error:
+                lines = [f"the comparison failed: {error}"]
+            self._object([plan.name], *(f"it is not mirrored, and {line}" for line in lines))
 
     async def _copy_rest(self, source: Source) -> list[TopicImage]:
-        """Returns the copies that the source's logs continue."""
+        """Returns the copies in which the source's positions are valid."""
         whole = []
 
         async def complete(copy: TopicImage) -> None:
@@ -188,20 +203,36 @@ class Cutover:
                 whole.append(copy)
                 self._object([copy.name], *await differences(source, self._target, topic))
             except (LogdError, SourceError) as error:
-                self._object([copy.name], str(error))
+                self._object([copy.name], self._in_words(error))
+            if self._force and copy not in whole:
+                # If the logs cannot be compared, the groups are named.
+                with suppress(LogdError, SourceError):
+                    if await has_same_history(source, self._target, topic):
+                        whole.append(copy)
+                        return
+                await self._name_uncopied_groups(source, copy)
 
         await in_parallel(complete, [plan.copy for plan in self._plans if plan.copy])
         return whole
 
     async def _copy_positions(self, source: Source, copies: list[TopicImage]) -> None:
-        positions = Positions(self._target.calls, source, self._progress.warn)
+        positions = self._positions = Positions(self._target.calls, source, self._progress.warn)
         groups = await positions.copy(copies)
         self._object([copy.name for copy in copies], *positions.unread)
         for each in groups:
             if each.state == "behind":
-                self._object([each.topic], f"the positions of group {each.group} are not copied")
+                self._object([each.topic], _not_copied(each.group))
             elif each.problem:
                 self._warnings.setdefault(each.topic, []).append(each.problem)
+
+    async def _name_uncopied_groups(self, source: Source, copy: TopicImage) -> None:
+        if not self._force:
+            return
+        positions = Positions(self._target.calls, source, self._progress.warn)
+        for each in await positions.compare([copy]):
+            if each.state in ("behind", "failed"):
+                self._object([copy.name], _not_copied(each.group))
+        self._object([copy.name], *positions.unread)
 
     async def _check_quiet(self, source: Source) -> None:
         names, listing = [plan.name for plan in self._plans], await source.groups()
@@ -240,6 +271,10 @@ class Cutover:
                 hint="stop that producer, and send those records again",
             )
 
+    def _in_words(self, error: LogdError | SourceError) -> str:
+        """A hint says how to get past the obstacle, which `force` has done."""
+        return error.message if self._force and isinstance(error, LogdError) else str(error)
+
     def _object(self, names: Iterable[str], *obstacles: str) -> None:
         for name in names if obstacles else ():
             self._obstacles.setdefault(name, []).extend(obstacles)
@@ -253,6 +288,10 @@ class Cutover:
         for line in dict.fromkeys(lines):
             self._warnings.setdefault(name, []).append(line)
             self._progress.warn(f"{name}: {line}")
+
+
+def _not_copied(group: str) -> str:
+    return f"the positions of group {group} are not copied"
 
 
 def _may_be_missing(copy: TopicImage) -> str:

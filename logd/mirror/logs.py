@@ -134,6 +134,11 @@ class CopyLog:
             self.end = await self._target.end(*self._where)
             self.start = (await self._target.read(*self._where)).start_offset if self.end else 0
 
+    async def locate_writable(self) -> None:
+        """As `locate`, for a topic that refuses a mirror's writes."""
+        log = await self._target.read(*self._where)
+        self.start, self.end = log.start_offset, log.end_offset
+
     async def append(self, batches: Iterable[tuple[bytes, int]]) -> None:
         for run, end in packed(batches, _WRITE_BYTES):
             if (leader_id := self._leader_id()) < 0:

@@ -102,6 +102,27 @@ class Positions:
         """Write nothing. Raises SourceError and LogdError."""
         return await self._round(MirrorStep.COMPARE, topics)
 
+    async def repair(
+        self, topics: Mapping[str, TopicImage], ends: Mapping[str, Sequence[int]]
+    ) -> None:
+        """Store the positions of the last `copy` again, up to `ends`, once the topics are finished.
+
+        Until then, a delayed write of a running mirror may have replaced them with older ones.
+        """
+
+        async def send(answered: _Answered) -> None:
+            group, name, _, _ = answered.state
+            sent = {
+                number: Position(min(offset, ends[name][number]), metadata)
+                for number, (offset, metadata) in _storable(answered.positions).items()
+            }
+            await _ask(self._calls, MirrorStep.REPAIR, group, topics[name], sent)
+
+        copied = [
+            it for it in self._answered.values() if it.state.topic in topics and not it.state.moved
+        ]
+        await in_parallel(send, copied, _AT_ONCE)
+
     def _report(self, problems: set[str]) -> None:
         now_ms = self._calls.clock.monotonic_ms()
         recent = {text: ms for text, ms in self._warned.items() if now_ms < ms + _QUIET_MS}
@@ -159,10 +180,7 @@ class Positions:
         is_copy = step is MirrorStep.COPY
         if is_copy and before and before.holds_for(offer.positions, now_ms):
             return before.state
-        sent = {
-            number: Position(offset, "" if _is_too_large(metadata) else metadata)
-            for number, (offset, metadata) in offer.positions.items()
-        }
+        sent = _storable(offer.positions)
         moved, here = await _ask(self._calls, step, offer.group, offer.topic, sent)
         if moved:
             state = offer.state("moved", _conflict(offer.positions, here, before))
@@ -192,7 +210,7 @@ async def settle(
             _, before = await _ask(calls, MirrorStep.SETTLE, group, topic, limits)
             warnings[topic.name] += (
                 f"group {group!r} goes back from {offset} to {its_ends[number]} in "
-                f"{topic.name}[{number}]: it has read records that were not copied"
+                f"{topic.name}[{number}]: the copy ends there"
                 for number, (offset, _) in before.items()
                 if offset > its_ends.get(number, offset)
             )
@@ -229,6 +247,13 @@ def _unfit_name(group_id: str) -> str | None:
 
 def _is_too_large(metadata: str) -> bool:
     return len(metadata.encode()) > METADATA_BYTES_MAX
+
+
+def _storable(positions: _InTopic) -> _InTopic:
+    return {
+        number: Position(offset, "" if _is_too_large(metadata) else metadata)
+        for number, (offset, metadata) in positions.items()
+    }
 
 
 def _is_copy(topic: TopicImage, of: SourceTopic | None) -> bool:

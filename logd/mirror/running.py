@@ -35,6 +35,10 @@ _PAUSE_MS_MAX: Final = 10_000
 _PROGRESS_MS: Final = 10_000
 #: By then the lease of a killed mirror has lapsed.
 _RIVAL_MS: Final = LEASE_MS + 2_000
+_DELETED_HERE: Final = LogdError(
+    "it was in use here and has been deleted, so the source's records may be stale",
+    hint="leave it out of --topic, or restart the mirror to copy it",
+)
 
 
 @dataclass
@@ -77,6 +81,8 @@ class Mirror:
         self._positions = Positions(target.calls, source, logger.warning)
         self._plans: dict[str, Plan] = {}
         self._claims: dict[TopicId, _Claim] = {}
+        #: The topics that were seen here as writable, or as copies from another cluster.
+        self._taken: set[str] = set()
         self._surveyed = asyncio.Event()
 
     async def run(self) -> None:
@@ -135,11 +141,11 @@ class Mirror:
             check_start(self._selection, plans)
         level = self._target.calls.image.level
         for plan in plans:
-            self._adopt(await carry_out(self._target, plan))
+            self._adopt(await carry_out(self._target, self._unless_taken(plan)))
         if (raised := self._target.calls.image.level) > level:
             logger.warning("%s", level_notice(level, raised))
         self._plans = {plan.name: self._plans[plan.name] for plan in plans}
-        self._health.skipped_topics = sum(plan.action is Action.SKIP for plan in plans)
+        self._health.skipped_topics = sum(it.action is Action.SKIP for it in self._plans.values())
         if is_first:
             check_start(self._selection, list(self._plans.values()))
             if not plans:
@@ -153,10 +159,22 @@ class Mirror:
                 is_finished = plan.copy.topic_id in self._target.calls.image.topics
                 logger.info("%s is %s", name, "finished" if is_finished else "deleted here")
                 self._plans[name] = Plan(name, Action.SKIP)
+                if is_finished:
+                    self._taken.add(name)
+
+    def _unless_taken(self, plan: Plan) -> Plan:
+        if isinstance(plan.reason, TopicExistsError):
+            self._taken.add(plan.name)
+        elif plan.name in self._taken and not plan.copy:
+            return Plan(plan.name, Action.SKIP, _DELETED_HERE)
+        return plan
 
     def _adopt(self, plan: Plan) -> None:
         before, self._plans[plan.name] = self._plans.get(plan.name), plan
-        if plan.action is Action.SKIP and not (before and before.action is Action.SKIP):
+        is_said = before is not None and before.action is Action.SKIP
+        if before and plan.reason is _DELETED_HERE:
+            is_said = before.reason is _DELETED_HERE
+        if plan.action is Action.SKIP and not is_said:
             logger.warning("%s is skipped: %s", plan.name, plan.reason)
         if plan.action is Action.COPY:
             logger.info("created %s with %s", plan.name, counted(plan.partitions, "partition"))
@@ -196,7 +214,8 @@ class Mirror:
                 if claim.holder != self._holder:
                     states[name] = self._yield_to(claim, name)
             elif now_ms - claim.answered_ms > LEASE_MS:
-                states[name] = TopicState(WAITING, None, "its leader here does not answer")
+                if states[name].state != STOPPED:
+                    states[name] = TopicState(WAITING, None, "its leader here does not answer")
             else:
                 # It may have been finished, which the copier takes for a failure.
                 states[name] = health.topics.get(name, TopicState())
@@ -259,5 +278,7 @@ def progress_line(health: Health) -> str:
     lags = [each.lag for each in health.topics.values() if each.state != STOPPED]
     held_up = "".join(f", {states.count(it)} {it}" for it in (WAITING, STOPPED) if it in states)
     lag = "unknown" if None in lags or not lags else f"{sum(filter(None, lags)):,}"
+    if STOPPED in states and lags:
+        lag += " without the stopped topics"
     copied = f"{counted(health.copied_records, 'record')}, {format_bytes(health.copied_bytes)}"
     return f"{counted(len(states), 'topic')}{held_up}; copied {copied}; lag {lag}"

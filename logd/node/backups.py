@@ -11,7 +11,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, MIB
 
 from logd.groups import Commit, OffsetToCommit
-from logd.groups.mirrored import COPIED, MirrorOffsets, OffsetsHere
+from logd.groups.mirrored import COPIED, MirrorOffsets, MirrorStep, OffsetsHere
 from logd.metadata import ClusterImage, CreateTopic
 from logd.metadata.restore import Restore, RestoreStep, check_restoring, is_restoring
 from logd.metadata.topology import SetOriginals
@@ -148,7 +148,8 @@ class BackupService:
         check_topic_id(request.topic_id)
         check_count("offsets", len(request.offsets), limits.GROUP_PARTITIONS_MAX)
         topic = self._broker.image.topic(request.topic_id)
-        check_restoring(self._broker.image, MIRROR_ID, request.topic_id)
+        if request.step is not MirrorStep.REPAIR:
+            check_restoring(self._broker.image, MIRROR_ID, request.topic_id)
         for each in request.offsets:
             topic.partition(each.partition)
             check_range("offset", each.offset, 0, INT64_MAX)

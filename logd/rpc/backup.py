@@ -155,7 +155,7 @@ class BackupHandlers:
             return pb.RestoreOffsetsResponse()
         if step not in list(MirrorStep):
             raise InvalidRequestError(
-                f"{step[:64]!a} is no step of a mirror", hint="use copy, compare or settle"
+                f"{step[:64]!a} is no step of a mirror", hint="use copy, compare, settle or repair"
             )
         asked = MirrorOffsets(MirrorStep(step), group_id, TopicId(request.topic_id), offsets)
         here = await self._backups.mirror_offsets(caller, asked)

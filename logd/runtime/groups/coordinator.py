@@ -336,7 +336,7 @@ class GroupCoordinator:
         await self._let_removed_notice(driver)
 
     async def mirror_offsets(self, request: MirrorOffsets) -> OffsetsHere:
-        """Copy, compare or settle a group's offsets in a mirrored topic."""
+        """Copy, compare, settle or repair a group's offsets in a mirrored topic."""
         driver = self._coordinators.driver_of(request.group_id)
         here = await driver.decide(
             lambda groups, now, wall: groups.mirror_offsets(request, now, wall)

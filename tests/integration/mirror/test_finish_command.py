@@ -6,9 +6,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from logd_client import Consumer, Producer
 
-from logd.mirror import finishing
+from logd.groups.mirrored import MirrorStep
+from logd.mirror import finishing, positions
+from logd.mirror.source_types import Position
 from logd.mirror.target import Target
-from tests.integration.mirror.clusters import two_clusters
+from tests.integration.mirror.clusters import Clusters, two_clusters
 from tests.support.quorum import wait_for
 
 
@@ -105,11 +107,16 @@ def test_a_stopped_topic_needs_force_and_keeps_its_records(both):
     both.old.admin.delete_records("cut", {0: 4})
     assert "--force" in both.finish("cut.*", code=1)
     both.old.write("cut_not", "c")
+    both.old.commit("cutters", "cut", 5)
     cut, whole = both.new.json(f"mirror finish {both.source} --topic cut.* --force")["topics"]
     assert "may be missing" in cut["warnings"][-1]
+    assert "--force" not in str(cut["warnings"])
+    assert both.new.position("cutters", "cut") == 2
     assert whole["warnings"] == []
     both.new.write("cut", "x")
     assert (both.new.read("cut"), both.new.read("cut_not")) == ("abx", "abc")
+    both.new.write("cut", "yzz")
+    assert "record at offset 4 is not here" in both.finish("cut", code=1)
 
 
 def test_force_lowers_a_position_beyond_the_copy(both):
@@ -133,3 +140,33 @@ def test_a_lost_source_needs_force(tmp_path):
         for topic in ("one", "two"):
             both.new.write(topic, "b")
             assert both.new.read(topic) == "ab"
+
+
+def test_force_names_the_groups_of_another_history(both):
+    both.copied(reborn="a")
+    both.old.admin.delete_topic("reborn")
+    both.old.create("reborn", "x")
+    both.old.commit("newcomers", "reborn", 1)
+    assert "group newcomers are not copied" in both.finish("reborn", "--force")
+
+
+def test_a_stale_position_is_repaired_and_an_excessive_one_lowered(both, monkeypatch):
+    async def settle_after_writes(calls, topics, ends):
+        for group, offset in (("stale", 1), ("far", 500)):
+            await positions._ask(calls, MirrorStep.COPY, group, *topics, {0: Position(offset, "")})
+        return await positions.settle(calls, topics, ends)
+
+    both.copied(raced="abc")
+    both.old.commit("stale", "raced", 2)
+    monkeypatch.setattr(finishing, "settle", settle_after_writes)
+    assert "from 500 to 3 in raced[0]: the copy ends there" in both.finish("raced")
+    assert [both.new.position(each, "raced") for each in ("stale", "far")] == [2, 3]
+
+
+def test_it_refuses_a_source_that_is_itself_mirrored(both, tmp_path):
+    both.copied(chain="a")
+    both.old.admin.delete_topic("chain")
+    back = Clusters(both.new, both.old, tmp_path)
+    with back.mirror("chain") as mirror:
+        back.wait_copied(mirror, "chain")
+    assert "itself mirrored" in back.finish("chain", code=1)

@@ -146,3 +146,25 @@ def test_it_outlives_outages_of_both_sides(tmp_path):
             both.old.node.freeze()
             both.new.node.freeze()
             mirror.stop()
+
+
+def test_a_finished_topic_that_is_deleted_is_not_copied_again(both):
+    both.old.create("done", "a")
+    with both.mirror("done") as mirror:
+        both.wait_copied(mirror, "done")
+        both.new.run("mirror finish --topic done --force")
+        mirror.wait_logged("done is finished")
+        both.new.admin.delete_topic("done")
+        mirror.wait_logged("restart the mirror to copy it")
+    both.new.run("topic describe done", 4)
+
+
+def test_a_stopped_topic_stays_so_while_the_target_is_down(tmp_path):
+    with two_clusters(tmp_path) as both:
+        both.copied(gone="a", kept="a")
+        both.old.admin.delete_topic("gone")
+        with both.mirror("gone", "kept") as mirror:
+            mirror.wait_logged("without the stopped topics")
+            both.new.node.kill()
+            mirror.wait_logged("kept is waiting: its leader")
+        assert "gone is waiting" not in mirror.log.read_text()

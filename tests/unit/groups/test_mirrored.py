@@ -125,3 +125,10 @@ def test_members_stay_unless_their_positions_go_back(rig, reads, ends):
     rig.join("ann", reads)
     mirror(rig, *ends, step=MirrorStep.SETTLE)
     assert rig.names() == ["ann"]
+
+
+def test_a_repair_replaces_only_copied_offsets(rig):
+    rig.change_topics(FINISHED)
+    rig.commit("", -1, 1)
+    mirror(rig, 8, 9, step=MirrorStep.REPAIR)
+    assert rig.offsets() == {ZERO: 1, ONE: 9}
