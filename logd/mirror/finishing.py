@@ -163,6 +163,9 @@ class Cutover:
         if not self._plans:
             return
         self._progress.say("checking that the source is quiet")
+        # A single reading takes a write between its two requests for an open transaction.
+        first = await source_offsets(source, self._plans)
+        self._offsets = {key: it for key, it in first.items() if isinstance(it, Offsets)}
         await self._check_quiet(source)
         quiet_at_ms = clock.monotonic_ms() + QUIET_MS
         self._refuse_obstacles()
