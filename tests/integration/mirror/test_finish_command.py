@@ -40,7 +40,9 @@ def test_it_refuses_all_topics_while_one_is_in_use_or_has_no_copy(both):
         producer.send("busy", b"b")
         producer.flush()
         assert "busy: a transaction is open" in both.finish("busy.*", code=1)
-    with Consumer("busy", bootstrap_servers=address, group_id="readers") as consumer:
+    with Consumer(
+        "busy", bootstrap_servers=address, group_id="readers", auto_offset_reset="earliest"
+    ) as consumer:
         wait_for("it has joined", lambda: consumer.getmany(timeout=0.05) or consumer.assignment())
         assert "group readers has 1 member" in both.finish("busy.*", code=1)
     both.old.create("busy_new")
