@@ -123,10 +123,10 @@ def test_the_default_is_back_in_a_child_and_after_the_run(address, topic):
 
 def test_the_example_of_the_guide(address):
     with Admin(address) as admin, Producer(address) as producer:
-        for name in ("signups", "signups.dead"):
+        for name in ("accounts", "accounts.dead"):
             admin.create_topic(name, partitions=1)
         for value in ("{", "{}", '{"email": "ann@example.com"}'):
-            producer.send("signups", value, key="ann")
+            producer.send("accounts", value, key="ann")
     command = [sys.executable, "-uc", blocks("docs/streams/handlers.md", "python")[0]]
     environment = {**os.environ, "LOGD_BOOTSTRAP": address}
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as service:
@@ -134,7 +134,7 @@ def test_the_example_of_the_guide(address):
             assert service.stdout.readline() == "b'ann' ann@example.com\n"
         finally:
             service.terminate()
-    with Consumer("signups.dead", bootstrap_servers=address, auto_offset_reset="earliest") as dead:
+    with Consumer("accounts.dead", bootstrap_servers=address, auto_offset_reset="earliest") as dead:
         assert [dict(each.headers)["logd-dlq-attempts"] for each in dead.read_to_end()] == [
             b"1"
         ] * 2

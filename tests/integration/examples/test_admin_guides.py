@@ -59,7 +59,7 @@ def test_a_backup_goes_to_a_bucket(tmp_path):
 
 def test_a_deleted_topic_comes_back(reader):
     reader.follow(guide("restoring-a-topic", until="Restore from an earlier backup"))
-    assert output(reader, "consume orders-before -e").split() == ["sencha", "assam"]
+    assert output(reader, "consume blends-before -e").split() == ["sencha", "assam"]
 
 
 def test_a_protected_topic_stays(reader):
@@ -75,7 +75,7 @@ def test_policies_are_set_and_deleted(reader):
 def test_definitions_are_imported_and_exported(reader):
     reader.follow((ROOT / "docs/operating/definitions.md").read_text())
     exported = json.loads((reader.folder / "logd.json").read_text())
-    assert [queue["name"] for queue in exported["queues"]] == ["orders"]
+    assert [queue["name"] for queue in exported["queues"]] == ["refunds"]
 
 
 def test_a_node_is_measured(reader):

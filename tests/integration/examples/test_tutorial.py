@@ -82,9 +82,9 @@ def test_the_guide_to_replay(tmp_path):
         with Reader(tmp_path, clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc}) as reader:
             reader.follow(page)
             # The letter that the page has sent back fails again.
-            reader.follow("```sh\npython kitchen.py\n```")
+            reader.follow("```sh\npython cafe.py\n```")
         options = {"bootstrap_servers": node.grpc, "auto_offset_reset": "earliest"}
-        with Consumer("orders.dead", **options) as consumer:
+        with Consumer("drinks.dead", **options) as consumer:
             first, second = (letter.headers for letter in consumer.read_to_end())
     assert [name for name, _ in second] == [name for name, _ in first]
     assert [dict(each)["logd-dlq-offset"] for each in (first, second)] == [b"3", b"4"]

@@ -255,4 +255,4 @@ def test_the_program_of_the_manual(node, tmp_path):
     program = section.partition("```python\n")[2].partition("```")[0]
     program = program.replace("http://localhost:8081", node.schema_registry)
     done = python(node, tmp_path, "-c", program.replace("localhost:7171", node.grpc))
-    assert done.stdout == "Signup(email='ann@example.com', plan='free')\n"
+    assert done.stdout == "Member(email='ann@example.com', plan='free')\n"

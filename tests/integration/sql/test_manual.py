@@ -22,4 +22,4 @@ def test_the_examples_run_as_printed(address, monkeypatch, tmp_path):
     with names["db"] as db, names["app"]:
         drain(db, names["outbox"], address)
         assert query(db, "SELECT * FROM payments") == [("ann", 450), ("bob", 200), ("eve", 10)]
-        assert names["emails"].get(names["added"].id).state == "waiting"
+        assert names["confirmations"].get(names["added"].id).state == "waiting"
