@@ -59,7 +59,7 @@ def test_a_backup_goes_to_a_bucket(tmp_path):
 
 def test_a_deleted_topic_comes_back(reader):
     reader.follow(guide("restoring-a-topic", until="Restore from an earlier backup"))
-    assert output(reader, "consume blends-before -e").split() == ["sencha", "assam"]
+    assert output(reader, "consume orders-before -e").split() == ["sencha", "assam"]
 
 
 def test_a_protected_topic_stays(reader):
