@@ -23,19 +23,7 @@ ADVICE = f"give it a level above {RELEASED_LEVEL} in logd/model/levels.py; see d
 
 #: New stored fields, enum values and policy keys -> the level that their writer requires first.
 #: None, with the reason in a comment: older nodes may ignore it. A release empties this table.
-UNRELEASED: dict[str, int | None] = {
-    "MetadataRecord.original_set": 19,
-    # An older leader keeps time as its release did, without these corrections.
-    "QueueTurn.clock_lag_ms": None,
-    "QueueTurn.clock_steps": None,
-    "QueueTurn.clock_stepped_ms": None,
-    "QueueTurn.clock_behind_ms": None,
-    "QueueTurn.clock_cluster": None,
-    # For an older node the step does nothing, and a later step ends the leases.
-    "Returned.unstarted": None,
-    # An older node counts the job against the rate, as its release did.
-    "JobRetry.unstarted": None,
-}
+UNRELEASED: dict[str, int | None] = {}
 
 
 def test_the_levels_are_in_order_and_end_at_the_version_that_nodes_report():
