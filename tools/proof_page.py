@@ -6,7 +6,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from tools.proof_rows import LACKING, PART_S, PASSED, Proof, Result, by_row
+from tools.proof_table import RELEASE
 
+_SHOWN_FIRST = frozenset((*RELEASE, "soak"))
+_HEADER = ("| Proof | What it checks | Result | Commit | Took |", "| --- | --- | --- | --- | --- |")
 _IN_FULL = "run in full, and passed"
 _IN_PART = "run in part, without a failure"
 _FAILED = "failed"
@@ -14,11 +17,14 @@ _NOT_RUN = "not run yet"
 
 
 def render(results: Mapping[str, Result], proofs: Sequence[Proof]) -> str:
-    """One row for each proof. The measured figures stay in docs/proof.json."""
-    rows, states = [], Counter[str]()
+    """One row for each proof, a release's first. The measured figures stay in docs/proof.json."""
+    release: list[str] = []
+    others: list[str] = []
+    states = Counter[str]()
     for name, parts in by_row(proofs).items():
         found = [results[part.name] for part in parts if part.name in results]
         states[_state_of(found, len(parts))] += 1
+        rows = release if any(part.name in _SHOWN_FIRST for part in parts) else others
         rows.append(f"| {name} | {parts[0].shows} | {_cells(found, len(parts))} |")
     lines = [
         "# Proof",
@@ -30,14 +36,25 @@ def render(results: Mapping[str, Result], proofs: Sequence[Proof]) -> str:
         "| --- | ---: |",
         *(f"| {state} | {states[state]} |" for state in (_IN_FULL, _IN_PART, _FAILED, _NOT_RUN)),
         "",
-        "A result says nothing about later commits. `make proof-release` runs the rows that a",
-        "release needs; [Proofs](internals/contributing.md#proofs) has the other commands.",
+        "A result says nothing about later commits.",
+        "[Proofs](internals/contributing.md#proofs) has the commands.",
         "[proof.json](proof.json) has the figures, machine, date, load and seeds of each run.",
         "A simulation's minutes are processor time.",
         "",
-        "| Proof | What it checks | Result | Commit | Took |",
-        "| --- | --- | --- | --- | --- |",
-        *rows,
+        "## The release's proofs",
+        "",
+        "`make proof-release` and `make proof ONLY=soak` run these for a release. Of a row with",
+        "several parts they repeat only the first, so that row can also name older commits.",
+        "",
+        *_HEADER,
+        *release,
+        "",
+        "## Other proofs",
+        "",
+        "These keep the commit of their last run.",
+        "",
+        *_HEADER,
+        *others,
     ]
     for legend in dict.fromkeys(proof.legend for proof in proofs if proof.legend):
         names = ", ".join(proof.name for proof in proofs if proof.legend == legend)
