@@ -32,7 +32,7 @@ class Highlight(NamedTuple):
 HIGHLIGHTS: Final = (
     Highlight(
         "Writing a stream from Python",
-        "results",
+        "everyday",
         "rates",
         "a second",
         "Kafka",

@@ -30,13 +30,15 @@ _COLUMNS = {
 }
 #: A peer's calls that handle many records; they compare with `send_many` and `getmany`.
 _BULK_CALLS = ("consume", "send_batch", "xadd", "xread", "fetch", "java")
-#: Lanes that differ in one thing and have a table of their own, with the words for its head.
+_TLS = ("logd-tls", "logd-bulk")
+#: Lanes that differ in one thing and have a table of their own: its title, the head of each lane
+#: that it shows, and that of their ratio. Kafka's figures are in the tables of `_COLUMNS`.
 _PAIRS = {
-    ("confluent-logd", "confluent"): ("confluent-kafka", "on logd", "on Kafka"),
-    ("logd-tls", "logd-bulk"): ("TLS and login", "secured", "plaintext"),
+    ("confluent-logd", "confluent"): ("confluent-kafka", ("on logd",), "ratio to Kafka"),
+    _TLS: ("TLS and login", ("secured", "plaintext"), "ratio"),
 }
 _NO_PEERS = ("logd", "logd-kafka", "logd-tls", "baseline", "sketch")
-PEER_HEADS = ["Workload", "Faster peer", "Unit", "the peer", "logd"]
+_PEER_HEADS = ["Workload", "Faster peer", "Unit", "the peer", "logd"]
 
 
 def _cell(found: Figures | None) -> str:
@@ -55,7 +57,7 @@ def _rates(documents: Sequence[Document], phase: str) -> str:
     rows = []
     for group, title in _titles(documents, paced=False).items():
         lanes = figures_of(documents, group, phase)
-        if set(lanes) in map(set, _PAIRS):
+        if set(lanes) == set(_TLS):
             continue
         rounds = min(len(each.rounds) for each in lanes.values())
         rows.append([title, str(rounds), *(_cell(lanes.get(lane)) for lane in _COLUMNS[phase])])
@@ -64,6 +66,7 @@ def _rates(documents: Sequence[Document], phase: str) -> str:
 
 
 def _pair(documents: Sequence[Document], pair: tuple[str, str]) -> str:
+    (name, shown, ratio), lane = _PAIRS[pair], LANES[pair[0]]
     rows = []
     for group, title in _titles(documents, paced=False).items():
         cells = []
@@ -71,11 +74,12 @@ def _pair(documents: Sequence[Document], pair: tuple[str, str]) -> str:
             ours, theirs = map(figures_of(documents, group, phase).get, pair)
             if ours and theirs:
                 rounds = str(len(ours.rounds))
-                cells += [_cell(ours), _cell(theirs), f"{ours.rate / theirs.rate:.2f}"]
+                cells += map(_cell, (ours, theirs)[: len(shown)])
+                cells.append(f"{ours.rate / theirs.rate:.2f}")
         if cells:
             rows.append([title, rounds, *cells])
-    (name, first, second), lane = _PAIRS[pair], LANES[pair[0]]
-    heads = [f"`{lane.send}` {first}", second, "ratio", f"`{lane.read}` {first}", second, "ratio"]
+    first, *rest = *shown, ratio
+    heads = [f"`{lane.send}` {first}", *rest, f"`{lane.read}` {first}", *rest]
     return table([name, "rounds", *heads], rows)
 
 
@@ -181,7 +185,7 @@ def _rivals(
 
 
 def faster_peers(documents: Sequence[Document]) -> str:
-    text = table(PEER_HEADS, list(lost_rows(comparisons(documents))), labels=3)
+    text = table(_PEER_HEADS, list(lost_rows(comparisons(documents))), labels=3)
     return text or "In the runs above, no peer is faster than logd."
 
 

@@ -4,13 +4,15 @@
 
 A group in a later folder replaces the same group of an earlier one as a whole, so every ratio
 comes from one session. `--jobs` writes the results of `python -m bench.jobs` instead, and so on.
+Results of the group `everyday` alone leave the other rates as they are. Goals and the runs of a
+baseline are not published.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from bench import highlights, markdown
@@ -25,7 +27,7 @@ from bench.jobs import tables as jobs_tables
 from bench.links import tables as links_tables
 from bench.mirror import tables as mirror_tables
 from bench.runner import Tables
-from bench.sheet import Comparison, lost_rows, table
+from bench.sheet import Comparison, table
 from bench.single import tables as single_tables
 from bench.sizing import tables as sizing_tables
 from bench.steady import tables as steady_tables
@@ -50,10 +52,13 @@ _PARTS: dict[str, Tables] = {
 }
 _MANUAL, _DETAILS = "docs/operating/performance.md", "bench/README.md"
 _SIZING = "docs/operating/sizing.md"
+#: These groups of `python -m bench` have their own tables, so a short run can renew the headline.
+_EVERYDAY = ("everyday", "everyday-long")
 #: The first cell of a benchmark's rows under "Where a peer is faster", in the order of that table.
 #: It links to the section that names the machine.
 _SECTIONS = {
-    "results": "[rates](#rates)",
+    "everyday": "[everyday](#everyday-records-on-one-node)",
+    "results": "[rates](#other-workloads)",
     "steady": "[steady load](#a-steady-load-on-many-partitions)",
     "single": "[one at a time](#one-message-at-a-time)",
     "crowd": "[many clients](#many-clients)",
@@ -89,30 +94,26 @@ def _with_faster_peers(page: str, name: str, comparisons: Iterable[Comparison]) 
     rows = []
     for part, section in _SECTIONS.items():
         if part == name:
-            rows += [[section, *row] for row in lost_rows(comparisons)]
+            rows += [[section, it.workload, it.peer] for it in comparisons if it.peer_is_faster]
         else:
             rows += [row for row in old if row[0] == section]
-    return filled(page, "faster peers", table(["Benchmark", *markdown.PEER_HEADS], rows, labels=4))
+    heads = ["Benchmark", "Workload", "Faster peer"]
+    return filled(page, "faster peers", table(heads, rows, labels=3))
 
 
-def _pages(root: Path, name: str, tables: str, comparisons: Iterable[Comparison]) -> dict[str, str]:
+def _pages(root: Path, blocks: Mapping[str, tuple[str, Iterable[Comparison]]]) -> dict[str, str]:
     """The new text of the page of tables, and of the page that quotes it."""
     details = (root / _DETAILS).read_text()
-    if tables:
-        details = filled(details, name, tables)
-    return {
-        _DETAILS: _with_faster_peers(details, name, comparisons),
-        _MANUAL: with_highlights((root / _MANUAL).read_text(), details),
-    }
+    for name, (tables, comparisons) in blocks.items():
+        if tables:
+            details = filled(details, name, tables)
+        details = _with_faster_peers(details, name, comparisons)
+    return {_DETAILS: details, _MANUAL: with_highlights((root / _MANUAL).read_text(), details)}
 
 
 def with_highlights(manual: str, details: str) -> str:
     """The performance page, with its five results taken from the page of tables."""
     return filled(manual, "highlights", highlights.render(lambda name: _split(details, name)[1]))
-
-
-def _is_baseline(run: str) -> bool:
-    return "baseline" in run.split()
 
 
 def publish(documents: Sequence[Document], root: Path) -> None:
@@ -122,7 +123,14 @@ def publish(documents: Sequence[Document], root: Path) -> None:
     except KeyError as lane:
         raise ValueError(f"no results of {lane}: run python -m bench --only everyday") from None
     current = [each for each in documents if each["lane"]["system"] != "baseline"]
-    pages = _pages(root, "results", markdown.results(current), markdown.comparisons(current))
+    everyday = [each for each in current if each["group"]["name"] in _EVERYDAY]
+    others = [each for each in current if each["group"]["name"] not in _EVERYDAY]
+    blocks = {
+        name: (markdown.results(found), markdown.comparisons(found))
+        for name, found in (("everyday", everyday), ("results", others))
+        if found
+    }
+    pages = _pages(root, blocks)
     pages["README.md"] = filled((root / "README.md").read_text(), "headline", headline)
     pages["docs/operating/performance.svg"] = markdown.chart(current)
     for path, text in pages.items():
@@ -136,12 +144,12 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
         raise ValueError(f"{folder} holds no results of python -m bench.{name}")
     document = json.loads((folder / tables.FILE).read_text())
     current = {
-        part: {run: found for run, found in document[part].items() if not _is_baseline(run)}
+        part: {run: found for run, found in document[part].items() if "baseline" not in run}
         for part in ("runs", "skipped")
     }
     sheet = tables.results(document | current)
     details = sheet.framed(sheet.details) if sheet.details else ""
-    pages = _pages(root, name, details, sheet.comparisons)
+    pages = _pages(root, {name: (details, sheet.comparisons)})
     for place, part in sheet.sizing.items():
         page = pages.get(_SIZING) or (root / _SIZING).read_text()
         pages[_SIZING] = filled(page, place, sheet.framed(part))

@@ -21,6 +21,7 @@ class Figure(NamedTuple):
     at_most: float | None = None
     at_least: float | None = None
     worst: float | None = None
+    of_baseline: bool = False
 
     @property
     def missed(self) -> bool:
@@ -40,13 +41,12 @@ def _shown(number: float | None) -> str:
     return f"{number:.2f}" if abs(number) < 10 else spaced(number)
 
 
-def table_of(title: str, figures: Iterable[Figure]) -> str:
-    rows = [[it.name, it.unit, _shown(it.value), _shown(it.worst), it.goal] for it in figures]
-    return table([title, "Unit", "Median", "Worst", "Goal"], rows, labels=2)
+def _cells(figure: Figure) -> list[str]:
+    return [figure.name, figure.unit, _shown(figure.value), _shown(figure.worst)]
 
 
 class Report:
-    """The results of a benchmark whose tables hold their own goals."""
+    """The results of a benchmark that prints goals and baselines, and publishes neither."""
 
     def __init__(self, name: str) -> None:
         self.FILE = f"{name}.json"
@@ -58,8 +58,11 @@ class Report:
         (out / self.FILE).unlink(missing_ok=True)
         for title, measuring in parts:
             figures = list(measuring)
-            document["tables"].append(table_of(title, figures))
-            print(document["tables"][-1], end="\n\n", flush=True)
+            heads = [title, "Unit", "Median", "Worst"]
+            published = [_cells(each) for each in figures if not each.of_baseline]
+            document["tables"].append(table(heads, published, labels=2))
+            printed = [[*_cells(each), each.goal] for each in figures]
+            print(table([*heads, "Goal"], printed, labels=2), end="\n\n", flush=True)
             missed += [title] * any(each.missed for each in figures)
         (out / self.FILE).write_text(json.dumps(document, indent=1) + "\n")
         if missed:

@@ -36,8 +36,7 @@ def measure(baseline: Path | None, *, rounds: int) -> Iterator[Figure]:
         medians = {system: median(times[1:]) for system, times in found.items()}
         yield Figure(name, medians["logd"], "ms", worst=max(found["logd"][1:]))
         if baseline:
-            yield Figure(
-                "the baseline", medians["baseline"], "ms", worst=max(found["baseline"][1:])
-            )
+            worst = max(found["baseline"][1:])
+            yield Figure("the baseline", medians["baseline"], "ms", worst=worst, of_baseline=True)
             ratio = medians["logd"] / medians["baseline"]
-            yield Figure("beside the baseline", ratio, "times", at_most=_NOISE)
+            yield Figure("beside the baseline", ratio, "times", at_most=_NOISE, of_baseline=True)

@@ -26,7 +26,4 @@ def test_goals_compare_the_medians_of_lanes_that_both_servers_ran(tmp_path):
     assert [row.split()[-2] for row in goals.splitlines()[2:]] == ["met", "MISSED", "MISSED"]
     row = "| pika, one node | **200** (1 + 2) | **100** (1 + 2) | 2.00 | **50** (1 + 2) |"
     assert row in (tmp_path / DETAILS).read_text()
-    assert (
-        "| pika, one node: out | RabbitMQ | a second | 100 | 50 |"
-        in (tmp_path / DETAILS).read_text()
-    )
+    assert "| pika, one node: out | RabbitMQ |\n" in (tmp_path / DETAILS).read_text()

@@ -61,7 +61,7 @@ def test_a_benchmark_replaces_only_its_own_rows_of_the_faster_peers(tmp_path):
     others = [row for row in rows((tmp_path / DETAILS).read_text()) if "[links]" not in row]
     *kept, last = rows(published("links", runs, tmp_path)[1])
     assert kept == others
-    assert last.endswith("40 ms, 6 partitions: produce | confluent-kafka | MB/s | 10 | 9.1 |")
+    assert last.endswith("40 ms, 6 partitions: produce | confluent-kafka |")
 
 
 def test_a_link_has_goals_for_both_rates_and_for_the_commit(tmp_path):

@@ -191,13 +191,34 @@ def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
     )
     details = (tmp_path / DETAILS).read_text()
     assert "reaches 250 000 and 600 000" in readme
-    assert readme.count("**Speed:**") == details.count("| Writing |") == 1
+    assert readme.count("**Speed:**") == 1
+    assert details.count("| Writing |") == 2
     assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in details
     assert "## Method" in manual
     assert "**777**" in details
     assert "**777**" not in manual
     assert "writes 500 000 JSON records a second" in manual
     assert (tmp_path / "docs/operating/performance.svg").read_text().count("<rect") == 7
+
+
+def test_everyday_results_leave_the_other_rates_and_their_commit(tmp_path: Path) -> None:
+    def other_lines() -> list[str]:
+        lines = (tmp_path / DETAILS).read_text().split("### Other workloads")[1].splitlines()
+        return [line for line in lines if not line.startswith("| [everyday]")]
+
+    copy_pages(tmp_path)
+    before = other_lines()
+    publish([each | {"commit": "abc123"} for each in everyday()], tmp_path)
+    assert other_lines() == before
+    details = (tmp_path / DETAILS).read_text()
+    assert details.count("commit `abc123`") == 1
+    assert "| Everyday, one node: logd iterate | Kafka, confluent-kafka poll |\n" in details
+
+
+def test_a_rate_of_kafka_is_shown_once() -> None:
+    rates = {"confluent": 321_000, "confluent-logd": 642_000}
+    text = markdown.results([result("unsynced", lane, rate) for lane, rate in rates.items()])
+    assert text.count("**321**") == text.count("**642**") == text.count("| 2.00 |") == 2
 
 
 def test_plots_are_well_formed() -> None:
