@@ -69,7 +69,7 @@ def _pair(documents: Sequence[Document], pair: tuple[str, str]) -> str:
     (name, shown, ratio), lane = _PAIRS[pair], LANES[pair[0]]
     rows = []
     for group, title in _titles(documents, paced=False).items():
-        cells = []
+        cells: list[str] = []
         for phase in _COLUMNS:
             ours, theirs = map(figures_of(documents, group, phase).get, pair)
             if ours and theirs:
