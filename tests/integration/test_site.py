@@ -12,38 +12,30 @@ import pytest
 from tests.architecture.sources import ROOT
 from tools.npm import NODE
 
+IN_ORDER = "examples/test_guides_in_order.py::test_the_guides_work_in_order_on_one_node"
 #: What a user searches for -> the guide, and the test in tests/integration of its first example.
 TASKS = {
-    "python client": ("streams/producing.md", "examples/test_stream_guides.py::test_producing"),
+    "python client": ("streams/producing.md", IN_ORDER),
     "docker compose": (
         "operating/docker-compose.md",
         "examples/test_cluster_guides.py::test_docker_compose",
     ),
-    "replay": ("streams/replay.md", "examples/test_tutorial.py::test_the_guide_to_replay"),
+    "replay": ("streams/replay.md", IN_ORDER),
     "benchmark": (
         "operating/performance.md",
-        "examples/test_tutorial.py::test_the_guide_to_benchmarks",
+        "examples/test_standalone_guides.py::test_the_guide_to_benchmarks",
     ),
-    "consumer group": ("streams/consuming.md", "examples/test_stream_guides.py::test_consuming"),
-    "background job": (
-        "jobs/queues.md",
-        "examples/test_jobs.py::test_every_example_runs_in_the_order_of_its_page",
-    ),
-    "cron": (
-        "jobs/schedules.md",
-        "examples/test_jobs.py::test_every_example_runs_in_the_order_of_its_page",
-    ),
-    "debounce": (
-        "jobs/deduplication.md",
-        "cli/test_queue_deduplication.py::test_the_examples_of_the_page_run",
-    ),
+    "consumer group": ("streams/consuming.md", IN_ORDER),
+    "background job": ("jobs/queues.md", IN_ORDER),
+    "cron": ("jobs/schedules.md", IN_ORDER),
+    "debounce": ("jobs/deduplication.md", IN_ORDER),
     "backup": (
         "operating/backups.md",
         "examples/test_admin_guides.py::test_a_backup_restores_into_a_new_node",
     ),
     "tls": (
         "operating/securing.md",
-        "examples/test_tutorial.py::test_the_first_example_of_securing",
+        "examples/test_standalone_guides.py::test_the_first_example_of_securing",
     ),
 }
 

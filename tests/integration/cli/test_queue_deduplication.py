@@ -1,10 +1,5 @@
 """The options and the command for deduplication, on a real node."""
 
-import re
-import subprocess
-import sys
-
-from tests.integration.cli.conftest import ROOT
 from tests.integration.cli.test_queues import app, cli, queue
 
 __all__ = ["app", "cli", "queue"]
@@ -21,12 +16,6 @@ def test_a_deduplication_id_is_held_shown_and_released(queue, cli):
     cli("dedup Q d --release", 4, "holds the deduplication id 'd'")
     cli("add Q digest --dedup-ttl 1h", 2, "need --dedup")
     cli("add Q digest --dedup d --dedup-mode extend", 2, "without a ttl")
-
-
-def test_the_examples_of_the_page_run(node):
-    page = (ROOT / "docs/jobs/deduplication.md").read_text()
-    program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
-    subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)
 
 
 def test_a_retry_tells_of_the_jobs_whose_id_is_held(queue, cli):

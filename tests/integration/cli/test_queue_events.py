@@ -3,16 +3,12 @@
 import contextlib
 import json
 import os
-import re
-import shlex
 import signal
 import socket
 from pathlib import Path
 
 import pytest
-from logd_client._engine.jobs import worker
 
-from tests.integration.cli.conftest import ROOT
 from tests.integration.cli.test_queues import app, cli, queue
 from tests.support.needs import need_linux
 from tests.support.quorum import wait_for
@@ -101,16 +97,3 @@ def test_a_synchronous_stream_begins_at_its_call(queue):
     stream = queue.events(timeout=0)
     queue.add("after")
     assert [event.name for event in stream] == ["after"]
-
-
-def test_every_example_of_the_manual_runs(node, monkeypatch):
-    # A job that went back unstarted would have more events than the page lists.
-    monkeypatch.setattr(worker, "UNSTARTED_MS_MAX", 60_000)
-    page = (ROOT / "docs/jobs/events.md").read_text()
-    page, names = page.replace("localhost:7171", node.environ["LOGD_BOOTSTRAP"]), {}
-    for language, text in re.findall(r"(?s)```(\w*)\n(.*?)```", page):
-        if language == "python":
-            exec(text, names)
-        for line in text.splitlines() if language == "sh" else ():
-            assert node.out(*shlex.split(line, comments=True)[1:])
-    names["app"].close()

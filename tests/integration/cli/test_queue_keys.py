@@ -1,11 +1,5 @@
 """`logd queue keys`, and the guide to queues for many customers, on a real node."""
 
-import re
-import shlex
-import subprocess
-import sys
-
-from tests.integration.cli.conftest import ROOT
 from tests.integration.cli.test_queues import app, cli, queue
 
 __all__ = ["app", "cli", "queue"]
@@ -34,11 +28,3 @@ def test_a_key_is_purged_and_discard_points_there(queue, cli):
 def test_a_purge_that_finds_nothing_points_to_the_ended_jobs(queue, cli):
     queue.add("t").cancel()
     cli("purge Q", says="keeps 1 failed job, which only --state failed discards")
-
-
-def test_the_examples_of_the_guide_run(node):
-    page = (ROOT / "docs/jobs/customers.md").read_text()
-    program = "".join(re.findall(r"(?s)```python\n(.*?)```", page))
-    subprocess.run([sys.executable, "-c", program], env=node.environ, check=True, timeout=60)
-    shown = [node.out(*shlex.split(line, True)) for line in re.findall(r"(?m)^logd (.*)", page)]
-    assert b"megacorp" in shown[0]

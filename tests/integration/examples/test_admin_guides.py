@@ -1,6 +1,5 @@
-"""The examples in the guides to backups, policies, sizing and the console run as written."""
+"""The examples in the guides to backups, sizing and the console run as written."""
 
-import json
 import re
 
 import httpx
@@ -60,22 +59,6 @@ def test_a_backup_goes_to_a_bucket(tmp_path):
 def test_a_deleted_topic_comes_back(reader):
     reader.follow(guide("restoring-a-topic", until="Restore from an earlier backup"))
     assert output(reader, "consume orders-before -e").split() == ["sencha", "assam"]
-
-
-def test_a_protected_topic_stays(reader):
-    reader.follow(guide("mistakes", until="Get a topic back"))
-    assert "payments" in output(reader, "topic list")
-
-
-def test_policies_are_set_and_deleted(reader):
-    reader.follow(guide("policies", until="Changing one queue"))
-    assert output(reader, "policy list -F name").split() == ["orders"]
-
-
-def test_definitions_are_imported_and_exported(reader):
-    reader.follow((ROOT / "docs/operating/definitions.md").read_text())
-    exported = json.loads((reader.folder / "logd.json").read_text())
-    assert [queue["name"] for queue in exported["queues"]] == ["refunds"]
 
 
 def test_a_node_is_measured(reader):

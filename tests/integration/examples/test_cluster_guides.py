@@ -77,11 +77,6 @@ def test_operations(run, address):
     assert "in service" in printed and "LOOP%" in printed
 
 
-def test_retention(run, address):
-    printed = [run(example, address).splitlines() for example in examples("retention.md")]
-    assert printed[2].count("pro") == 2 and "free" not in printed[2]
-
-
 def test_disks(run, address):
     with Admin(address) as admin:
         admin.create_topic("orders")

@@ -1,14 +1,12 @@
-"""The pages on jobs, the README's jobs and examples/checkout, on a real node with real workers."""
+"""The manual's alert on failed jobs, and examples/checkout, on a real node with real workers."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib
 import json
 import re
 import runpy
-import shlex
 import subprocess
 import sys
 import urllib.request
@@ -22,20 +20,6 @@ from tests.integration.jobs.scenes import in_memory, now
 __all__ = ["node"]
 
 MANUAL = (ROOT / "docs/jobs/queues.md").read_text()
-README = (ROOT / "README.md").read_text().split("## Background jobs")[1].split("\n## ")[0]
-# tests/integration/jobs runs the separate programs of these two sections.
-WORKERS = re.sub(
-    r"(?s)\n## (Child processes|Hooks)\n.*?(?=\n## )",
-    "",
-    (ROOT / "docs/jobs/workers.md").read_text(),
-)
-PAGES = {
-    "manual": (MANUAL, "emails"),
-    "readme": (README, "emails"),
-    "workers": (WORKERS, "pages"),
-    "schedules": ((ROOT / "docs/jobs/schedules.md").read_text(), "reports"),
-    "flows": ((ROOT / "docs/jobs/flows.md").read_text(), "documents"),
-}
 CHECKOUT = ROOT / "examples/checkout"
 
 
@@ -49,33 +33,6 @@ def python(node, folder, *arguments, **environ):
         finally:
             process.terminate()
             print(*process.communicate(timeout=30))
-
-
-@pytest.mark.parametrize(("page", "queue"), PAGES.values(), ids=PAGES)
-def test_every_example_runs_in_the_order_of_its_page(node, page, queue, tmp_path, monkeypatch):
-    page = page.replace("localhost:7171", node.environ["LOGD_BOOTSTRAP"])
-    (_, module), *blocks = re.findall(r"(?s)```(\w*)\n(.*?)```", page)
-    (tmp_path / "jobs.py").write_text(module)
-    monkeypatch.syspath_prepend(tmp_path)
-    names = {}
-    with contextlib.ExitStack() as stack:
-        stack.callback(node.out, "queue", "delete", queue, "--if-exists")
-        stack.enter_context(importlib.import_module("jobs").app)
-        stack.callback(sys.modules.pop, "jobs")
-        for language, text in blocks:
-            if language == "python":
-                exec(text, names)
-                for test in re.findall(r"def (test_\w+)", text):
-                    names[test]()
-                continue
-            for line in text.splitlines():
-                words = shlex.split(line, comments=True)
-                if words[:2] == ["logd", "worker"]:
-                    stack.enter_context(python(node, tmp_path, "-m", *words))
-                else:
-                    stdin = words[1].encode() if words[0] == "echo" else b""
-                    node.out(*words[words.index("logd") + 1 :], stdin=stdin)
-        assert names[queue].counts().done > 0
 
 
 def test_the_watch_sample_alerts_above_ten_failed_jobs(node):

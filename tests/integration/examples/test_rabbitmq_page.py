@@ -20,7 +20,7 @@ from tests.support.reader import Reader
 
 PAGE = (ROOT / "docs/migrating/rabbitmq.md").read_text()
 PROGRAM, COMMANDS, RIGHTS = (code for _, code in blocks(PAGE))
-WITH_CELERY, WITH_TASKS = (ROOT / "docs/migrating/celery.md").read_text().split("## Use logd's")
+WITH_CELERY = (ROOT / "docs/migrating/celery.md").read_text().split("## Use logd's")[0]
 CELERY = blocks(WITH_CELERY)[0][1]
 
 
@@ -66,11 +66,6 @@ def test_the_application_runs_on_celery(tmp_path):
     python = install.clients("celery")
     with serve() as node, Reader(tmp_path, clean_environ(tmp_path), python) as reader:
         reader.follow(WITH_CELERY.replace("127.0.0.1:5672", node.amqp))
-
-
-def test_the_application_runs_on_logds_tasks(tmp_path):
-    with serve() as node, Reader(tmp_path, clean_environ(tmp_path)) as reader:
-        reader.follow(WITH_TASKS.replace("localhost:7171", node.grpc))
 
 
 def test_every_queue_argument_is_listed():

@@ -248,11 +248,3 @@ def test_the_example_prints_what_its_page_shows(node, tmp_path):
     done = python(node, tmp_path, ROOT / "examples/schemas/evolve.py", node.schema_registry)
     assert f"```text\n{done.stdout}```" in (ROOT / "examples/schemas/README.md").read_text()
     assert re.search("Refused: .*country", done.stderr)
-
-
-def test_the_program_of_the_manual(node, tmp_path):
-    section = (ROOT / "docs/streams/schemas.md").read_text().partition("## The Python client")[2]
-    program = section.partition("```python\n")[2].partition("```")[0]
-    program = program.replace("http://localhost:8081", node.schema_registry)
-    done = python(node, tmp_path, "-c", program.replace("localhost:7171", node.grpc))
-    assert done.stdout == "Member(email='ann@example.com', plan='free')\n"
