@@ -79,9 +79,6 @@ def as_one_program(reader, page):
 def jobs_of(queue):
     """Follows a page that begins with `jobs.py`, and whose worker finishes jobs of `queue`."""
 
-    def done(reader):
-        return json.loads(output(reader, f"queue describe {queue} -F json"))["done"]
-
     def follow(reader, page):
         module, _, rest = page.partition("```python\n")[2].partition("```")
         (reader.folder / "jobs.py").write_text(module)
@@ -91,7 +88,7 @@ def jobs_of(queue):
             stack.enter_context(jobs.app)
             earlier = getattr(jobs, queue).counts().done
             as_one_program(reader, rest)
-        assert done(reader) > earlier
+        assert json.loads(output(reader, f"queue describe {queue} -F json"))["done"] > earlier
 
     return follow
 
@@ -240,6 +237,7 @@ def definitions(reader, page):
     assert [queue["name"] for queue in exported["queues"]] == ["refunds"]
 
 
+#: How each page is followed. Pages that need a framework or more servers have their own tests.
 GUIDES = {
     "tutorial.md": tutorial,
     "streams/producing.md": producing,
