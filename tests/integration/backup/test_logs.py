@@ -180,10 +180,17 @@ def test_topics_that_are_trimmed_or_deleted_during_the_backup(backups):
             await old.admin().delete_records("t", {0: 35})
             await old.admin().delete_topic("u")
 
+        changing, one_call = at_call(4, change, reads_records), asyncio.Lock()
+
+        async def before(*call):
+            # Otherwise the other topic can be copied whole while the change is under way.
+            async with one_call:
+                await changing(*call)
+
         for name in "tu":
             await old.create_topic(name)
             await write(old, name, numbered(40))
-        await backups.create(old, at_call(4, change, reads_records))
+        await backups.create(old, before)
         assert "u was deleted meanwhile, and is left out" in backups.notes
         async with backups.restored() as new:
             assert list(image_of(new).topic_ids) == ["t"]
