@@ -296,7 +296,9 @@ class QueueCoordinator:
         self.budget.check(partition, state, options)
         if options.sent_by and self._image().level >= CONTROLS_LEVEL:
             self.budget.place_follow_ups(options)
-            if options.placements and driver and driver.machine:
+            # Follow-ups cannot go ahead of jobs that a worker has fetched by then.
+            may_go_ahead = options.placements or self.budget.takes_only_follow_ups
+            if may_go_ahead and driver and driver.machine:
                 driver.machine.queue.suspend_prefetch()
 
     def _check_roles(

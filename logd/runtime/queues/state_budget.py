@@ -118,6 +118,10 @@ class StateBudget:
     def is_low(self) -> bool:
         return self._is_low_with(0)
 
+    @property
+    def takes_only_follow_ups(self) -> bool:
+        return self._low_water is not None
+
     def _is_low_with(self, more_bytes: int) -> bool:
         used = self.used_bytes + self.incoming_bytes + more_bytes
         if used <= self._ample_bytes:

@@ -21,7 +21,7 @@ async def until_settled(queue, jobs):
 
 
 @pytest.mark.parametrize(
-    ("fan_out", "excess", "seconds"), [(1, 0, 0.15), (1, BUDGET, 0.15), (3, 0, 0.02)]
+    ("fan_out", "excess", "seconds"), [(1, 0, 0.15), (1, BUDGET, 0.15), (3, 0, 0.02), (3, 0, 0.05)]
 )
 @in_memory(config=SMALL)
 async def test_each_job_runs_once_in_bounded_memory(cluster, fan_out, excess, seconds):
