@@ -24,6 +24,8 @@ class CountingClock:
     def monotonic_ms(self) -> int:
         return 0
 
+    monotonic_ns = monotonic_ms
+
     async def sleep_ms(self, milliseconds: float) -> None:
         self.pauses.append(milliseconds)
 
