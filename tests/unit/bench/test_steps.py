@@ -12,7 +12,7 @@ from bench.steps.cases import CASES, LEFT_OUT, REACHED
 from bench.steps.probe import COLLECTION, Step
 from tests.unit.bench.pages import DETAILS, copy_pages
 
-NUMBER = r"(?<![\w-])(\d++(?: \d{3})*+)"
+NUMBER = r"(?<![\w-])((?>\d+(?: \d{3})*))"
 UNIT = r"m\b| (?:[KMG]iB|bytes|(?:printable )?characters|m?s|h|minutes|days?|years)\b"
 COVERED = {case.what: (name, case.limit) for name, case in CASES.items()} | REACHED
 
