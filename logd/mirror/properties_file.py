@@ -26,9 +26,10 @@ _ONLY_LIBRDKAFKA: Final = re.compile(
 _CONTROLS: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _QUOTED: Final = r""" "(?:\\.|[^"\\])*" | '(?:\\.|[^'\\])*' """
 _JAAS_OPTION: Final = re.compile(rf"""\s* ([\w.-]+) \s*=\s* ({_QUOTED} | [^\s"';]++)""", re.X)
+#: The group is atomic, because Python 3.11.2 mismatches a possessive one.
 _JAAS: Final = re.compile(
     rf"""[\w.$]+ \s+ (?i:required|requisite|sufficient|optional)
-    ((?:{_JAAS_OPTION.pattern})*+) \s* ;?""",
+    ((?>(?:{_JAAS_OPTION.pattern})*)) \s* ;?""",
     re.X,
 )
 
