@@ -41,7 +41,7 @@ def _control(kind: ControlType, value: bytes, now_ms: int) -> bytes:
 
 def _fields(value: Any) -> dict[str, Any]:
     """Those that are not empty. protobuf fills a message from a dict without running Python."""
-    fields = dict(itertools.compress(zip(value._fields, value), value))  # noqa: B905 (slower)
+    fields = dict(itertools.compress(zip(value._fields, value, strict=True), value))
     if not _NESTED.isdisjoint(fields):
         nested = [name for name in fields if name in _NESTED and isinstance(fields[name], tuple)]
         fields |= {name: list(map(_fields, fields[name])) for name in nested}
