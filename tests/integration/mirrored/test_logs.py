@@ -106,7 +106,8 @@ def test_a_marker_is_no_lag_and_is_not_found_by_time():
         target, topic_id = await mirrored(cluster, records=1)
         await target.write(topic_id, 0, marker(1, 5_000))
         async with cluster.consumer("t", group_id="g", enable_auto_commit=False) as member:
-            await asyncio.sleep(5)
+            while not await member.assignment():
+                await asyncio.sleep(0.1)
             await member.commit({TopicPartition("t", 0): 1})
         assert [each.records for each in await cluster.admin().group_lag("g")] == [0]
         await target.write(topic_id, 0, batch(2, time_ms=4_000))
@@ -158,7 +159,8 @@ def test_a_restored_topic_is_mirrored_unless_it_gets_another_name(tmp_path):
         await target.set_complete(topic_id, 7)
         assert await takes_a_position(target, topic_id, "stayed")
         async with old.consumer("t", group_id="g", enable_auto_commit=False) as member:
-            await asyncio.sleep(5)
+            while not await member.assignment():
+                await asyncio.sleep(0.1)
             await member.commit({TopicPartition("t", 0): 50})
         await backups.create(old)
         async with backups.restored() as new:
