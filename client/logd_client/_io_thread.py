@@ -151,23 +151,19 @@ def wait_for(future: Future[T], timeout: float | None) -> T:
 def _result(future: Future[T], timeout: float | None) -> T:
     done = _threads.event()
     future.add_done_callback(lambda _: done.set())
-    _wait_in_slices(done, timeout, None)
+    _wait_in_slices(done, timeout)
     if not future.done():
         raise FutureTimeoutError
     return future.result()
 
 
-def wait_event(
-    event: _threads.Event, timeout: float | None, give_up: Callable[[], bool] | None = None
-) -> bool:
-    """`event.wait(timeout)` in slices; `give_up` is asked after each."""
+def wait_event(event: _threads.Event, timeout: float | None) -> bool:
+    """`event.wait(timeout)` in slices."""
     io_thread().log.guard_held_handlers()
-    return _wait_in_slices(event, timeout, give_up)
+    return _wait_in_slices(event, timeout)
 
 
-def _wait_in_slices(
-    event: _threads.Event, timeout: float | None, give_up: Callable[[], bool] | None
-) -> bool:
+def _wait_in_slices(event: _threads.Event, timeout: float | None) -> bool:
     check_may_wait()
     left, generation = timeout, _fork.current.number
     while left is None or left > WAIT_SLICE_SECONDS:
@@ -176,8 +172,6 @@ def _wait_in_slices(
         if generation != _fork.current.number:
             # A greenlet, which a fork copies in the middle of its wait.
             raise _fork.outcome_error()
-        if give_up is not None and give_up():
-            return False
         if left is not None:
             left -= WAIT_SLICE_SECONDS
     return _wait_slice(event, max(0.0, left))

@@ -22,7 +22,7 @@ def wait_for_news(
     if not fetcher.wait_nowait(waiter, only):
         return True
     try:
-        return wait_event(news, timeout_s, lambda: fetcher.woken_up)
+        return wait_event(news, timeout_s)
     finally:
         fetcher.forget_waiter(waiter)
 

@@ -175,6 +175,26 @@ def test_under_gevent(programs, program):
     assert programs.committed() == 3
 
 
+def test_an_idle_asyncio_loop_ends_when_the_signal_reaches_another_thread(programs):
+    program = """
+    def is_asleep():
+        return sys._current_frames()[threading.main_thread().ident].f_code.co_name == "select"
+    def interrupt(consumer):
+        until(lambda: consumer._read_state.fetcher.state.waiters and is_asleep())
+        signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+    async def main():
+        async with aio.Consumer(name, **options) as consumer:
+            signal.signal(signal.SIGTERM, lambda *_: consumer.wakeup())
+            async for record in consumer:
+                if record.offset == 9:
+                    start(lambda: interrupt(consumer))
+        say("returned")
+    asyncio.run(main())
+    """
+    assert programs.run(program) == (0, {"returned"})
+    assert programs.committed() == 10
+
+
 def test_every_greenlet_unwinds(programs):
     program = """
     def idle():

@@ -420,6 +420,27 @@ def test_wakeup_and_close_end_a_wait() -> None:
     run(main)
 
 
+@pytest.mark.parametrize("ending", ["wakeup", "close"])
+def test_a_signal_handler_ends_a_wait_that_is_just_beginning(ending):
+    async def main():
+        world = World()
+        world.cluster.create("t")
+        engine = world.consumer(reset=Reset.EARLIEST)
+        fetcher, calls = engine.fetcher, []
+
+        class Interrupted(list):
+            def append(self, waiter):
+                getattr(fetcher, ending)()
+                super().append(waiter)
+
+        fetcher.state.waiters = Interrupted()
+        assert not fetcher.wait_nowait(lambda: calls.append("woken"))
+        await engine.close()
+        assert not calls
+
+    run(main)
+
+
 def test_a_stream_that_ends_is_opened_again_with_a_full_window() -> None:
     async def main() -> None:
         world = World()

@@ -460,6 +460,10 @@ class Fetcher:
             if state.keeps_much_back():
                 state.wake()
             state.waiters.append(waiter)
+            if state.woken or state.closed:
+                # `wakeup` and `close` take no lock, so they may just have missed this waiter.
+                state.waiters.pop()
+                return False
             return True
 
     def forget_waiter(self, waiter: Callable[[], None]) -> None:
@@ -470,18 +474,12 @@ class Fetcher:
     def wakeup(self) -> None:
         """End the read that is going on, or the next one, also when there is something to read.
 
-        Takes no lock, so that a signal handler may call it; a waiter that registers in the same
-        moment sees `woken_up` at the end of its slice.
+        Takes no lock, so that a signal handler may call it.
         """
         self.state.woken = True
         self.shut_outlet()
         for waiter in list(self.state.waiters):
             waiter()
-
-    @property
-    def woken_up(self) -> bool:
-        """Whether `wakeup` was called and not yet taken."""
-        return self.state.woken
 
     def take_wakeup(self) -> bool:
         """Whether `wakeup` was called since the last time."""

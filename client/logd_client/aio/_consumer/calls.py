@@ -24,6 +24,7 @@ from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._inside_run import is_inside_run
+from logd_client._io_thread import WAIT_SLICE_SECONDS
 from logd_client._runtime import until_done
 from logd_client._user_functions import check_result
 from logd_client.aio._consumer.run_loop import RunLoop
@@ -128,6 +129,10 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         left = None if deadline is None else deadline - self._environment.monotonic_s()
         if left is not None and left <= 0:
             return False
+        if self._environment.has_threads:  # asyncio only
+            # A sleeping loop runs no signal handler for a signal that came just before it fell
+            # asleep, or that reached another thread.
+            left = min(left or WAIT_SLICE_SECONDS, WAIT_SLICE_SECONDS)
         await wait_for_news(fetcher, only, left)
         return not fetcher.take_wakeup()
 
