@@ -107,9 +107,10 @@ class PartitionCopier:
 
     @property
     def lag(self) -> int | None:
+        """With what an open transaction holds back, which a failover would lose too."""
         if (offsets := self._source.offsets) is None:
             return None
-        return max(offsets.stable - max(self._copy.end, offsets.start), 0)
+        return max(offsets.high - max(self._copy.end, offsets.start), 0)
 
     async def run(self) -> LogdError:
         """Copy until that cannot go on, and return why."""

@@ -63,6 +63,8 @@ class Log:
     leader_id: int = 0
     #: How far the high watermark is behind the end.
     behind: int = 0
+    #: The first offset of an open transaction.
+    open_at: int | None = None
     hangs: bool = False
     batches: list = field(default_factory=list)
     #: Each with the offset of its marker.
@@ -95,12 +97,15 @@ class Log:
 
     @property
     def offsets(self):
-        return Offsets(self.start, self.end - self.behind, self.end - self.behind)
+        high = self.end - self.behind
+        return Offsets(self.start, high if self.open_at is None else self.open_at, high)
 
     def read(self, offset, bytes_max):
         """Whole batches, until they have `bytes_max`."""
         found = []
         for batch in self.batches:
+            if read_header(batch).base_offset == self.open_at:
+                break
             if bytes_max > 0 and read_header(batch).next_offset > offset:
                 found.append(batch)
                 bytes_max -= len(batch)

@@ -282,3 +282,16 @@ async def test_the_rest_is_copied_and_compared(restarts):
     world.source.is_down = True
     with pytest.raises(LogdError, match="no answer"):
         await copy_rest(*sides, [topic])
+
+
+@with_and_without_restart
+@on_virtual_loop
+async def test_the_lag_counts_what_an_open_transaction_holds_back(restarts):
+    world, log, copy = await three_copied(restarts=restarts)
+    log.open_at = log.end
+    log.add(b"undecided", producer=1)
+    log.add(b"d", b"e")
+    assert ((await world.run()).lag, copy.end) == (3, 3)
+    log.commit(1)
+    log.open_at = None
+    assert ((await world.run()).lag, copy.end) == (0, 7)
