@@ -186,6 +186,7 @@ class Positions:
             state = offer.state("moved", _conflict(offer.positions, here, before))
         else:
             problem = unfit(offer.group, (each.metadata for each in offer.positions.values()))
+            problem = _left_over(offer, here) or problem
             is_equal = is_copy or sent.items() <= here.items()
             state = offer.state("copied" if is_equal else "behind", problem)
         if is_copy:
@@ -272,6 +273,17 @@ def _offers(
         if topic := topics.get(name):
             fit = {at: each for at, each in positions.items() if at < len(topic.partitions)}
             yield _Offer(group, topic, fit, name not in pending and len(fit) == len(positions))
+
+
+def _left_over(offer: _Offer, here: _InTopic) -> str | None:
+    """The warning for positions that were copied, and then deleted or expired on the source."""
+    if not offer.is_whole or not (numbers := here.keys() - offer.positions.keys()):
+        return None
+    more = f" (and {len(numbers) - 1} more)" if len(numbers) > 1 else ""
+    return (
+        f"partition {min(numbers)}{more} has a position here and none on the source, so records "
+        "may be skipped; check it when the group moves, and correct it with `logd group seek`"
+    )
 
 
 def _conflict(there: _InTopic, here: _InTopic, before: _Answered | None) -> str | None:

@@ -4,7 +4,7 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from logd_client import Consumer, Producer
+from logd_client import Consumer, Producer, TopicPartition
 
 from logd.groups.mirrored import MirrorStep
 from logd.mirror import finishing, positions
@@ -172,3 +172,23 @@ def test_it_refuses_a_source_that_is_itself_mirrored(both, tmp_path):
     with back.mirror("chain") as mirror:
         back.wait_copied(mirror, "chain")
     assert "itself mirrored" in back.finish("chain", code=1)
+
+
+def test_a_position_that_the_source_has_dropped_is_named(both):
+    both.old.admin.create_topic("reset", partitions=2)
+    for partition in (0, 1):
+        both.old.write("reset", "ab", partition)
+    ends = {TopicPartition("reset", partition): 2 for partition in (0, 1)}
+    both.old.admin.alter_group_offsets("anew", ends, dry_run=False)
+    with both.mirror("reset") as mirror:
+        both.wait_copied(mirror, "reset")
+        wait_for("the positions are copied", lambda: both.new.position("anew", "reset") == 2)
+        mirror.stop()
+    status = f"mirror status {both.source} --topic reset"
+    assert [each["problem"] for each in both.new.json(status)["groups"]] == [None]
+    both.old.run("group delete anew -y")
+    both.old.commit("anew", "reset", 2)
+    [group] = both.new.json(status)["groups"]
+    assert "partition 1 has a position here and none on the source" in str(group["problem"])
+    [topic] = both.new.json(f"mirror finish {both.source} --topic reset")["topics"]
+    assert topic["warnings"] == [group["problem"]]

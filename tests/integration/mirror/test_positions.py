@@ -171,6 +171,16 @@ async def test_groups_that_do_not_fit_are_named_and_the_others_are_copied(pair):
     assert (positions.unread, await pair.stored()) == ([denied], (2, ""))
 
 
+async def test_a_position_in_an_open_transaction_does_not_count_as_dropped(pair):
+    async def pending(_names):
+        return {"g": GroupPositions({}, frozenset([ZERO]))}
+
+    await pair.commit(pair.there, 7)
+    await pair.states(pair.positions.copy)
+    pair.source.positions = pending
+    assert (await pair.states(pair.positions.copy), pair.warnings) == (["behind"], [])
+
+
 @pytest.mark.parametrize("isolation", ["read_uncommitted", "read_committed"])
 async def test_a_group_ahead_of_the_copy_waits(pair, isolation):
     await pair.commit(pair.there, 3)
