@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -39,6 +39,10 @@ class Selection:
 
     def among(self, topics: Mapping[str, TopicImage]) -> dict[str, TopicImage]:
         return {name: topics[name] for name in sorted(topics) if name in self}
+
+    def unmatched(self, names: Collection[str]) -> list[str]:
+        """The values that select none of these names."""
+        return [it for it in self._texts if not any(map(Selection([it]).__contains__, names))]
 
 
 def _compiled(text: str) -> re.Pattern[str]:

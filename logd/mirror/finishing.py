@@ -145,6 +145,8 @@ class Cutover:
                 f"no mirrored topic matches {min(missing, default=str(self._selection))}",
                 hint="`logd mirror run` makes the copies, and `logd mirror status` lists them",
             )
+        for text in self._selection.unmatched(topics):
+            self._progress.warn(f"--topic {text} matches no topic here")
         return topics
 
     async def _catch_up(self, source: Source, copies: Mapping[str, TopicImage]) -> None:

@@ -103,7 +103,7 @@ def status(
 
     invocation = invocation_of(ctx)
     found = MirrorCommand(invocation, topics or [".*"], source, config).status()
-    show_status(invocation, found)
+    show_status(invocation, found, topics or [])
     if any(topic.state.state == STOPPED for topic in found.topics):
         raise typer.Exit(ExitCode.UNHEALTHY)
 

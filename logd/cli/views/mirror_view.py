@@ -34,7 +34,7 @@ def show_dry_run(invocation: Invocation, found: DryRun) -> None:
     emit(invocation, document=document, tables=tables, names=list(found.records), wrap=True)
 
 
-def show_status(invocation: Invocation, found: Status) -> None:
+def show_status(invocation: Invocation, found: Status, patterns: list[str]) -> None:
     topics = [
         {
             "topic": each.name,
@@ -54,7 +54,8 @@ def show_status(invocation: Invocation, found: Status) -> None:
     if groups:
         tables.append(_table("groups", groups, "group topic state problem"))
     if not topics:
-        invocation.say("no topic is mirrored")
+        asked = ", ".join(patterns)
+        invocation.say(f"no mirrored topic matches {asked}" if asked else "no topic is mirrored")
     document, names = {"topics": topics, "groups": groups}, [each.name for each in found.topics]
     emit(invocation, document=document, tables=tables, names=names, wrap=True)
 

@@ -192,3 +192,12 @@ def test_a_position_that_the_source_has_dropped_is_named(both):
     assert "partition 1 has a position here and none on the source" in str(group["problem"])
     [topic] = both.new.json(f"mirror finish {both.source} --topic reset")["topics"]
     assert topic["warnings"] == [group["problem"]]
+
+
+def test_a_pattern_that_matches_nothing_is_named(both):
+    both.copied(typed="a")
+    assert "no mirrored topic matches tpyed.*" in both.new.run("mirror status --topic tpyed.*")[1]
+    said = both.finish("type.*", "--topic tpyed-* --topic typed")
+    assert [line for line in said.splitlines() if "matches" in line] == [
+        "logd: --topic tpyed-* matches no topic here"
+    ]
