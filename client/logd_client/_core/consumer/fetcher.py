@@ -450,7 +450,7 @@ class Fetcher:
         """Have `waiter` called once when a read may find something; False: it may already."""
         state = self.state
         with self.lock:
-            if state.woken or state.closed or state.failure is not None:
+            if self._is_read_over() or state.failure is not None:
                 return False
             if state.has_announcements or state.final_failure is not None:
                 return False
@@ -460,11 +460,14 @@ class Fetcher:
             if state.keeps_much_back():
                 state.wake()
             state.waiters.append(waiter)
-            if state.woken or state.closed:
+            if self._is_read_over():
                 # `wakeup` and `close` take no lock, so they may just have missed this waiter.
                 state.waiters.pop()
                 return False
             return True
+
+    def _is_read_over(self) -> bool:
+        return self.state.woken or self.state.closed
 
     def forget_waiter(self, waiter: Callable[[], None]) -> None:
         with self.lock:
