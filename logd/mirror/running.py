@@ -16,6 +16,7 @@ from logd.metadata import TopicImage
 from logd.mirror.choosing import Action, Plan, Selection
 from logd.mirror.copier import CopiedTopic, Copier, TopicProgress
 from logd.mirror.positions import Positions
+from logd.mirror.settings import changes
 from logd.mirror.source_errors import SourceError, SourceUnavailable
 from logd.mirror.target import LEASE_MS, Target
 from logd.mirror.topic_state import COPYING, STOPPED, WAITING, TopicState
@@ -141,7 +142,12 @@ class Mirror:
             check_start(self._selection, plans)
         level = self._target.calls.image.level
         for plan in plans:
-            self._adopt(await carry_out(self._target, self._unless_taken(plan)))
+            done = await carry_out(self._target, self._unless_taken(plan))
+            if plan.copy and done.copy:
+                for name, value in changes(done.copy.config, plan.copy.config).items():
+                    if name in plan.config:
+                        logger.info("%s: set %s=%s, as on the source", plan.name, name, value)
+            self._adopt(done)
         if (raised := self._target.calls.image.level) > level:
             logger.warning("%s", level_notice(level, raised))
         self._plans = {plan.name: self._plans[plan.name] for plan in plans}

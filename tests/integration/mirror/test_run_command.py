@@ -27,6 +27,9 @@ def test_a_move_follows_the_source_and_ends_with_writable_topics(both):
         old.create("move.eu", "f")
         both.wait_copied(mirror, "move", "move.eu")
         assert "10000000000" in new.run("topic describe move -F json")[0]
+        new.admin.alter_topic("move", set_config={"retention.ms": 1_000})
+        line = "move: set retention.ms=10000000000, as on the source"
+        wait_for("both changes are logged", lambda: mirror.log.read_text().count(line) == 2)
         wait_for("the position is copied", lambda: new.position("movers", "move") == 3)
         wait_for("the lag is reported", lambda: both.status("move")["lag"] == 0)
         wait_for("the lag is exported", lambda: mirror.metric("lag_records", "move") == 0)
