@@ -20,7 +20,8 @@ from logd_client._user_functions import check_result
 from logd_client.rebalance import Callbacks
 from logd_client.values import Committable, Record, TopicPartition
 
-#: Called once with (error, offsets), the error None where they were stored.
+#: Called once with (error, offsets). The error is None if these offsets were stored, or those of a
+#: later call in their place.
 OnCommit = Callable[[LogdError | None, Mapping[TopicPartition, int]], object]
 ON_COMMIT = "the callback of commit_async"
 
