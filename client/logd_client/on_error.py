@@ -17,6 +17,7 @@ from logd_wire import deferred
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError
 
+from logd_client._annotations import signature_of
 from logd_client._core import conflicts
 from logd_client._user_functions import NotRunError, check_function
 from logd_client.read_errors import ReadSerializationError
@@ -30,7 +31,7 @@ else:
 _CONFLICT_PAUSE_S = 0.1
 #: The wait after `raise Retry()`, where the policy has no backoff.
 _RETRY_PAUSE_S = 1.0
-_cached_signature = lru_cache(maxsize=128)(inspect.signature)
+_cached_signature = lru_cache(maxsize=128)(signature_of)
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +242,7 @@ def _takes_error(decide: Callable[..., Action]) -> bool:
     # A policy may be unhashable or short-lived, so only the function of its class is remembered.
     if inspect.ismethod(decide) and inspect.isfunction(decide.__func__):
         return "error" in _cached_signature(decide.__func__).parameters
-    return "error" in inspect.signature(decide).parameters
+    return "error" in signature_of(decide).parameters
 
 
 def _classes_of(error: Exception | None) -> list[type]:

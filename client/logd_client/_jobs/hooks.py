@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from logd_wire.errors import ConfigError, LogdError
 from logd_wire.words import printable
 
+from logd_client._annotations import signature_of
 from logd_client._jobs import django_connections
 from logd_client._jobs.handler_thread import HandlerThread
 from logd_client._user_functions import (
@@ -185,7 +186,7 @@ def checked(kind: str, hook: Hook, *parameters: str) -> Hook:
     try:
         # Some functions that are written in C have no signature.
         with contextlib.suppress(ValueError):
-            inspect.signature(hook, follow_wrapped=False).bind(*parameters)
+            signature_of(hook, follow_wrapped=False).bind(*parameters)
     except TypeError as problem:
         raise ConfigError(f"hook {_name(hook)} does not fit: {problem}", hint=hint) from None
     is_async = is_kind(hook, inspect.isasyncgenfunction)

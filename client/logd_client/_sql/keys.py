@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import hashlib
-import inspect
 import itertools
 import random
 import time
@@ -14,6 +13,7 @@ from typing import Any, Final
 
 from logd_wire.errors import ConfigError
 
+from logd_client._annotations import signature_of
 from logd_client._core import conflicts
 from logd_client._core.backoff import Backoff
 from logd_client._core.job_policy import Duration, positive_ms
@@ -80,7 +80,7 @@ class Once:
             return await self._call(arguments, named)
 
         made: Any = functools.wraps(self._function)(awaiting if self._mode.is_async else blocking)
-        signature = inspect.signature(self._function)
+        signature = signature_of(self._function)
         if not signature.parameters:
             raise ConfigError("the function has no parameter", hint="its first is the transaction")
         made.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])

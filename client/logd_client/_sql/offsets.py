@@ -8,6 +8,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from logd_wire.errors import ClosedError, ConfigError, ForkError
 
+from logd_client._annotations import signature_of
 from logd_client._consumer.span import Fault, Places, Reached
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import PartitionReader
@@ -176,6 +177,6 @@ def _takes_one_argument(handler: Callable[..., object]) -> bool:
     is_plain = inspect.isfunction(handler) or inspect.ismethod(handler)
     if not is_plain or hasattr(handler, "__wrapped__"):
         return False
-    parameters = inspect.signature(handler).parameters.values()
+    parameters = signature_of(handler).parameters.values()
     kinds = [each.kind for each in parameters if each.kind < each.KEYWORD_ONLY]
     return len(kinds) == 1 and kinds[0] is not inspect.Parameter.VAR_POSITIONAL

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import re
 from collections.abc import Iterator
@@ -23,6 +22,7 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import TOPIC_NAME_CHARACTERS_MAX
 
+from logd_client._annotations import signature_of
 from logd_client._core.job_deduplication import deduplication_of
 from logd_client._core.jobs.job_format import to_json
 from logd_client._engine.admin.engine import AdminEngine
@@ -231,7 +231,7 @@ def _foreign(result_id: str) -> Exception:
 
 def _named_arguments(result: TaskResult[Any]) -> dict[str, Any]:
     """So that `f(1)` and `f(user=1)` are the same task for a deduplication."""
-    signature = inspect.signature(result.task.func)
+    signature = signature_of(result.task.func)
     parameters = list(signature.parameters.values())[result.task.takes_context :]
     try:
         bound = signature.replace(parameters=parameters).bind(*result.args, **result.kwargs)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Mapping
 from typing import Any
 
 from logd_wire.errors import SerializationError
 
+from logd_client._annotations import signature_of
 from logd_client._core.jobs.job_key import KeyArgument
 from logd_client.django._api import Task
 
@@ -28,7 +28,7 @@ class TaskKeys:
             return None
         args = [*[None] * self._task.takes_context, *data.get("args", ())]
         try:
-            call = inspect.signature(self._task.func).bind_partial(*args, **data.get("kwargs", {}))
+            call = signature_of(self._task.func).bind_partial(*args, **data.get("kwargs", {}))
             return self._argument.key_of(call.arguments)
         except (TypeError, ValueError) as problem:
             raise SerializationError(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import logging
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
@@ -11,6 +10,7 @@ from django.conf import settings
 from logd_wire import job_headers
 from logd_wire.errors import ConfigError
 
+from logd_client._annotations import signature_of
 from logd_client._jobs.handlers import Handler
 from logd_client._jobs.schedules import ScheduleOptions
 from logd_client.app import Queue
@@ -79,7 +79,7 @@ def _data(task: Task[Any, Any], options: Mapping[str, Any]) -> dict[str, Any] | 
     if not (isinstance(args, list | tuple) and isinstance(kwargs, Mapping)):
         raise ConfigError("'args' is not a list, or 'kwargs' not a dict")
     try:
-        inspect.signature(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
+        signature_of(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
         return {"args": normalize_json(args), "kwargs": normalize_json(kwargs)}
     except (TypeError, ValueError) as problem:
         raise ConfigError(f"the arguments of its schedule do not fit: {problem}") from None

@@ -13,6 +13,8 @@ from functools import lru_cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, Literal, NamedTuple, Union
 
+from logd_client._annotations import annotations_of
+
 logger = logging.getLogger("logd.client.schemas")
 
 NO_DEFAULT: Final = object()
@@ -93,7 +95,7 @@ def member_hints(kind: Any) -> dict[str, Hint]:
         hints = typing.get_type_hints(kind, localns={kind.__name__: kind})
     except NameError:
         # Pydantic also finds the names in a function's scope.
-        hints = kind.__annotations__
+        hints = annotations_of(kind)
     return {name: hint_of(each) for name, each in hints.items()}
 
 

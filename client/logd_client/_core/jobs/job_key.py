@@ -14,6 +14,7 @@ from uuid import UUID
 
 from logd_wire.errors import ConfigError
 
+from logd_client._annotations import signature_of
 from logd_client._core.jobs.job_signature import resolved_hint
 from logd_client._core.jobs.job_types import hints
 
@@ -33,7 +34,7 @@ class KeyArgument:
     ) -> None:
         parameters = {
             each.name: each
-            for each in inspect.signature(function).parameters.values()
+            for each in signature_of(function).parameters.values()
             if each.name != supplied and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)
         }
         argument, *fields = name.split(".") if isinstance(name, str) else [""]

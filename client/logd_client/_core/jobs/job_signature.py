@@ -12,6 +12,7 @@ from typing import Any, Final, Literal
 
 from logd_wire.errors import ConfigError
 
+from logd_client._annotations import signature_of
 from logd_client._core.jobs.job_types import (
     NEVER,
     SCALARS,
@@ -42,7 +43,7 @@ class Signature:
         #: For most arguments, a look at this is the whole check.
         self._exact: dict[str, object] = {}
         self._others: tuple[Codec, str] | None = None
-        signature = inspect.signature(function)
+        signature = signature_of(function)
         if next(iter(signature.parameters), None) == "self":
             raise ConfigError(
                 f"task {name!r} takes `self`, which a job cannot hold",
