@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
@@ -15,6 +15,19 @@ from logd import testing
 
 if TYPE_CHECKING:
     from logd.testing.served import ServedNode, Settings
+
+_PACKAGES: Final = ("logd", "logd_client", "logd_proto", "logd_wire")
+
+
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    """Keep pytest from rewriting the assertions of logd. This hook runs before any conftest.py.
+
+    pytest marks all packages of a distribution that has a plugin, and compiling ours takes seconds.
+    It has no public way back: with PYTEST_DONT_REWRITE, it still parses and compiles a module.
+    """
+    hook = getattr(pluginmanager, "rewrite_hook", None)
+    getattr(hook, "_must_rewrite", set()).difference_update(_PACKAGES)
+    getattr(hook, "_marked_for_rewrite_cache", {}).clear()
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -57,6 +57,14 @@ def test_light(logd_prefix):
     loaded = {name for name in sys.modules if name.startswith(("logd", "grpc"))}
     assert loaded == {"logd", "logd.testing", "logd.testing.pytest_plugin"}
     assert sys.modules["logd.testing"].network.LinkProfile
+
+    import logd_client.values, logd_proto.v1.queue_pb2, logd_wire.errors
+    rewritten = {
+        name for name, module in sys.modules.items()
+        if name.startswith("logd") and "Rewriting" in type(module.__loader__).__name__
+    }
+    assert rewritten <= loaded
+    assert "@pytest_ar" in globals()
 """
 
 
@@ -66,6 +74,9 @@ def run_pytest(folder, *arguments, **modules):
     ((name, module),) = project["entry-points"]["pytest11"].items()
     (info := folder / "logd-0.dist-info").mkdir()
     (info / "METADATA").write_text("Name: logd\nVersion: 0\n")
+    # As after the installation of a wheel, for which pytest would rewrite all these packages.
+    packages = ("logd", "logd_client", "logd_proto", "logd_wire")
+    (info / "RECORD").write_text("".join(f"{each}/__init__.py,,\n" for each in packages))
     (info / "entry_points.txt").write_text(f"[pytest11]\n{name} = {module}\n")
     for name, text in modules.items():
         (folder / f"{name}.py").write_text(text)
@@ -81,6 +92,7 @@ def run_pytest(folder, *arguments, **modules):
 
 
 def test_the_plugin_is_found_and_imports_nothing_else(tmp_path):
+    """Nor does pytest rewrite any module of ours that is imported after it."""
     assert " 1 passed in " in run_pytest(tmp_path, test_light=LIGHT)
 
 
