@@ -29,6 +29,7 @@ what takes a node takes node 1 when nothing is said. `isolate` cuts one off, `ad
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from types import TracebackType
@@ -49,7 +50,7 @@ from logd.testing.clients import MemoryAdmin, MemoryConsumer, MemoryProducer, St
 from logd.testing.clock import SimClock
 from logd.testing.disk import DiskLatency
 from logd.testing.idle import IdleSkipper
-from logd.testing.loop import VirtualLoop
+from logd.testing.loop import USE_REAL_TIME, VirtualLoop
 from logd.testing.network import LinkProfile, SimNetwork, SimTransport
 from logd.testing.process import SimProcess
 from logd.testing.rng import SimRng
@@ -136,12 +137,14 @@ class MemoryCluster:
         traceback: TracebackType | None,
     ) -> None:
         self.heal()
-        for client in self._clients:
-            # What a client still has to say can only be said to a node that serves.
-            await client.engine.close()
-        for client in reversed(self._clients):
-            if isinstance(client, ConnectedApp):
-                client.release()
+        try:
+            for client in self._clients:
+                # What a client still has to say can only be said to a node that serves.
+                await client.engine.close()
+        finally:
+            for client in reversed(self._clients):
+                if isinstance(client, ConnectedApp):
+                    client.release()
         for process in self.processes.values():
             if process.up:
                 await process.stop()
@@ -344,9 +347,15 @@ def run(
 ) -> T:
     """Run `scenario(cluster)` on a virtual loop; TimeoutError after `limit_s` virtual seconds.
 
-    AssertionError when the node did something that only a bug explains.
+    AssertionError when the node did something that only a bug explains. RuntimeError inside
+    a running loop, and for a scenario that needs threads, sockets or subprocesses.
     """
-    loop = VirtualLoop()
+    if asyncio._get_running_loop() is not None:
+        raise RuntimeError(
+            "logd.testing.run has a loop of its own, and cannot run inside another, as in an "
+            f"`async def` test; make the test a plain `def`, or {USE_REAL_TIME}"
+        )
+    loop, threads = VirtualLoop(), set(threading.enumerate())
 
     async def main() -> T:
         cluster = MemoryCluster(nodes=nodes, seed=seed, config=config, link=link, latency=latency)
@@ -358,5 +367,14 @@ def run(
 
     try:
         return loop.run(main(), limit_s=limit_s)
+    except Exception as error:
+        # A timeout in virtual time can come before a thread's first answer.
+        started = set(threading.enumerate()) - threads
+        if (started or loop.has_refused_thread) and USE_REAL_TIME not in str(error):
+            error.add_note(
+                "The scenario has used threads, and virtual time waits for none. "
+                f"If it needs them, {USE_REAL_TIME}."
+            )
+        raise
     finally:
         loop.finish()

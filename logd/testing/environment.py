@@ -36,6 +36,11 @@ class LifecycleOnLoop(Lifecycle[E]):
                 f"{what} would block the loop that the cluster runs on",
                 hint="run the test with logd.testing.run, or use logd_client.aio",
             )
+        try:
+            self._loop.check_thread()
+        except RuntimeError:
+            coroutine.close()
+            raise
         call = asyncio.wait_for(coroutine, timeout)
         return self._context(call).run(self._loop.block_on, call)
 

@@ -29,6 +29,17 @@ ITERATIONS_WITHOUT_TIME_MAX = 200_000
 SAME_MOMENT_S = 1e-9
 #: A timer of this length is no heartbeat and no time limit of a request.
 LONG_S = 60
+#: What is left to a run once another thread has called, whose answer can never arrive.
+AFTER_THREAD_S = 60
+USE_REAL_TIME = (
+    "use `async with logd.testing.MemoryCluster() as cluster` on an ordinary event loop, "
+    "or a real node: the fixture `logd_node`"
+)
+_SLEEP = asyncio.sleep.__code__
+_ONE_THREAD = (
+    "a virtual loop has one thread, and a call came from another, as with aiosqlite or "
+    f"a `def` route; {USE_REAL_TIME}"
+)
 
 
 #: Whoever starts tasks for a simulated process sets this in its context; tasks inherit it.
@@ -46,6 +57,15 @@ class LivelockError(Exception):
     """The loop spins without end and virtual time does not pass."""
 
 
+def _refusal(what: str) -> Any:
+    """A method of real loops, with the kind of error that the base class raises."""
+
+    def refuse(*_: object, **__: object) -> NoReturn:
+        raise NotImplementedError(f"a virtual loop has no {what}; {USE_REAL_TIME}")
+
+    return refuse
+
+
 class VirtualLoop(BaseEventLoop):
     """See the module. `failures` collects what went to the loop's exception handler.
 
@@ -59,6 +79,11 @@ class VirtualLoop(BaseEventLoop):
 
     #: Never in debug mode, which every handle and every future asks about.
     get_debug = staticmethod(bool)
+
+    create_connection = create_unix_connection = create_datagram_endpoint = _refusal("sockets")
+    create_server = create_unix_server = sock_connect = _refusal("sockets")
+    add_reader = add_writer = _refusal("sockets")
+    subprocess_exec = subprocess_shell = _refusal("subprocesses")
 
     #: Names of the base class.
     _ready: deque[asyncio.Handle]
@@ -75,8 +100,13 @@ class VirtualLoop(BaseEventLoop):
         #: Whether only routine has been called since this was set.
         self.is_quiet = False
         self._thread = threading.get_ident()
+        #: Whether another thread has called, which only that thread was told.
+        self.has_refused_thread = False
         self._timers_set = 0
         self._blocking: list[asyncio.Task[Any]] = []
+        #: The task of `run`, and why it was cancelled.
+        self._main: asyncio.Task[Any] | None = None
+        self._reasons: list[Exception] = []
         self.failures: list[str] = []
         # A dict keeps the order of the starts.
         self._owned: dict[asyncio.Task[Any], object] = {}
@@ -167,25 +197,50 @@ class VirtualLoop(BaseEventLoop):
                 handle._run()
 
     def run(self, main: Coroutine[Any, Any, T], *, limit_s: float | None = None) -> T:
-        """Run `main` to its end; TimeoutError, saying what waits, after `limit_s`."""
-        task = self.create_task(main, name="main")
-        expired: list[str] = []
+        """Run `main` to its end; TimeoutError, saying what waits, after `limit_s`.
+
+        RuntimeError if it waits for another thread.
+        """
+        task = self._main = self.create_task(main, name="main")
+        self._reasons.clear()
 
         def expire() -> None:
-            expired.append(f"not finished after {limit_s} virtual s\n{describe_tasks(self)}")
-            for each in (task, *self._blocking):
-                each.cancel()
+            self._give_up(TimeoutError, f"not finished after {limit_s} virtual s")
 
         timer = None if limit_s is None else self.call_later(limit_s, expire)
         try:
             return self.run_until_complete(task)
         except asyncio.CancelledError:
-            if expired:
-                raise TimeoutError(expired[0]) from None
+            if self._reasons:
+                raise self._reasons[0] from None
             raise
         finally:
             if timer is not None:
                 timer.cancel()
+
+    def _give_up(self, kind: type[Exception], why: str) -> None:
+        assert self._main is not None
+        self._reasons.append(kind(f"{why}\n{describe_tasks(self)}"))
+        for each in (self._main, *self._blocking):
+            each.cancel()
+
+    def _end_wait_for_thread(self) -> None:
+        """Cancels again and again, because a cleanup may wait for the thread too."""
+        if self._main is not None and not self._main.done():
+            if not _sleeps(self._main.get_coro()):
+                self._give_up(RuntimeError, _ONE_THREAD)
+            self.call_later(AFTER_THREAD_S, self._end_wait_for_thread)
+
+    def check_thread(self) -> None:
+        """Raise RuntimeError in any thread but the loop's."""
+        if threading.get_ident() == self._thread:
+            return
+        if not self.has_refused_thread:
+            self.has_refused_thread = True
+            # Only the deque is safe to use from here.
+            timer = (AFTER_THREAD_S, self._end_wait_for_thread)
+            self._ready.append(asyncio.Handle(self.call_later, timer, self, Context()))
+        raise RuntimeError(_ONE_THREAD)
 
     def block_on(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """For a blocking call made on this loop: keep turning until `coroutine` has ended.
@@ -239,14 +294,13 @@ class VirtualLoop(BaseEventLoop):
         *args: *Ts,
         context: Context | None = None,
     ) -> asyncio.Handle:
-        if threading.get_ident() != self._thread:
-            raise RuntimeError("a virtual loop has one thread; a callback came from another")
+        self.check_thread()
         return self.call_soon(callback, *args, context=context)
 
     def run_in_executor(
         self, executor: Executor | None, func: Callable[[Unpack[Ts]], T], *args: *Ts
     ) -> NoReturn:
-        raise RuntimeError("a virtual loop runs no threads; use the Disk port")
+        raise RuntimeError(f"a virtual loop runs no threads; {USE_REAL_TIME}")
 
     def _write_to_self(self) -> None:
         """There is no thread to be woken."""
@@ -295,6 +349,15 @@ def describe_tasks(loop: asyncio.AbstractEventLoop, limit: int = 30) -> str:
     for task in _sorted_tasks(loop)[:limit]:
         lines.append(f"  {task.get_name()}: {' <- '.join(_frames(task.get_coro()))}")
     return "\n".join(lines) or "  (no task)"
+
+
+def _sleeps(coroutine: Any) -> bool:
+    """Whether a chain of coroutines waits in `asyncio.sleep`."""
+    while coroutine is not None:
+        if getattr(coroutine, "cr_code", None) is _SLEEP:
+            return True
+        coroutine = getattr(coroutine, "cr_await", None)
+    return False
 
 
 def _frames(coroutine: Any) -> list[str]:
