@@ -9,12 +9,15 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire.errors import ConfigError, LogdError
+
+if TYPE_CHECKING:
+    from logd_client._jobs.app import BaseApp
 
 Settings = Mapping[str, str | int | float | bool | os.PathLike[str]]
 
@@ -26,6 +29,8 @@ _MAIN: Final = (
     "import pkgutil, sys; sys.path += sys.argv[3:]; "
     f"pkgutil.resolve_name({_ENTRY!r})(sys.argv[1], int(sys.argv[2]))"
 )
+#: The `grpc` of each node that this process serves.
+_served: list[str] = []
 
 
 class _NodeError(LogdError):
@@ -56,6 +61,23 @@ class ServedNode:
         """The last lines that the node has logged."""
         return _tail(self.log_path)
 
+    @contextmanager
+    def connect(self, *apps: BaseApp[Any]) -> Iterator[None]:
+        """Inside the block, logd's clients reach this node, whatever address and login they have.
+
+        That holds for each client of this process that is first used there, and for `apps` even
+        if they are connected already. Other test nodes stay reachable. LOGD_BOOTSTRAP is set for
+        child processes.
+        """
+        # A test of Kafka's clients must not pay for the import.
+        from logd.testing.redirects import app_redirected, clients_redirected
+
+        with ExitStack() as stack:
+            stack.enter_context(clients_redirected(self.grpc, spared=_served))
+            for app in apps:
+                stack.enter_context(app_redirected(app, self.grpc))
+            yield
+
 
 @contextmanager
 def serve(
@@ -64,7 +86,7 @@ def serve(
     """Run a node on free loopback ports and a temporary directory inside the block.
 
     `settings` are those of docs/reference/settings.md, such as `{"num.partitions": 3}`.
-    Topics are created on first use. `schema_registry` opens that port too; it needs
+    A producer's first send creates its topic. `schema_registry` opens that port too; it needs
     the extra `schemas`.
 
     Raises ConfigError for a wrong setting, and LogdError with the node's log if it
@@ -78,12 +100,15 @@ def serve(
         log = Path(folder, "node.log")
         with _child(folder, log) as child:
             node = ServedNode(**_addresses(child, log, timeout_s), pid=child.pid, log_path=log)
+            _served.append(node.grpc)
             try:
                 yield node
             except Exception as error:
                 if child.poll() is not None:
                     error.add_note(str(_ended(child, log)))
                 raise
+            finally:
+                _served.remove(node.grpc)
             if child.poll() is not None:
                 raise _ended(child, log)
 

@@ -13,7 +13,9 @@ from logd_wire.errors import ConfigError
 
 from logd_client._config import stop_timeout_seconds
 from logd_client._core.job_policy import Duration
+from logd_client._engine.jobs.app import AppEngine
 from logd_client._jobs import own_loop
+from logd_client._jobs.blocks import Blocks
 from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
@@ -22,7 +24,7 @@ from logd_client._jobs.process_pool import NO_OPTIONS, ProcessOptions, size_of
 from logd_client._jobs.queue import BaseQueue, Q
 from logd_client._jobs.runner import Runner
 from logd_client._jobs.schedule_keeper import ScheduleKeeper, code_of
-from logd_client._runtime import Environment
+from logd_client._runtime import Environment, Lifecycle
 from logd_client._securing import SecurityOptions
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Role, Stoppable
@@ -76,6 +78,7 @@ class BaseApp(Generic[Q]):
         #: Whether the names of its tasks are paths, which no other app has.
         self._has_paths = False
         self._connection = AppConnection(self._environment, {**options, **security})
+        self._blocks = Blocks()
         #: An application may name a queue for each customer, so only those with options or
         #: handlers are kept beyond their use.
         self._queues: WeakValueDictionary[str, Q] = WeakValueDictionary()
@@ -139,6 +142,20 @@ class BaseApp(Generic[Q]):
         wait, so handlers and other threads may call it."""
         for runner in list(self._runners):
             runner.stop()
+
+    def _enter(self) -> None:
+        with self._blocks.lock:
+            self._blocks.enter()
+            if self._connection.life.closed:
+                self._connection = self._connection.reopened()
+
+    def _begin_close(self) -> Lifecycle[AppEngine]:
+        """Returns what to wait for."""
+        with self._blocks.lock:
+            life = self._connection.life
+            if self._blocks.may_close():
+                life.close_later()
+            return life
 
     def _works_on_this_loop(self) -> bool:
         """A virtual loop does not count: it keeps turning during a blocking call."""

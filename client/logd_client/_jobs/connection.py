@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, TypeVar
@@ -91,8 +92,19 @@ class AppConnection:
             engine.producer.accumulator.process = _fork.current.number
             return engine
 
-        self.life: Lifecycle[AppEngine] = environment.life("app", make)
-        self.life.needs_close = False
+        self._make = make
+        self.life = self._new_life()
+
+    def _new_life(self) -> Lifecycle[AppEngine]:
+        life: Lifecycle[AppEngine] = self.environment.life("app", self._make)
+        life.needs_close = False
+        return life
+
+    def reopened(self) -> AppConnection:
+        """A new connection to the same cluster. A worker that holds this one finds it closed."""
+        other = copy.copy(self)
+        other.life = self._new_life()
+        return other
 
     def with_options(self, options: Mapping[str, Any]) -> AppConnection:
         """Another connection for the same App."""

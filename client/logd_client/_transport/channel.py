@@ -17,6 +17,7 @@ from logd_wire.http2.status import Code, Status
 from logd_wire.joined import Outgoing
 from logd_wire.limits import MESSAGE_BYTES_MAX
 
+from logd_client._redirect import Redirect
 from logd_client._transport import sockets
 from logd_client._transport.api import Assemble
 from logd_client._transport.call import Call
@@ -67,9 +68,12 @@ class Http2Transport:
         self._responses = responses
         self._security = security
         self._dialer = partial(Dialer, keepalive=keepalive, resolve=resolve)
+        self._target_of = Redirect.target_of
 
     def connect(self, address: str, client_id: str = "") -> Http2Channel:
         security = PLAINTEXT if is_socket_file(address) else self._security
+        if self._target_of is not None and (target := self._target_of(address)):
+            address, security = target, PLAINTEXT
         new_dialer = partial(self._dialer, address, partial(_certificates, security))
         return Http2Channel(address, self._responses, security, new_dialer, client_id)
 

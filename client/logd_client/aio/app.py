@@ -209,7 +209,8 @@ class Queue(BaseQueue, QueueAdmin):
 class App(BaseApp[Queue]):
     """The queues and tasks of a program, for sending jobs and for working them off.
 
-    It connects at its first use, so it can be made at import. It need not be closed.
+    It connects at its first use, so it can be made at import. It need not be closed. Entering a
+    closed App opens it again, and of blocks that overlap, the last one to end closes it.
     """
 
     _queue_type = Queue
@@ -242,12 +243,13 @@ class App(BaseApp[Queue]):
 
     async def close(self) -> None:
         """Close the connections; running jobs are given up. Idempotent."""
-        life = self._connection.life
-        life.close_later()
+        life = self._begin_close()
         await life.until_closed()
 
     async def __aenter__(self) -> Self:
+        self._enter()
         return self
 
     async def __aexit__(self, *_exception: object) -> None:
-        await self.close()
+        if self._blocks.leave():
+            await self.close()
