@@ -9,8 +9,6 @@ import socket
 import sqlite3
 import sys
 import threading
-import urllib.error
-import urllib.request
 import uuid
 from datetime import UTC, datetime
 
@@ -24,6 +22,7 @@ from tests.integration.cli.conftest import ROOT, node
 from tests.integration.examples.test_jobs import python
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.jobs.test_tracing import traces
+from tests.support.fastapi_guide import Guide, http
 from tests.support.nodes import free_port
 from tests.support.probes import Probes
 from tests.support.quorum import wait_for
@@ -54,16 +53,6 @@ def serving(api):
             thread.join()
 
 
-def http(url, body=None, kind="application/json"):
-    request = urllib.request.Request(f"http://{url}", body, {"Content-Type": kind})
-    try:
-        answer = urllib.request.urlopen(request, timeout=60)
-    except urllib.error.HTTPError as error:
-        answer = error
-    with answer:
-        return answer.status, json.load(answer)
-
-
 @contextlib.contextmanager
 def imported(name, *others):
     try:
@@ -74,12 +63,11 @@ def imported(name, *others):
 
 
 def test_the_examples_for_fastapi_run(node, tmp_path, monkeypatch):
-    module, inside, _, test = examples_of("fastapi.md", node)
-    line = "api = FastAPI("
-    (tmp_path / "main.py").write_text(module.replace(line, inside + line))
+    guide = Guide(node.environ["LOGD_BOOTSTRAP"])
+    (tmp_path / "main.py").write_text(guide.with_worker)
     monkeypatch.syspath_prepend(tmp_path)
     with imported("main") as main, App(node.environ["LOGD_BOOTSTRAP"]) as app:
-        exec(test, names := {})
+        exec(guide.in_memory, names := {})
         names["test_an_export_is_made"]()
         with serving(main.api) as address:
             code, added = http(f"{address}/exports", b'{"month": "2026-12", "rows": 1}')
@@ -93,26 +81,26 @@ def test_the_examples_for_fastapi_run(node, tmp_path, monkeypatch):
                 assert http(f"{address}/exports/{wrong}")[0] == 404
 
 
-def test_a_consumer_runs_inside_fastapi(node, tmp_path):
-    module, _, inside, _ = examples_of("fastapi.md", node)
-    probes, line = Probes(f"127.0.0.1:{free_port()}"), "api = FastAPI("
-    inside = inside.replace("0.0.0.0:8080", probes.address).replace("retry(5)", "retry(1, 0.01)")
-    module = module.replace(line, inside + line).replace('"exports"', '"monthly"')
-    (tmp_path / "main.py").write_text(f"import asyncio\n{module}")
-    address, server = node.environ["LOGD_BOOTSTRAP"], ["-m", "uvicorn", "main:api", "--port=0"]
-    with Admin(address) as admin, Producer(address) as producer:
+def test_a_consumer_runs_inside_fastapi(node, tmp_path, monkeypatch, caplog):
+    """The server outlives it. tests/acceptance/test_fastapi_service.py has the other cases."""
+    address, probes = node.environ["LOGD_BOOTSTRAP"], Probes(f"127.0.0.1:{free_port()}")
+    module = Guide(address).with_consumer.replace('"exports"', '"monthly"')
+    (tmp_path / "main.py").write_text(module.replace("on_error=policy", "on_error=on_error.stop()"))
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setenv("HEALTH_ADDRESS", probes.address)
+    with Admin(address) as admin, Producer(address) as producer, imported("main") as main:
         admin.create_topic("closed-months", partitions=1)
         producer.send_and_wait("closed-months", '{"month": "2026-10", "rows": 1}')
-        with python(node, tmp_path, *server):
-            probes.wait("/readyz")
-            wait_for(
-                "the export", lambda: admin.queue("monthly").get("2026-10").result == "2026-10.csv"
-            )
-        assert list(admin.group_offsets("monthly").values()) == [1]
-        with python(node, tmp_path, *server):
+        with serving(main.api) as server:
+            wait_for("the export", lambda: admin.queue("monthly").get("2026-10").result)
             probes.wait("/readyz")
             producer.send_and_wait("closed-months", "no JSON")
-            wait_for("the probe fails", lambda: not probes.is_alive())
+            wait_for("the error is logged", lambda: "background work has ended" in caplog.text)
+            assert not probes.is_alive()
+            code, added = http(f"{server}/exports", b'{"month": "2026-12", "rows": 1}')
+            assert code == 202
+            wait_for("the export", lambda: admin.queue("monthly").get(added["id"]).result)
+        assert list(admin.group_offsets("monthly").values()) == [1]
 
 
 IN_A_PROCESS = """
