@@ -33,6 +33,8 @@ def append_copied(
     """
     position, end, runs_fit = 0, log.written_end, True
     while position < len(batches):
+        if earlier and plan is None:
+            _keep_times(log, earlier, append_ms, is_first=not position)
         if plan is None and runs_fit:
             plan = log.plan_copy(batches, position, *_time_at(end, earlier, append_ms))
         if plan is not None:
@@ -65,6 +67,22 @@ def append_copied(
             end = next_offset
         position = behind
     return end
+
+
+def _keep_times(log: PartitionLog, earlier: AppendTimes, last_ms: int, *, is_first: bool) -> None:
+    """Prepare the next append of batches that may come from a cleaned segment.
+
+    Its few bytes can span years. Index entries keep their times apart, not a segment for each.
+    """
+    config = log.config
+    if not (config.compacts or (config.is_queue and last_ms - earlier[0][1] > config.roll_ms)):
+        return
+    active, end = log.view.segments[-1], log.written_end
+    at = bisect_right(earlier, end, key=itemgetter(0))
+    if is_first or (at and earlier[at - 1][0] == end):
+        active.index_next_batch()
+    if not is_first:
+        active.copied_until_ms = last_ms
 
 
 def _time_at(offset: int, earlier: AppendTimes, last_ms: int) -> tuple[int, int]:

@@ -123,11 +123,15 @@ def ends_match(segment: Segment, file: File) -> bool:
 
 
 def _rebuild(context: LogContext, segment: Segment, file: File) -> bool:
-    """Walk the segment, replace counters and index; return whether damage was found."""
+    """Walk the segment, replace counters and index; return whether damage was found.
+
+    The append times stay as far as the digest and the time index still have them.
+    """
     fresh = Segment(segment.directory, segment.base_offset)
     fresh.index = SegmentIndex()
     known_ms = segment.last_append_ms if segment.summarized else -1
     append_ms = known_ms if known_ms >= 0 else context.opened_ms
+    times = segment.read_times(context.files, context.identity) if known_ms >= 0 else SegmentIndex()
     walker = Walker(
         file,
         segment_base=segment.base_offset,
@@ -144,7 +148,10 @@ def _rebuild(context: LogContext, segment: Segment, file: File) -> bool:
             damaged = True
             context.damage.add(item)
         else:
-            fresh.add_found(item, append_ms, context.index_interval)
+            fresh.add_known(item, times, append_ms, context.index_interval)
+    if known_ms >= 0:
+        fresh.first_append_ms = segment.first_append_ms
+        fresh.last_append_ms = max(fresh.last_append_ms, known_ms)
     take_counters(segment, fresh)
     return damaged
 

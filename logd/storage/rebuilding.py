@@ -123,17 +123,17 @@ class SegmentRebuild:
 
     def _write(self, batches: list[bytes], append_ms: int) -> None:
         """`append_ms` -1: the old segment knows the times."""
-        new = self._new
+        new, old, interval = self._new, self.old, self._context.index_interval
+        # An index counts its offsets from the base.
+        times = old.index if old.index and old.base_offset == new.base_offset else SegmentIndex()
+        last_ms = old.last_append_ms if old.last_append_ms >= 0 else self._context.opened_ms
         pwrite_all(self._file, b"".join(batches), new.size)
         for batch in batches:
             found = Found(new.size, read_header(batch), batch, 0)
-            at_ms = append_ms if append_ms >= 0 else self._old_append_ms()
-            new.add_found(found, at_ms, self._context.index_interval)
-
-    def _old_append_ms(self) -> int:
-        old, index = self.old, self.old.index or SegmentIndex()
-        at_ms = index.append_time_after(self.offset - old.base_offset, old.last_append_ms)
-        return at_ms if at_ms >= 0 else self._context.opened_ms
+            if append_ms >= 0:
+                new.add_found(found, append_ms, interval)
+            else:
+                new.add_known(found, times, last_ms, interval)
 
     def result(self) -> CleanedFile:
         """The new file as the swap takes it."""

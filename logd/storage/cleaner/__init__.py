@@ -6,6 +6,7 @@
     worker    the pass in a process of its own
     rewrite   which records stay
     output    the file that a group of segments becomes; a step returns it as a `result`
+    times     the append times that this file takes over
     swap      putting those files in the place of the segments, and finishing that after a crash
     state     how far the log is clean
     progress  how far an unfinished pass has come

@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterator, Sequence
 
 from logd_wire import BatchHeader, empty_batch, read_header
 from logd_wire.checksum import crc32c
-from logd_wire.limits import BATCH_RECORDS_MAX
+from logd_wire.limits import BATCH_HEADER_BYTES, BATCH_RECORDS_MAX
 
 from logd.storage.cleaner.plan import CleaningPlan, Source
 from logd.storage.cleaner.result import CleanedFile
+from logd.storage.cleaner.times import SourceTimes, Stretch, TimeKeeper
 from logd.storage.epochs import LeaderEpochs
-from logd.storage.files import File, Files, join, pwrite_all, write_plain
+from logd.storage.files import File, Files, join, pwrite_all, write_synced
 from logd.storage.layout import CLEANED_SUFFIX
 from logd.storage.segment import HEAD_BYTES, Segment, SegmentIndex, segment_name
 from logd.storage.walk import Found
@@ -43,6 +44,10 @@ class GroupWriter:
         self._source_crc = 0
         self._segment = Segment(plan.directory, self._base)
         self._segment.index = SegmentIndex()
+        newest_ms = min(plan.now_ms, group[-1].last_append_ms)
+        self._keeper = TimeKeeper(self._segment, plan.index_interval, newest_ms)
+        self._times: SourceTimes | None = None
+        self._stretch = Stretch(self._base, 0, -1, -1)
         self._chunks: list[bytes] = []
         self._waiting = 0
         self._written = 0
@@ -55,33 +60,44 @@ class GroupWriter:
         head = memoryview(found.buffer)[found.at : found.at + HEAD_BYTES]
         self._source_crc = crc32c(head, self._source_crc)
 
-    def copy(self, found: Found, append_ms: int) -> None:
+    def copy(self, found: Found) -> None:
         """Write a batch unchanged."""
         header = found.header
-        self._add(found.buffer[found.at : found.at + header.size], header, append_ms)
+        self._add(found.buffer[found.at : found.at + header.size], header)
 
-    def put(self, batch: bytes, append_ms: int) -> None:
+    def put(self, batch: bytes) -> None:
         """Write a batch that was rebuilt."""
-        self._add(batch, read_header(batch), append_ms)
+        self._add(batch, read_header(batch))
 
-    def _add(self, batch: bytes, header: BatchHeader, append_ms: int) -> None:
-        self._fill_up_to(header.base_offset, append_ms)
-        self._count(batch, header, append_ms)
+    def _add(self, batch: bytes, header: BatchHeader) -> None:
+        if header.base_offset >= self._stretch.next_offset:
+            self._begin_stretch(header.base_offset)
+        self._fill_up_to(header.base_offset)
+        self._count(batch, header)
 
-    def _fill_up_to(self, offset: int, append_ms: int) -> None:
+    def _begin_stretch(self, offset: int) -> None:
+        """The gap before `offset` joins its stretch: a reader in a gap must not expire early."""
+        if self._times is None or offset >= self._times.source.next_offset:
+            source = next(each for each in self._group if offset < each.next_offset)
+            self._times = SourceTimes(self._files, self._plan, source)
+        self._stretch = self._times.stretch_at(offset)
+        self._keeper.begin(self._stretch)
+
+    def _fill_up_to(self, offset: int) -> None:
         for batch in gap_batches(self._segment.next_offset, offset, self._epochs):
-            self._count(batch, read_header(batch), append_ms)
+            self._count(batch, read_header(batch))
 
-    def _count(self, batch: bytes, header: BatchHeader, append_ms: int) -> None:
+    def _count(self, batch: bytes, header: BatchHeader) -> None:
         segment = self._segment
         segment.add(
             header,
             header.base_offset,
             header.leader_epoch,
             position=segment.size,
-            append_ms=append_ms,
+            append_ms=self._stretch.latest_ms,
             header_crc=crc32c(batch[:HEAD_BYTES], segment.header_crc),
-            index_interval=self._plan.index_interval,
+            # A stretch stays whole although it has gained the gap before it.
+            index_interval=self._plan.index_interval + BATCH_HEADER_BYTES,
         )
         if header.is_control:
             segment.add_marker(batch, 0, header, header.base_offset)
@@ -100,7 +116,9 @@ class GroupWriter:
 
     def finish(self) -> CleanedFile | None:
         """Make the file durable; None, and no file, if it would be what the segment is already."""
-        self._fill_up_to(self._end, self._group[-1].last_append_ms)
+        if max(self._segment.next_offset, self._stretch.next_offset) < self._end:
+            self._begin_stretch(self._end - 1)
+        self._fill_up_to(self._end)
         if len(self._group) == 1 and self._segment.header_crc == self._source_crc:
             self.close()
             self._files.unlink(join(self._plan.directory, self._name))
@@ -110,8 +128,7 @@ class GroupWriter:
         self._file.sync()
         self.close()
         segment = self._segment
-        segment.first_append_ms = self._group[0].first_append_ms
-        segment.last_append_ms = self._group[-1].last_append_ms
+        segment.first_append_ms = self._keeper.first_ms
         cleaned = CleanedFile(
             name=self._name,
             base_offset=self._base,
@@ -122,8 +139,10 @@ class GroupWriter:
             epoch_starts=tuple(segment.epoch_starts),
             aborted=segment.aborted.encode().hex() if segment.aborted else "",
         )
+        # They alone have the append times, which a loss of power must not reset with each pass.
         for suffix, data in segment.encode_sidecars(self._plan.identity):
-            write_plain(self._files, join(self._plan.directory, cleaned.sidecar(suffix)), data)
+            write_synced(self._files, join(self._plan.directory, cleaned.sidecar(suffix)), data)
+        self._files.sync_dir(self._plan.directory)
         return cleaned
 
     def close(self) -> None:

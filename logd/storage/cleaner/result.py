@@ -60,7 +60,7 @@ class CleaningResult:
     #: Where the pass continues once this step is in place.
     rewritten_end: int
     is_last: bool
-    #: The earliest delete horizon that the pass has left so far.
+    #: When the tombstones that the pass has left so far make the log due.
     horizon_ms: int
     #: The tombstones and markers that the pass has dropped so far lie below it; 0: none.
     forgotten_end: int

@@ -82,7 +82,9 @@ class Rewriter:
         self._map = KeyMap(plan.map_bytes)
         self.epochs = LeaderEpochs(plan.epochs, plan.epoch_starts)
         self.mapped_end = plan.end_offset
-        self.horizon_ms = plan.horizon_ms
+        # The earliest delete horizon of earlier passes, and the latest that this one has written.
+        self._found_horizon_ms = plan.horizon_ms
+        self._written_horizon_ms = NO_HORIZON
         self.forgotten_end = 0
         self.mapped_records = 0
         #: The time from which new delete horizons count.
@@ -99,6 +101,12 @@ class Rewriter:
     @property
     def key_count(self) -> int:
         return len(self._map)
+
+    @property
+    def horizon_ms(self) -> int:
+        """When the log is due for its tombstones. Those of this pass can all go in one more."""
+        horizons = {self._found_horizon_ms, self._written_horizon_ms} - {NO_HORIZON}
+        return min(horizons, default=NO_HORIZON)
 
     def needed_within(self, start: int, end: int) -> int | None:
         """How many of these offsets a queue needs; None in a pass by key."""
@@ -158,20 +166,20 @@ class Rewriter:
         for source in group:
             for found in self._batches(source):
                 writer.saw(found)
-                self._rewrite_batch(writer, found, source)
+                self._rewrite_batch(writer, found)
                 yield
         return self._records[0], self._records[1]
 
-    def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
+    def _rewrite_batch(self, writer: GroupWriter, found: Found) -> None:
         header = found.header
         self._records[0] += header.records_count
         if header.is_control and header.records_count == 1 and header.base_offset < self.mapped_end:
-            self._rewrite_marker(writer, found, source)
+            self._rewrite_marker(writer, found)
             return
         if header.base_offset >= self.mapped_end or header.is_control:
             self._records[1] += header.records_count
             self._note_horizon(found, self._has_tombstone(found))
-            writer.copy(found, source.last_append_ms)
+            writer.copy(found)
             return
         if not header.records_count and header.producer_id < 0:
             return
@@ -186,16 +194,16 @@ class Rewriter:
         self._note_horizon(found, kept.has_tombstone, horizon_ms)
         if survivors == header.records_count and horizon_ms is None:
             if not header.is_transactional:
-                writer.copy(found, source.last_append_ms)
+                writer.copy(found)
                 return
             batch = found.buffer[found.at : found.at + header.size]
         else:
             batch = _filtered(found, kept.verdicts, horizon_ms)
         if header.is_transactional:
             batch = without_transaction(batch)
-        writer.put(batch, source.last_append_ms)
+        writer.put(batch)
 
-    def _rewrite_marker(self, writer: GroupWriter, found: Found, source: Source) -> None:
+    def _rewrite_marker(self, writer: GroupWriter, found: Found) -> None:
         header = found.header
         is_needed = header.producer_id in self._unmarked
         self._unmarked.discard(header.producer_id)
@@ -209,7 +217,7 @@ class Rewriter:
         self._records[1] += 1
         horizon_ms = self._new_horizon(found, _Kept([True], True))
         self._note_horizon(found, True, horizon_ms)
-        writer.put(_filtered(found, [True], horizon_ms), source.last_append_ms)
+        writer.put(_filtered(found, [True], horizon_ms))
 
     def _judge(self, found: Found) -> _Kept:
         """The rules of the module's text; first for the usual batch, where few of them matter."""
@@ -291,8 +299,10 @@ class Rewriter:
             horizon_ms = _horizon_after(
                 self._plan.now_ms, max(self._plan.delete_retention_ms, 1000)
             )
-        if self.horizon_ms == NO_HORIZON or horizon_ms < self.horizon_ms:
-            self.horizon_ms = horizon_ms
+        if not found.header.has_delete_horizon:
+            self._written_horizon_ms = max(self._written_horizon_ms, horizon_ms)
+        elif self._found_horizon_ms == NO_HORIZON or horizon_ms < self._found_horizon_ms:
+            self._found_horizon_ms = horizon_ms
 
     @staticmethod
     def _has_tombstone(found: Found) -> bool:
@@ -318,7 +328,7 @@ class QueueRewriter(Rewriter):
     def needed_within(self, start: int, end: int) -> int:
         return self._needed.count_within(start, end)
 
-    def _rewrite_batch(self, writer: GroupWriter, found: Found, source: Source) -> None:
+    def _rewrite_batch(self, writer: GroupWriter, found: Found) -> None:
         header = found.header
         self._records[0] += header.records_count
         is_needed = self._needed.count_within(header.base_offset, header.next_offset) > 0
@@ -327,9 +337,9 @@ class QueueRewriter(Rewriter):
         verdicts = [self._needed.has(offset) for offset, _, _ in _keys(found)]
         self._records[1] += sum(verdicts)
         if all(verdicts):
-            writer.copy(found, source.last_append_ms)
+            writer.copy(found)
         else:
-            writer.put(_filtered(found, verdicts, None), source.last_append_ms)
+            writer.put(_filtered(found, verdicts, None))
 
 
 def _horizon_after(time_ms: int, retention_ms: int) -> int:

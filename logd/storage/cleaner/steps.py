@@ -33,6 +33,8 @@ Pace = Callable[[int], None]
 STEP_BYTES_MAX: Final = 32 * MIB
 #: The writer renames all segments of a group in one call.
 _GROUP_SEGMENTS_MAX: Final = 128
+#: Append times that go back further were made by another clock, or stand in for lost ones.
+_BACK_MS_MAX: Final = 60_000
 #: A pass may end early if what it leaves is at most this share of what it has mapped.
 _EARLY_END_SHARE: Final = 1 / 8
 
@@ -219,16 +221,24 @@ class CleaningPass:
 
 
 def grouped(sources: Iterable[Source], segment_bytes: int) -> Iterator[list[Source]]:
-    """Split into adjacent runs no larger than one segment each, in bytes and in offsets."""
+    """Split into adjacent runs no larger than one segment each, in bytes and in offsets.
+
+    A run also ends where append times go back, because those of one segment only rise.
+    """
     group: list[Source] = []
     size = 0
     for source in sources:
         span = source.next_offset - group[0].base_offset if group else 0
         is_full = size + source.size > segment_bytes or span > RELATIVE_OFFSET_MAX
-        if group and (is_full or source.base_offset > group[-1].next_offset):
+        if group and (is_full or not _continues(group[-1], source)):
             yield group
             group, size = [], 0
         group.append(source)
         size += source.size
     if group:
         yield group
+
+
+def _continues(before: Source, source: Source) -> bool:
+    goes_back = 0 <= source.first_append_ms < before.last_append_ms - _BACK_MS_MAX
+    return source.base_offset <= before.next_offset and not goes_back

@@ -22,7 +22,7 @@ from logd.storage.aborted import AbortedIndex
 from logd.storage.cleaner.result import CleanedFile
 from logd.storage.deletion import Deletion
 from logd.storage.files import Files, join
-from logd.storage.layout import CLEANED_SUFFIX, Layout, swap_name
+from logd.storage.layout import CLEANED_SUFFIX, SWAP_SUFFIX, Layout, swap_name
 from logd.storage.log_context import LogContext
 from logd.storage.segment import SIDECAR_SUFFIXES, Segment, remove_segment_files
 
@@ -44,12 +44,16 @@ def swap_in(
     deletion.rename(sources, tag=tag)
     segment = _segment_of(context, cleaned)
     files.rename(swap, segment.path)
-    for suffix in SIDECAR_SUFFIXES:
-        source = join(directory, cleaned.sidecar(suffix))
-        if files.exists(source):
-            files.rename(source, segment.sidecar(suffix))
+    _name_sidecars(files, segment, cleaned.name.removesuffix(CLEANED_SUFFIX))
     files.sync_dir(directory)
     return segment
+
+
+def _name_sidecars(files: Files, segment: Segment, stem: str) -> None:
+    for suffix in SIDECAR_SUFFIXES:
+        source = join(segment.directory, stem + suffix + CLEANED_SUFFIX)
+        if files.exists(source):
+            files.rename(source, segment.sidecar(suffix))
 
 
 def _segment_of(context: LogContext, cleaned: CleanedFile) -> Segment:
@@ -73,9 +77,19 @@ def finish_swaps(files: Files, directory: str, layout: Layout) -> list[str]:
                 remove_segment_files(files, Segment(directory, other))
         files.sync_dir(directory)
         source = join(directory, swap_name(base, next_offset))
-        files.rename(source, Segment(directory, base).path)
+        segment = Segment(directory, base)
+        files.rename(source, segment.path)
+        if stem := _stem_of_swap(layout, base, next_offset):
+            _name_sidecars(files, segment, stem)
         files.sync_dir(directory)
     return removed
+
+
+def _stem_of_swap(layout: Layout, base: int, next_offset: int) -> str | None:
+    """How the names of a swap's sidecars begin, unless those of another pass lie beside them."""
+    prefix = swap_name(base, next_offset).removesuffix(SWAP_SUFFIX) + "-"
+    stems = {name.partition(".")[0] for name in layout.leftovers if name.startswith(prefix)}
+    return stems.pop() if len(stems) == 1 else None
 
 
 def discard_pass(files: Files, directory: str, tag: str) -> None:
