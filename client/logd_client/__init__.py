@@ -24,6 +24,7 @@
 # _compressing  compresses batches on other threads
 # consumer      `Consumer`; `_consumer` has its parts
 # on_error      what `Consumer.run` does when a handler raises; `rebalance` has its listener
+# incidental    sends that are not a handler's output, such as those of logging
 # app           `App`, its queues and tasks; `_jobs` has its parts
 # jobs          a job as its handler sees it
 # queue_admin   inspects and changes a queue; `event_stream` reads its events
@@ -173,6 +174,7 @@ if TYPE_CHECKING:
         OffsetChange,
     )
     from logd_client.health import serve_health
+    from logd_client.incidental import incidental_sends
     from logd_client.jobs import (
         Backoff,
         Breaker,
@@ -230,6 +232,7 @@ else:
         " MessageRoute PolicyInfo",
         "group_values": "GroupDescription GroupInfo GroupLag GroupMemberInfo OffsetChange",
         "health": "serve_health",
+        "incidental": "incidental_sends",
         "jobs": "Backoff Breaker Deduplication Fail InvalidJobError Job JobFailedError Message"
         " ProcessError Retry TimeLimitError exponential fixed",
         "on_error": "",
@@ -402,6 +405,7 @@ __all__ = [
     "__version__",
     "exponential",
     "fixed",
+    "incidental_sends",
     "json_deserializer",
     "json_serializer",
     "on_error",

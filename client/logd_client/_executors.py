@@ -15,6 +15,7 @@ from functools import partial
 from typing import Any, Final
 
 from logd_client._core.sends import SENDS, Sends
+from logd_client.incidental import _exempt_logging
 
 _users: Final[Counter[asyncio.AbstractEventLoop]] = Counter()
 _originals: Final[dict[asyncio.AbstractEventLoop, object]] = {}
@@ -28,7 +29,11 @@ def track_sends(loop: asyncio.AbstractEventLoop) -> None:
 
 @contextlib.contextmanager
 def tracking_sends(loop: asyncio.AbstractEventLoop | None) -> Iterator[None]:
-    """Wrap it inside the block. Several runs may share a loop, and end in any order."""
+    """Wrap it inside the block. Several runs may share a loop, and end in any order.
+
+    Every run and worker enters this block, so it also keeps logging out of their handlers' sends.
+    """
+    _exempt_logging()
     if loop is None:
         yield
         return

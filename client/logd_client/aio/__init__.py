@@ -32,6 +32,7 @@ from logd_client.aio._transaction import Transaction
 from logd_client.aio.admin import Admin
 from logd_client.aio.consumer import Consumer
 from logd_client.aio.producer import Producer
+from logd_client.incidental import incidental_sends
 
 if TYPE_CHECKING:
     from logd_client.aio.app import Added, App, Queue, Task
@@ -90,4 +91,5 @@ __all__ = [
     "Transaction",
     "exponential",
     "fixed",
+    "incidental_sends",
 ]
