@@ -8,15 +8,25 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from logd_client._core.job_breaker import Breaker, Circuit
-from logd_client._core.job_policy import Fail
+from logd_client._core.job_policy import Fail, TimeLimitError
 from logd_client._user_functions import NotRunError
+from logd_client.on_error import (
+    Action,
+    Always,
+    ByException,
+    OnError,
+    Retries,
+    Retry,
+    _decide,
+    _takes_error,
+)
 from logd_client.read_errors import ReadSerializationError
 from logd_client.values import Record
 
 logger = logging.getLogger("logd.client.consumer")
 
-#: A record's further trials use attempts. The records behind a bad one cannot overtake it, so
-#: it would otherwise keep the breaker open for ever.
+#: Once a record has failed so many trials, all further ones use attempts until the breaker closes.
+#: The records behind a bad one cannot overtake it, so it would keep the breaker open for ever.
 FREE_TRIALS_MAX: Final = 20
 
 
@@ -27,6 +37,7 @@ class StreamBreaker:
         self.circuit = Circuit(settings)
         self._window, self._name, self._clock_s = settings.window, name, clock_s
         self._failed_trials: Counter[tuple[str, int, int]] = Counter()
+        self._has_free_trials = True
         self.open_until_s = 0.0
         #: After a failed send, so many records must have theirs stored to restore trust.
         self._doubts = 0
@@ -61,15 +72,40 @@ class StreamBreaker:
             self.circuit.count(call, has_failed=False)
         if self.circuit.state != before:
             self._failed_trials.clear()
+            self._has_free_trials = True
             logger.info("%s: a call has succeeded, and the breaker closes", self._name)
 
-    def failed(self, call: object, record: Record[Any, Any], error: Exception) -> bool:
-        """Count a failure. True: it is put down to an outage, and uses no attempt."""
+    def judge(
+        self,
+        call: object,
+        record: Record[Any, Any],
+        policy: OnError,
+        failures: int,
+        error: Exception,
+    ) -> Action | None:
+        """Count the failure if it may be an outage's, and return what `policy` decides about a
+        record that has failed so often. None: it is put down to an outage, and uses no attempt."""
+        action = None
         if isinstance(error, Fail | ReadSerializationError | NotRunError):
-            return False
+            is_counted = False
+        elif not _tells_apart(policy, error):
+            is_counted = True
+        else:
+            # An application's own policy may have effects, so it is asked as seldom as possible.
+            action = _decide(policy, failures, error)
+            is_counted = isinstance(action, Retry) or (
+                failures > 1 and isinstance(_decide(policy, 1, error), Retry)
+            )
+        if is_counted and self._failed(call, record, error) and not _has_done_its_work(error):
+            return None
+        return action or _decide(policy, failures, error)
+
+    def _failed(self, call: object, record: Record[Any, Any], error: Exception) -> bool:
+        """Count a failure. True: it uses no attempt."""
         before, place = self.circuit.state, (record.topic, record.partition, record.offset)
-        if call is self.circuit.trial:
+        if call is self.circuit.trial and self._has_free_trials:
             self._failed_trials[place] += 1
+            self._has_free_trials = self._failed_trials[place] <= FREE_TRIALS_MAX
         self.circuit.count(call, has_failed=True)
         self.circuit.release(call)
         if self.circuit.state != before:
@@ -81,4 +117,29 @@ class StreamBreaker:
                 seconds,
                 error,
             )
-        return before != "closed" and self._failed_trials[place] <= FREE_TRIALS_MAX
+        return before != "closed" and self._has_free_trials
+
+
+def _tells_apart(policy: OnError, error: Exception) -> bool:
+    """Whether `policy` may refuse a retry because of this error, as opposed to any other.
+
+    A policy that retries nothing says nothing about the errors that it does not name. All of those
+    count, or a breaker beside `dead_letter` would never open.
+    """
+    if isinstance(policy, ByException):
+        chosen = policy._class_for(error)
+        if isinstance(branch := policy.policies[chosen], Retries):
+            return False
+        return chosen is not Exception or _may_retry(policy) or _tells_apart(branch, error)
+    return not isinstance(policy, Always | Retries) and _takes_error(policy.decide)
+
+
+def _may_retry(policy: OnError) -> bool:
+    if isinstance(policy, ByException):
+        return any(map(_may_retry, policy.policies.values()))
+    return not isinstance(policy, Always) or isinstance(policy.action, Retry)
+
+
+def _has_done_its_work(error: Exception) -> bool:
+    """A function that returns late shows a slow service, but must not be called again."""
+    return isinstance(error, TimeLimitError) and error.is_final

@@ -403,9 +403,11 @@ class Run:
     ) -> Failure:
         """Ask the breaker and `on_error` about a record that has used `failures` attempts."""
         counts = _uses_attempt(error)
-        if counts and self.breaker is not None and self.breaker.failed(call, record, error):
-            return Failure(Retry(_asked_wait_s(error) or 0), record, failures, is_outage=True)
-        return Failure(_decide(self._on_error, failures + 1, error), record, failures + counts)
+        if not counts or self.breaker is None:
+            return Failure(_decide(self._on_error, failures + 1, error), record, failures + counts)
+        if action := self.breaker.judge(call, record, self._on_error, failures + 1, error):
+            return Failure(action, record, failures + 1)
+        return Failure(Retry(_asked_wait_s(error) or 0), record, failures, is_outage=True)
 
     def _try_alone(self, work: Work, record: Record[Any, Any]) -> Failure:
         work.reader.batch_records_max = 1

@@ -185,6 +185,75 @@ async def test_rejected_records_and_rare_failures_leave_the_breaker_closed(clust
     assert "breaker opens" not in caplog.text
 
 
+class ByError:
+    def decide(self, failures, error):
+        is_final = isinstance(error, KeyError) or failures > 3
+        return on_error.DeadLetter("dead") if is_final else on_error.Retry(1)
+
+
+RETRY = on_error.retry(3, then=DEAD)
+SELECTIVE = {
+    "named": on_error.by_exception({KeyError: DEAD}, otherwise=RETRY),
+    "otherwise": on_error.by_exception({ConnectionError: RETRY}, otherwise=DEAD),
+    "no-retry": on_error.by_exception({KeyError: DEAD}, otherwise=on_error.skip()),
+    "nested": on_error.by_exception({}, otherwise=on_error.by_exception({KeyError: DEAD})),
+    "own": ByError(),
+}
+
+
+@pytest.mark.parametrize(
+    ("way", "policy"),
+    [
+        *(("records", name) for name in SELECTIVE),
+        *((way, "named") for way in ("batches", "concurrent", "records+producer")),
+    ],
+)
+@in_memory
+async def test_a_failure_that_the_policy_would_not_retry_is_not_counted(
+    cluster, way, policy, caplog
+):
+    await fill(cluster, 8)
+    api = raising({number: [KeyError()] * 99 for number in range(6)})
+    await Service(cluster, way, api).run(on_error=SELECTIVE[policy], breaker=Breaker(window=2))
+    assert await outcome(cluster) == ([6, 7], list(range(6)))
+    assert "breaker opens" not in caplog.text
+
+
+@pytest.mark.parametrize("policy", ["named", "otherwise", "own"])
+@in_memory
+async def test_an_open_breaker_retries_only_what_the_policy_would(cluster, policy):
+    await fill(cluster, 3)
+    errors = {0: [*[ConnectionError()] * 9, *[KeyError()] * 9], 1: [ConnectionError()] * 9}
+    service = Service(cluster, "records", raising(errors))
+    await service.run(on_error=SELECTIVE[policy], breaker=Breaker(window=3, cooldown=1))
+    assert (len(service.calls[0]), await outcome(cluster)) == (10, ([1, 2], [0]))
+
+
+@pytest.mark.parametrize("way", ["records", "batches", "records+producer"])
+@in_memory
+async def test_the_free_trials_of_bad_records_do_not_add_up(cluster, way):
+    await fill(cluster, 9)
+    errors = {number: [KeyError()] * 99 for number in range(6)}
+    # The breaker has closed before this outage, which gets free trials again.
+    errors |= {8: [ConnectionError()] * 10}
+    service = Service(cluster, way, raising(errors))
+    breaker = Breaker(window=2, cooldown=1)
+    await service.run(on_error=on_error.retry(1, then=DEAD), breaker=breaker, max_records=1)
+    assert await outcome(cluster) == ([6, 7, 8], list(range(6)))
+    assert sum(len(service.calls[number]) for number in range(6)) <= 6 * 3 + 20
+
+
+@in_memory
+async def test_an_open_breaker_does_not_repeat_a_late_call_that_has_done_its_work(cluster, caplog):
+    await fill(cluster, 4)
+    late = TimeLimitError("late")
+    late.is_final = True
+    service = Service(cluster, "records", raising({number: [late] for number in range(3)}))
+    await service.run(on_error=RETRY, breaker=Breaker(window=2, cooldown=1))
+    assert await outcome(cluster) == ([3], [0, 1, 2])
+    assert "breaker opens" in caplog.text
+
+
 @every_way
 @in_memory
 async def test_an_open_breaker_hands_its_partitions_over(cluster, way):
