@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
@@ -16,6 +17,7 @@ from logd_client._consumer.run import SENDS_WAIT_SECONDS, Failure, Run, warn_of_
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._core.consumer.storing_calls import StoringCalls
+from logd_client._core.consumer.unstored import uncapped
 from logd_client._core.sends import SENDS, Sends
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
@@ -151,10 +153,9 @@ class ConcurrentRun(Run):
             self.wind_down(but=self._backlogs.get(reader))
             return
         backlog = self._backlogs.setdefault(reader, Backlog(reader, reader.starts_at_take))
-        if backlog.starts != reader.starts_at_take:
-            self._scheduler.discard(backlog)
-            backlog.starts = reader.starts_at_take
+        self._follow_seek(backlog, reader.starts_at_take)
         reader.unstored.concurrent_sends = backlog.sends
+        reader.unstored.concurrent_cap = backlog.capped
         self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
         self._review(backlog, now_s)
@@ -187,7 +188,7 @@ class ConcurrentRun(Run):
         """
         call.sends = Sends()
         SENDS.set(call.sends)
-        return self._may_run(call.backlog) and call.is_wanted
+        return self._may_run(call.backlog) and call.is_wanted and not call.is_skipped
 
     def _may_run(self, backlog: Backlog) -> bool:
         reader, lease = backlog.reader, self._state.lease
@@ -200,6 +201,11 @@ class ConcurrentRun(Run):
         reader = backlog.reader
         return self._state.readers.get(reader.tp) is not reader or reader.starts != backlog.starts
 
+    def _follow_seek(self, backlog: Backlog, starts: int) -> None:
+        if backlog.starts != starts:
+            self._scheduler.overtake(backlog)
+            backlog.starts = starts
+
     # ---- outcomes ------------------------------------------------------------------------------
 
     def _report(self, call: RecordCall, error: BaseException | None) -> None:
@@ -211,14 +217,14 @@ class ConcurrentRun(Run):
         lines = self._storing.lines
         while self._outcomes:
             call, error = self._outcomes.popleft()
-            sends, call.sends = call.sends, None
-            if sends is not None:
+            if (sends := call.sends) is not None:
                 sends.close()
                 # Even without sends of its own, it runs again if an earlier call of its key does.
                 must_wait = sends.notes or (lines and call.key in lines)
                 if must_wait and error is None and call.is_wanted:
                     self._suspend(call, sends)
                     continue
+            call.sends = None
             yield call, error
         if lines:
             for call, error in self._storing.outcomes():
@@ -238,10 +244,12 @@ class ConcurrentRun(Run):
         return self._storing.has_pending() or any(it and it.pending() for it in returned)
 
     def _apply(self, call: RecordCall, error: BaseException | None, now_s: float) -> None:
+        if error is not None:
+            self._follow_seek(call.backlog, call.backlog.reader.starts)
         if error is not None and not isinstance(error, Exception):
             self.interrupt(self.error or error)
             self._scheduler.stopped(call)
-        elif error is None or not call.is_wanted:
+        elif error is None or not call.is_wanted or call.is_skipped:
             self._scheduler.finish(call)
             if self.breaker is not None and error is None and not call.is_dead_letter:
                 self._count_success(self.breaker, call)
@@ -317,8 +325,9 @@ class ConcurrentRun(Run):
 
     def _review(self, backlog: Backlog, now_s: float) -> None:
         reader = backlog.reader
-        if self._is_obsolete(backlog):
+        if self._state.readers.get(reader.tp) is not reader:
             self._scheduler.discard(backlog)
+        self._follow_seek(backlog, reader.starts)
         if reader.hold and reader.hold & Hold.REVOKING:
             backlog.wind_down(now_s + self._wind_down_s)
         if now_s >= backlog.deadline_s or self._state.closed:
@@ -359,7 +368,7 @@ class ConcurrentRun(Run):
 
     def _bound(self, backlog: Backlog, now_s: float) -> None:
         """Stop reading a partition whose waiting records fill its share, and resume it."""
-        count = len(backlog.unfinished)
+        count = len(backlog.unfinished) + len(backlog.overtaken)
         waiting = max(0, count - backlog.running)
         waiting_bytes = backlog.size_bytes * waiting / max(1, count)
         shares = len(self._state.readers) or 1
@@ -388,11 +397,16 @@ class ConcurrentRun(Run):
         sought = reader.sought
         self._note_finished(backlog)
         offset = None if first is None or self._is_obsolete(backlog) else first.record.offset
+        if backlog.storing:
+            reader.unstored.remember(backlog.sends())
+        self._reading.settle(reader, offset, unless_sought_since=sought)
+        # A seek does not outlast the run if it has passed a record whose sends are not stored.
+        end = INT64_MAX if reader.position is None else reader.position
+        if (unstored := backlog.capped(end, math.inf)) < end:
+            self._reading.move(reader, offset := unstored)
         if backlog.storing and offset is not None:
             warn_of_unstored(reader, offset)
-            reader.unstored.remember(backlog.sends())
-        reader.unstored.concurrent_sends = list
-        self._reading.settle(reader, offset, unless_sought_since=sought)
+        reader.unstored.concurrent_sends, reader.unstored.concurrent_cap = list, uncapped
         self._resume_reading(backlog)
         reader.unstored.concurrent_calls = 0
         del self._backlogs[reader]

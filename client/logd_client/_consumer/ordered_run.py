@@ -13,6 +13,7 @@ from typing import Any, Final
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
+from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
 from logd_client._core.consumer.unstored import BatchSends
 from logd_client._core.consumer.verdicts import Verdicts
@@ -59,6 +60,8 @@ class _Call(BatchSends):
         self.counted = 0
         #: The breaker has counted it before its sends were stored.
         self.was_trusted = False
+        #: The offset behind the records that the handler has finished.
+        self.end = self.last + 1
 
     @cached_property
     def records(self) -> list[Record[Any, Any]]:
@@ -99,6 +102,9 @@ class OrderedRun(Run):
         self._calls: dict[PartitionReader, deque[_Call]] = {}
         self._loads: dict[PartitionReader, float] = {}
         self._verdicts: dict[PartitionReader, Verdicts] = {}
+        self._owed: dict[PartitionReader, Owed] = {}
+        #: Where a handler has last sought without finishing a record, by partition.
+        self._declined: dict[PartitionReader, int] = {}
         self._answered: deque[PartitionReader] = deque()
         #: The breaker's trial, for which all partitions wait.
         self._trial: _Call | None = None
@@ -118,10 +124,12 @@ class OrderedRun(Run):
             return failed
         if self._trial is not None:
             self._reading.hold(self._fetcher.assignment(), Hold.FULL)
-        work = super().take(most)
-        while self._verdicts and work is not None and not self._cut_at_dropped(work):
+        while True:
+            for reader in list(self._owed):
+                self._repeat_owed(reader)
             work = super().take(most)
-        return work
+            if work is None or (self._cut_at_owed(work) and self._cut_at_dropped(work)):
+                return work
 
     def wait_until_s(self) -> float | None:
         if not self.is_storing:
@@ -135,9 +143,10 @@ class OrderedRun(Run):
         return not self.is_storing and super().is_at_end()
 
     def end(self) -> None:
-        for reader in list(self._calls):
+        for reader in dict.fromkeys((*self._calls, *self._owed)):
             if (offset := self._go_back(reader)) is not None:
                 warn_of_unstored(reader, offset)
+            reader.unstored.owed = None
         self._state.keeps_origins = False
         super().end()
 
@@ -186,10 +195,14 @@ class OrderedRun(Run):
         if isinstance(work, _FailedSend):
             self._settle_failed(work, is_dropped=next_offset != work.raw[0].offset)
             return
+        end = work.raw[-1].offset + 1 if next_offset is None else next_offset
         super()._settle(work, next_offset)
+        if owed := self._owed.get(work.reader):
+            owed.paid_until(end)
         call, self._current = self._current, None
         if call is None:
             return
+        call.end = end
         mark = call.resolved_offset
         if not call.has_returned and (mark or 0) <= call.last:
             # The records of these sends have failed already.
@@ -215,6 +228,40 @@ class OrderedRun(Run):
             self.begin_wait(self._idle_s)
 
     # ---- records that come again behind a failed send ------------------------------------------
+
+    def _repeat_owed(self, reader: PartitionReader) -> None:
+        if self._is_assigned(reader):
+            self._reading.repeat_owed(reader, self._owed[reader])
+        if not (self._owed[reader] and self._is_assigned(reader)):
+            del self._owed[reader]
+            self._declined.pop(reader, None)
+            reader.unstored.owed = None
+
+    def _cut_at_owed(self, work: Work) -> bool:
+        """End it before the records that a seek has skipped. False: nothing is left."""
+        if (owed := self._owed.get(work.reader)) is None:
+            return True
+        first, end = work.raw[0].offset, owed.ends_call_at()
+        if owed.sought != work.sought or (end is not None and end <= first):
+            # Another thread has just sought, or the log no longer has what is owed.
+            if self.breaker is not None:
+                self.breaker.circuit.release(work)
+            super()._settle(work, first)
+            return False
+        if end is not None:
+            del work.records[_index_of(work.raw, end) :]
+            work.given = len(work.records)
+        return True
+
+    def done(self, work: Work, batch: BatchView[Any, Any]) -> None:
+        reader = work.reader
+        is_declined = batch.resolved_offset is None and reader.sought != work.sought
+        if is_declined and (owed := self._owed.get(reader)):
+            # A handler that seeks away from the same records twice would do so for ever.
+            if self._declined.get(reader) == work.raw[0].offset:
+                owed.paid_until(work.raw[-1].offset + 1)
+            self._declined[reader] = work.raw[0].offset
+        super().done(work, batch)
 
     def failed(self, work: Work, batch: BatchView[Any, Any] | None, error: Exception) -> Failure:
         failure = super().failed(work, batch, error)
@@ -332,9 +379,19 @@ class OrderedRun(Run):
 
     def _go_back(self, reader: PartitionReader) -> int | None:
         """Read again from the first record with an unstored send, and return its offset."""
+        calls = self._calls.get(reader, ())
+        sought, position = reader.sought, reader.position
+        owed = reader.unstored.owed = self._owed.setdefault(reader, Owed(sought))
+        firsts = [first for each in calls if (first := each.first_unstored()) is not None]
+        if firsts:
+            lowest = min(firsts)
+            owed.add(range(max(each.first, lowest), each.end) for each in calls)
         offset = self._reading.repeat_unstored(reader)
-        reader.unstored.remember(self._calls[reader])
-        self._forget(reader, len(self._calls[reader]))
+        has_sought = owed.sought != sought or any(each.work.sought != sought for each in calls)
+        if offset is not None and has_sought:
+            owed.postpone(position, sought)
+        reader.unstored.remember(calls)
+        self._forget(reader, len(calls))
         return offset
 
     def _forget(self, reader: PartitionReader, count: int) -> None:

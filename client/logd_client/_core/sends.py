@@ -117,7 +117,7 @@ class Sends:
         for batch in self._batches():
             if not batch.done:
                 if batch.claims:
-                    return list(dict.fromkeys(each for each, _ in self._pending()))
+                    return list(dict.fromkeys(each for each, _ in self.pending_marks()))
                 found.append(batch)
         return found
 
@@ -132,7 +132,8 @@ class Sends:
             self._distinct = found
         return found
 
-    def _pending(self) -> Iterator[tuple[ProducerBatch, Mark]]:
+    def pending_marks(self) -> Iterator[tuple[ProducerBatch, Mark]]:
+        """Each send whose outcome is still needed."""
         for batch, which, mark in self._each():
             if not batch.done and _claim_on(batch, which) is not Claim.ABANDONED:
                 yield batch, mark
@@ -158,7 +159,7 @@ class Sends:
     def unstored(self) -> set[Mark]:
         """The marks of the sends that are pending or have failed."""
         # In this order, a send that fails meanwhile is not missed.
-        return {mark for _, mark in self._pending()}.union(self.failures())
+        return {mark for _, mark in self.pending_marks()}.union(self.failures())
 
     def withdraw(self, is_repeated: Callable[[Mark], bool]) -> None:
         """Ask the producers not to deliver these, except where the program wants the result."""

@@ -8,6 +8,7 @@ end_bound         keeps `read_to_end` below its end offsets
 key_scheduler     which records a concurrent `run` may handle next
 storing_calls     the calls of such a run that wait for their sends
 unstored          the sends that hold back a reader's commits
+owed              the records that a failed send brings again, whatever a seek says
 verdicts          what `on_error` has decided about records that a failed send brings again
 finished_ahead    what a reader has finished beyond the offset that it can commit
 finished_set      such records as a set, and as the metadata of a commit

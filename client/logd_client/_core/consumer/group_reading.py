@@ -14,11 +14,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from logd_wire import Lease
+from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ConfigError, ErrorCode, LogdError, RebalanceError
 
 from logd_client._core.consumer.fetch_state import Announcement, News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._core.consumer.finished_set import Scope
+from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.consumer.stall_watch import AtHand
 from logd_client.values import Record, TopicPartition
@@ -262,9 +264,12 @@ class GroupReading:
         return finished.text(scope)
 
     def finished(
-        self, partitions: Iterable[TopicPartition] | None = None
+        self, partitions: Iterable[TopicPartition] | None = None, *, is_asked: bool = False
     ) -> dict[TopicPartition, int]:
-        """What may be committed by itself and is not yet: the offsets to go on from."""
+        """What may be committed by itself and is not yet: the offsets to go on from.
+
+        `is_asked`: by the application, whose handler may want to commit its own seek.
+        """
         with self._lock:
             if self._by_transactions:
                 return {}
@@ -272,13 +277,16 @@ class GroupReading:
             return {
                 reader.tp: offset
                 for reader in self._readers(list(readers) if partitions is None else partitions)
-                if (offset := self._committable(reader)) is not None
+                if (offset := self._committable(reader, is_asked)) is not None
                 and _needs_commit(reader, offset)
             }
 
-    def _committable(self, reader: PartitionReader) -> int | None:
-        offset = self.pinned.get(reader, reader.finished)
-        return None if offset is None else _stored_until(reader, offset)
+    def _committable(self, reader: PartitionReader, is_asked: bool) -> int | None:
+        if (offset := self.pinned.get(reader, reader.finished)) is None:
+            return None
+        # A call that still runs may yet send, unless a commit has passed it already.
+        running_from = math.inf if is_asked else _committed_until(reader)
+        return _stored_until(reader, reader.unstored.concurrent_cap(offset, running_from))
 
     def stored(self, offsets: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:
         """These offsets, each lowered to its first record with a send that is not stored."""
@@ -295,6 +303,9 @@ class GroupReading:
         changed = copy.copy(offsets) if isinstance(offsets, dict) else dict(offsets)
         changed.update(lowered)
         return changed
+
+    def is_beyond_committed(self, tp: TopicPartition, offset: int) -> bool:
+        return any(offset > _committed_until(reader) for reader in self.assigned([tp]))
 
     def with_unstored(self, partitions: Iterable[TopicPartition] | None) -> list[PartitionReader]:
         with self._lock:
@@ -325,17 +336,28 @@ class GroupReading:
     def repeat_unstored(self, reader: PartitionReader) -> int | None:
         """Go back to the first record with a send that is not stored. None: there is none."""
         with self._lock:
-            position, unstored = reader.position, reader.unstored
-            if position is None or (offset := unstored.capped(position, None)) == position:
+            # A seek beyond the end leaves a reader without a position for a moment.
+            end = INT64_MAX if reader.position is None else reader.position
+            unstored = reader.unstored
+            if (offset := unstored.capped(end, None, reader.sought)) == end:
                 return None
-            unstored.repeats_until = max(unstored.repeats_until, position)
-        self.roll_back(reader, offset)
+            unstored.repeats_until = max(unstored.repeats_until, reader.position or 0)
+            self._place(reader, offset)
         return offset
+
+    def repeat_owed(self, reader: PartitionReader, owed: Owed) -> None:
+        """Between calls: read what is owed before what a seek has asked for."""
+        with self._lock:
+            if (position := reader.position) is None:
+                return
+            if (offset := owed.next_offset(position, reader.sought)) != position:
+                reader.unstored.repeats_until = max(reader.unstored.repeats_until, position)
+                self._place(reader, offset)
 
     def finish_all(self) -> dict[TopicPartition, int]:
         """The application is done with everything it was handed; the offsets to go on from."""
         if self.is_concurrent:
-            return FinishedPrefixes(self.finished())
+            return FinishedPrefixes(self.finished(is_asked=True))
         with self._lock:
             state = self._state
             for reader in state.readers.values():
@@ -364,7 +386,9 @@ class GroupReading:
                 found[tp] = max(found.get(tp, -1), record.offset + 1)
                 if not self.is_concurrent:
                     reader.finished = max(reader.finished or 0, record.offset + 1)
-        return FinishedPrefixes(self.finished(found)) if self.is_concurrent else found
+        if self.is_concurrent:
+            return FinishedPrefixes(self.finished(found, is_asked=True))
+        return found
 
     def committed(self, offsets: Mapping[TopicPartition, int], *, is_chosen: bool = True) -> None:
         """The group keeps these. `is_chosen`: they were not taken from what is finished."""
@@ -436,15 +460,18 @@ class GroupReading:
 
     def roll_back(self, reader: PartitionReader, offset: int | None) -> None:
         """As `settle`, whoever has sought. None: go on where the group says."""
-        state = self._state
         with self._lock:
-            reader.handed_until = None
-            if state.readers.get(reader.tp) is reader:
-                state.abandon(reader)
-                reader.move_to(offset)
-                reader.finished = offset
-                state.attend(reader)
-                state.finish([reader])
+            self._place(reader, offset)
+
+    def _place(self, reader: PartitionReader, offset: int | None) -> None:
+        state = self._state
+        reader.handed_until = None
+        if state.readers.get(reader.tp) is reader:
+            state.abandon(reader)
+            reader.move_to(offset)
+            reader.finished = offset
+            state.attend(reader)
+            state.finish([reader])
 
     # ---- handlers ------------------------------------------------------------------------------
 
@@ -528,7 +555,7 @@ class GroupReading:
 
 
 def _stored_until(reader: PartitionReader, offset: int) -> int:
-    return reader.unstored.capped(offset, reader.handed_until or reader.position)
+    return reader.unstored.capped(offset, reader.handed_until or reader.position, reader.sought)
 
 
 def _needs_commit(reader: PartitionReader, offset: int) -> bool:

@@ -30,6 +30,8 @@ class Backlog:
     starts: int
     #: By `RecordCall.number`. Unlike a dict, it finds its first entry at once after many deletions.
     unfinished: OrderedDict[int, RecordCall] = field(default_factory=OrderedDict)
+    #: The same for calls from before a seek that run, or whose sends are not stored.
+    overtaken: OrderedDict[int, RecordCall] = field(default_factory=OrderedDict)
     size_bytes: int = 0
     #: The offsets of finished records, until the reader is told of them.
     newly_finished: list[int] = field(default_factory=list)
@@ -55,13 +57,31 @@ class Backlog:
     @property
     def is_done(self) -> bool:
         """Whether no call runs, and none will start."""
-        return not self.running and ((first := self.first) is None or first.number >= self.limit)
+        oldest = next(iter(self.overtaken or self.unfinished), math.inf)
+        return not self.running and oldest >= self.limit
+
+    def calls(self) -> list[RecordCall]:
+        """All that are wanted, oldest first. Any thread may ask."""
+        # In this order, a call that is overtaken meanwhile is not missed.
+        unfinished = list(self.unfinished.values())
+        return [*list(self.overtaken.values()), *unfinished]
+
+    def capped(self, offset: int, running_from: float) -> int:
+        """The part of a commit up to `offset` that passes no unstored send from before a seek, and
+        no such call that runs at `running_from` or beyond. Any thread may ask."""
+        is_noticed = self.starts == self.reader.starts
+        for call in list(self.overtaken.values()) if is_noticed else self.calls():
+            if (at := call.record.offset) < offset and (
+                (call.runs and at >= running_from) or call.lacks_output()
+            ):
+                offset = at
+        return offset
 
     def sends(self) -> list[BatchSends]:
         """Those of its unfinished calls. Any thread may ask."""
         return [
             BatchSends(call.record.offset, call.record.offset, sends)
-            for call in list(self.unfinished.values())
+            for call in self.calls()
             if (sends := call.sends) is not None
         ]
 
@@ -72,7 +92,7 @@ class Backlog:
         """
         if deadline_s < self.deadline_s:
             self.deadline_s = deadline_s
-            failed = (n for n, call in self.unfinished.items() if call.failures and not call.runs)
+            failed = (call.number for call in self.calls() if call.failures and not call.runs)
             self.limit = min(self.limit, next(failed, self.highest_started + 1))
 
 
@@ -93,6 +113,8 @@ class RecordCall:
     is_dead_letter: bool = False
     #: What the handler sends, until all outcomes are known.
     sends: Sends | None = None
+    #: Whether it must run again because a send has failed: its own, or an earlier one of its key.
+    is_owed: bool = False
     #: Whether it has let the next record of its key go ahead, while its sends are under way.
     has_left_key: bool = False
     #: Whether the breaker has counted its success before its sends were stored.
@@ -105,7 +127,16 @@ class RecordCall:
     @property
     def is_wanted(self) -> bool:
         """False once it is finished or discarded."""
-        return self.number in self.backlog.unfinished
+        return self.number in self.backlog.unfinished or self.number in self.backlog.overtaken
+
+    @property
+    def is_skipped(self) -> bool:
+        """Whether a seek has passed it, so that only the outcomes of its sends still matter."""
+        return self.number in self.backlog.overtaken and not self.is_owed
+
+    def lacks_output(self) -> bool:
+        # `is_owed` is set before the sends are let go.
+        return bool((sends := self.sends) and sends.unstored()) or self.is_owed
 
 
 class KeyScheduler:
@@ -191,6 +222,8 @@ class KeyScheduler:
         if call.backlog.unfinished.pop(call.number, None):
             call.backlog.size_bytes -= call.size_bytes
             call.backlog.newly_finished.append(call.record.offset)
+        elif call.backlog.overtaken.pop(call.number, None):
+            call.backlog.size_bytes -= call.size_bytes
         self._leave_key(call)
 
     def _leave_key(self, call: RecordCall) -> None:
@@ -243,18 +276,35 @@ class KeyScheduler:
         for each in reversed(later):
             assert call.key is not None
             self._by_key[call.key].insert(1, each)
+            each.is_owed = True
             each.has_left_key, each.sends = False, None
             each.backlog.storing -= 1
 
     def discard(self, backlog: Backlog) -> None:
         """Forget its records. A call that runs keeps its key until `finish`."""
-        backlog.newly_finished.clear()
-        if not backlog.unfinished:
-            return
-        keys = dict.fromkeys(it.key for it in backlog.unfinished.values() if not it.has_left_key)
-        backlog.unfinished.clear()
-        backlog.parked.clear()
+        calls = backlog.calls()
+        backlog.overtaken.clear()
         backlog.size_bytes = backlog.storing = 0
+        self._forget(backlog, calls)
+
+    def overtake(self, backlog: Backlog) -> None:
+        """After a seek: forget its records, except those whose sends may still need a retry."""
+        forgotten = []
+        for number, call in backlog.unfinished.items():
+            if call.runs or call.is_owed or call.sends is not None:
+                backlog.overtaken[number] = call
+            else:
+                backlog.size_bytes -= call.size_bytes
+                forgotten.append(call)
+        self._forget(backlog, forgotten)
+
+    def _forget(self, backlog: Backlog, forgotten: list[RecordCall]) -> None:
+        backlog.newly_finished.clear()
+        backlog.unfinished.clear()
+        if not forgotten:
+            return
+        keys = dict.fromkeys(it.key for it in forgotten if not it.has_left_key)
+        backlog.parked[:] = (each for each in backlog.parked if each.is_wanted)
         self._ready = sorted(each for each in self._ready if each[1].is_wanted)
         self._retries = sorted(each for each in self._retries if each[2].is_wanted)
         for key in filter(None, keys):

@@ -16,7 +16,7 @@ class MergedCommits:
         self.membership = membership
         #: The kind of dict says what a commit stores beside its offsets.
         self._kind = type(first)
-        self._commits = [first]
+        self.commits = [first]
         #: The lowest offset of a partition that cannot be stored, and why.
         self._refused: dict[TopicPartition, tuple[int, LogdError]] = {}
 
@@ -24,14 +24,14 @@ class MergedCommits:
         """False: this commit needs a request of its own."""
         if type(offsets) is not self._kind or membership != self.membership:
             return False
-        self._commits.append(offsets)
+        self.commits.append(offsets)
         return True
 
     def latest(self, only: Container[TopicPartition] | None = None) -> dict[TopicPartition, int]:
         """The last offset of each partition, among those that are not refused."""
         return self._kind(
             (tp, offset)
-            for offsets in self._commits
+            for offsets in self.commits
             for tp, offset in offsets.items()
             if (only is None or tp in only) and self._refusal(tp, offset) is None
         )

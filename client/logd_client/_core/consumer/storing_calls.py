@@ -69,6 +69,7 @@ class StoringCalls:
                     self._watch(pending[-1], line_id)
                     break
                 error = None if is_stored else sends.error()
+                call.is_owed = call.is_owed or error is not None
                 if not self._scheduler.resume(call, needs_key=error is not None):
                     self._due.append(line_id)
                     break

@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
+from logd_client._core.consumer.owed import Owed
 from logd_client._core.sends import Mark, Sends
 
 if TYPE_CHECKING:
@@ -27,8 +28,19 @@ class BatchSends:
     def withdraw_from(self, offset: int) -> None:
         self.sends.withdraw(lambda mark: self.offset_of(mark) >= offset)
 
+    def pending(self, below: float) -> list[ProducerBatch]:
+        """The batches that the records below an offset wait for."""
+        if self.last < below:
+            return self.sends.pending()
+        marks = self.sends.pending_marks() if self.first < below else ()
+        return [batch for batch, mark in marks if self.offset_of(mark) < below]
+
     def first_unstored(self) -> int | None:
         return min(map(self.offset_of, self.sends.unstored() - self.dropped), default=None)
+
+
+def uncapped(offset: int, _running_from: float) -> int:
+    return offset
 
 
 class Unstored:
@@ -38,9 +50,11 @@ class Unstored:
         "_remembered",
         "batches",
         "concurrent_calls",
+        "concurrent_cap",
         "concurrent_sends",
         "give_up_ms",
         "hand_over_ms",
+        "owed",
         "repeats_until",
         "requested_until",
     )
@@ -59,16 +73,23 @@ class Unstored:
         #: The highest offset that the application has tried to commit.
         self.requested_until = -1
         self.concurrent_sends: Callable[[], list[BatchSends]] = list
+        #: See `Backlog.capped`.
+        self.concurrent_cap: Callable[[int, float], int] = uncapped
+        #: What the reader has gone back for, and a seek must not skip.
+        self.owed: Owed | None = None
         self._remembered: list[BatchSends] = []
 
     def __bool__(self) -> bool:
         return bool(self.batches or self.concurrent_calls)
 
-    def pending(self) -> list[ProducerBatch]:
-        return [batch for each in self.batches.copy() for batch in each.sends.pending()]
+    def pending(self, below: float = math.inf) -> list[ProducerBatch]:
+        calls = self.batches.copy()
+        return list(dict.fromkeys(batch for each in calls for batch in each.pending(below)))
 
-    def capped(self, offset: int, handed_until: int | None) -> int:
+    def capped(self, offset: int, handed_until: int | None, sought: int) -> int:
         """The part of a commit up to `offset` that loses no send."""
+        if (owed := self.owed) and owed.sought != sought and (first := owed.first) is not None:
+            offset = min(offset, first)
         if offset <= self.repeats_until and handed_until is not None:
             # The commit may have been asked for before the reader went back.
             offset = min(offset, handed_until)

@@ -14,6 +14,7 @@ group             the membership of a group: heartbeats, and handing partitions 
 group_config      what the application tells a member
 group_offsets     reads and commits the group's offsets
 auto_commit       the commits that a consumer makes by itself
+held_commits      commits that wait for slow sends, apart from those of other partitions
 send_waits        how a commit waits for the sends of handlers
 assignment_watch  tells a member with nothing to read from one whose partitions are still to come
 group_log         what a member logs

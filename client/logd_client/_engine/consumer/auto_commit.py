@@ -12,6 +12,7 @@ from logd_wire.errors import LogdError, RebalanceError
 from logd_client._core.consumer.group_reading import GroupReading
 from logd_client._engine.consumer.group_config import GroupConfig
 from logd_client._engine.consumer.group_offsets import GroupOffsets, Offsets
+from logd_client._engine.consumer.send_waits import PATIENCE_MS
 from logd_client._engine.tasks import wait_until_set
 from logd_client.values import TopicPartition
 
@@ -66,8 +67,9 @@ class AutoCommit:
 
     async def last(self, partitions: Iterable[TopicPartition] | None) -> None:
         """Commit what is finished of partitions that go; what cannot be is read again there."""
+        wanted = None if partitions is None else list(partitions)
         if not self._config.auto_commit:
-            if not await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS):
+            if not await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS, wanted):
                 logger.warning(
                     "group %s: gave up waiting for commits after %g s; their records may be read "
                     "again",
@@ -75,8 +77,11 @@ class AutoCommit:
                     _LAST_COMMIT_TIMEOUT_MS / 1000,
                 )
             return
-        wanted = None if partitions is None else list(partitions)
-        await self._offsets.wait_for_sends(wanted)
+        if not await self._offsets.wait_for_sends(wanted, PATIENCE_MS):
+            # What is finished should not depend on the process outliving this wait.
+            self.soon()
+            await self._offsets.wait_for_sends(wanted)
+        await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS, wanted)
         try:
             await self._offsets.commit(
                 lambda: self._finished(wanted), timeout_ms=_LAST_COMMIT_TIMEOUT_MS

@@ -6,7 +6,8 @@ import asyncio
 import builtins
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from google.protobuf.message import Message
@@ -20,7 +21,8 @@ from logd_client._core.consumer.group_reading import ChosenOffsets, FinishedPref
 from logd_client._core.consumer.merged_commits import MergedCommits
 from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import Cluster
-from logd_client._engine.consumer.send_waits import wait_for_sends
+from logd_client._engine.consumer.held_commits import HeldCommit, HeldCommits, part_of
+from logd_client._engine.consumer.send_waits import PATIENCE_MS, REVIEW_MS, SendWait, wait_for_sends
 from logd_client._engine.coordinator import Coordinator, by_topic
 from logd_client._engine.ports import Clock
 from logd_client._errors import from_proto
@@ -52,6 +54,8 @@ class _Merging(NamedTuple):
 
     task: asyncio.Task[None]
     done: asyncio.Event
+    #: Those that wait for slow sends, by the `id` of their offsets.
+    held: dict[int, HeldCommit]
 
 
 class GroupOffsets:
@@ -82,6 +86,8 @@ class GroupOffsets:
         self._sequence = 0
         #: Commits go one after the other: an older one must not overtake a newer one.
         self._commit_lock = asyncio.Lock()
+        #: One that waits for a slow send must not keep the lock.
+        self._held = HeldCommits(reading, clock, self._commit_lock, self._try, self._is_ours)
         self._merging: dict[MergedCommits, _Merging] = {}
         #: Those that wait last in line: a commit that joins them overtakes no other.
         self._joinable: MergedCommits | None = None
@@ -120,9 +126,10 @@ class GroupOffsets:
         self, partitions: Iterable[TopicPartition]
     ) -> tuple[dict[TopicPartition, group_pb2.CommittedOffset], dict[TopicPartition, LogdError]]:
         """As `look_up`, as the coordinator has sent them."""
+        partitions = list(partitions)
         if self._ids() is None:
             # What was finished of a partition that was assigned before may be on its way.
-            await self.until_done(self._cluster.config.request_timeout_ms)
+            await self.until_done(self._cluster.config.request_timeout_ms, partitions)
         wanted, missing = await self._with_ids(partitions, must_hold=False)
         if not wanted:
             return {}, missing
@@ -157,36 +164,52 @@ class GroupOffsets:
     ) -> None:
         """Commit these; a function is asked when it is their turn. Nothing: no call.
 
+        A function's offsets are left out where an earlier commit still waits for sends.
+
         Raises RebalanceError when the partitions may be another member's, and what the coordinator
         refuses; some may have been stored then.
         """
         limit_ms = self._cluster.config.request_timeout_ms if timeout_ms is None else timeout_ms
         membership = self._identity().membership
-        self._joinable = None
-        async with self._commit_lock:
-            offsets = await self._ready(wanted, membership, within)
-            for error in (await self._commit(offsets, limit_ms, within)).values():
-                raise error
+        slow_ms = self._clock.monotonic_ms() + PATIENCE_MS
+        self._joinable = held = None
+        # These wait for no sends, so they cannot join the commits that do.
+        is_apart = within is not None or isinstance(wanted, FinishedPrefixes)
+        async with self._turn(wanted if is_apart and not callable(wanted) else ()):
+            if callable(wanted):
+                wanted = {tp: offset for tp, offset in wanted().items() if tp not in self._held}
+            elif is_apart or (waits := await self._slow_sends(wanted, slow_ms)) is None:
+                wanted = self._ready(wanted, membership, within)
+            else:
+                held = self._held.add(HeldCommit(wanted, membership, waits))
+            if held is None:
+                for error in (await self._commit(wanted, limit_ms, within)).values():
+                    raise error
+                return
+        await held.outcome()
 
     async def commit_merged(self, offsets: dict[TopicPartition, int]) -> None:
         """As `commit`, in one request with the calls of this method that wait next to it."""
         membership = self._identity().membership
         if self._joinable is not None and self._joinable.add(offsets, membership):
             merged = self._joinable
-            await self._merging[merged].done.wait()
+            await (merging := self._merging[merged]).done.wait()
         else:
+            task = asyncio.current_task()
+            assert task is not None
             merged = self._joinable = MergedCommits(offsets, membership)
+            merging = self._merging[merged] = _Merging(task, asyncio.Event(), {})
             await self._commit_in_turn(merged)
+        if (held := merging.held.get(id(offsets))) is not None:
+            await held.outcome()
         merged.check(offsets)
 
     async def _commit_in_turn(self, merged: MergedCommits) -> None:
-        task = asyncio.current_task()
-        assert task is not None
-        self._merging[merged] = _Merging(task, asyncio.Event())
+        slow_ms = self._clock.monotonic_ms() + PATIENCE_MS
         try:
             async with self._commit_lock:
                 self._seal(merged)
-                await self._store(merged)
+                await self._store(merged, slow_ms)
                 # Before the lock is free, so that outcomes are told in the order of the calls.
                 self._merging[merged].done.set()
         except BaseException:
@@ -201,55 +224,91 @@ class GroupOffsets:
         if self._joinable is merged:
             self._joinable = None
 
-    async def _store(self, merged: MergedCommits) -> None:
+    async def _store(self, merged: MergedCommits, slow_ms: float) -> None:
         """A partition that is refused fails only the commits that name it."""
-        if (held := self._ids()) is not None:
+        if (ids := self._ids()) is not None:
             for tp, offset in merged.latest().items():
-                if tp not in held:
+                if tp not in ids:
                     merged.refuse(tp, offset, self._reading.not_ours(tp))
         wanted = merged.latest()
+        if (waits := await self._slow_sends(wanted, slow_ms)) is not None:
+            for offsets in merged.commits:
+                part = part_of(offsets, [tp for tp in offsets if tp in wanted])
+                held = self._held.add(HeldCommit(part, merged.membership, waits))
+                self._merging[merged].held[id(offsets)] = held
+            return
         while wanted:
-            try:
-                offsets = await self._ready(wanted, merged.membership, None)
-                refused = await self._commit(offsets, self._cluster.config.request_timeout_ms, None)
-            except LogdError as error:
-                refused = dict.fromkeys(wanted, error)
+            refused = await self._try(wanted, merged.membership)
             for tp, refusal in refused.items():
                 merged.refuse(tp, wanted[tp], refusal)
             wanted = merged.latest(refused)
 
     async def abandon_merged(self) -> None:
-        """End the calls of `commit_merged` that still wait, so that their callbacks run."""
+        """End the calls that still wait, so that the callbacks of `commit_merged` run."""
         tasks = [each.task for each in self._merging.values()]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        await self._held.abandon()
 
-    async def _ready(
-        self, wanted: Callable[[], Offsets] | Offsets, membership: int, within: InTransaction | None
-    ) -> Offsets:
+    async def _try(self, wanted: Offsets, membership: int) -> dict[TopicPartition, LogdError]:
+        """Make one request, and return what is refused."""
+        try:
+            offsets = self._ready(wanted, membership, None)
+            return await self._commit(offsets, self._cluster.config.request_timeout_ms, None)
+        except LogdError as error:
+            return dict.fromkeys(wanted, error)
+
+    def _ready(self, wanted: Offsets, membership: int, within: InTransaction | None) -> Offsets:
         """What a commit may store, now that it has its turn."""
-        if callable(wanted):
-            return wanted()
         if within is None:
             if isinstance(wanted, FinishedPrefixes):
-                return self._reading.finished(wanted)
-            await self.wait_for_sends(wanted)
+                return self._reading.finished(wanted, is_asked=True)
             wanted = self._reading.stored(wanted)
         if wanted and membership != self._identity().membership:
             # It waited, and what was lost meanwhile may have come back from another member.
             raise self._reading.not_ours(next(iter(wanted)))
         return wanted
 
-    async def wait_for_sends(self, partitions: Iterable[TopicPartition] | None) -> None:
-        await wait_for_sends(self._reading, self._clock, partitions)
+    def _is_ours(self, tp: TopicPartition, membership: int) -> bool:
+        ids = self._ids()
+        return membership == self._identity().membership and (ids is None or tp in ids)
 
-    async def until_done(self, timeout_ms: float) -> bool:
-        """Wait for the commits that were asked for before. False: the time ran out."""
+    async def _slow_sends(
+        self, offsets: Offsets, slow_ms: float
+    ) -> dict[TopicPartition, SendWait] | None:
+        """Wait for their sends until `slow_ms`. None: their commit need not be held."""
+        is_finished = isinstance(offsets, FinishedPrefixes)
+        readers = [] if is_finished else self._reading.with_unstored(offsets)
+        waits = {each.tp: SendWait(self._reading, each, offsets[each.tp]) for each in readers}
+        is_over = not waits or await wait_for_sends(waits.values(), self._clock, slow_ms)
+        return None if is_over and not self._held.has_any(offsets) else waits
+
+    async def wait_for_sends(
+        self, partitions: Iterable[TopicPartition] | None, timeout_ms: float = math.inf
+    ) -> bool:
+        """Until those made so far have their outcomes, or are given up. False: the time ran out."""
+        waits = [SendWait(self._reading, each) for each in self._reading.with_unstored(partitions)]
+        return await wait_for_sends(waits, self._clock, self._clock.monotonic_ms() + timeout_ms)
+
+    async def until_done(
+        self, timeout_ms: float, partitions: Collection[TopicPartition] | None = None
+    ) -> bool:
+        """Wait for the earlier commits of these, or of all. False: the time ran out."""
         with contextlib.suppress(builtins.TimeoutError):
-            async with asyncio.timeout(timeout_ms / 1000), self._commit_lock:
+            async with asyncio.timeout(timeout_ms / 1000), self._turn(partitions):
                 return True
         return False
+
+    @contextlib.asynccontextmanager
+    async def _turn(self, behind: Collection[TopicPartition] | None) -> AsyncIterator[None]:
+        """Hold the lock, once no held commit of these partitions is left."""
+        while True:
+            async with self._commit_lock:
+                if not self._held.has_any(behind):
+                    yield
+                    return
+            await self._clock.sleep_ms(REVIEW_MS)
 
     async def _commit(
         self, offsets: Offsets, timeout_ms: float, within: InTransaction | None

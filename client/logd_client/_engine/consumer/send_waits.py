@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+import math
+from collections.abc import Collection
 from typing import Final
 
 from logd_client._core.consumer.group_reading import GroupReading
@@ -12,38 +13,56 @@ from logd_client._core.consumer.partition_reader import Hold, PartitionReader, R
 from logd_client._core.sends import when_done
 from logd_client._engine.ports import Clock
 from logd_client._engine.tasks import wait_until_set
-from logd_client.values import TopicPartition
 
 logger = logging.getLogger("logd.client.group")
 
 #: Nothing announces a revocation, or that `run` has given the sends up.
-_REVIEW_MS: Final = 50.0
+REVIEW_MS: Final = 50.0
+#: Sends that take longer are slow: commits that do not depend on them go ahead.
+PATIENCE_MS: Final = 50.0
+
+
+class SendWait:
+    """The sends made so far for a partition's records below an offset."""
+
+    def __init__(
+        self, reading: GroupReading, reader: PartitionReader, below: float = math.inf
+    ) -> None:
+        self._reading, self._reader = reading, reader
+        self.batches = reader.unstored.pending(below)
+
+    def is_over(self, now_ms: float) -> bool:
+        """Whether they have their outcomes. A partition that goes waits only for a time."""
+        reader, unstored = self._reader, self._reader.unstored
+        while self.batches and self.batches[-1].done:
+            self.batches.pop()
+        if reader.hold & Hold.REVOKING:
+            until_ms = now_ms + self._reading.time_for_sends_s(reader) * 1000
+            unstored.give_up_ms = min(unstored.give_up_ms, until_ms)
+            if unstored.concurrent_calls:
+                return now_ms >= unstored.give_up_ms
+        return not (self.batches and unstored and now_ms < unstored.give_up_ms)
 
 
 async def wait_for_sends(
-    reading: GroupReading, clock: Clock, partitions: Iterable[TopicPartition] | None
-) -> None:
-    """Until those made so far have their outcomes. A partition that goes waits only for a time."""
-    if not (readers := reading.with_unstored(partitions)):
-        return
+    waits: Collection[SendWait], clock: Clock, until_ms: float = math.inf
+) -> bool:
+    """False: they are not all over at `until_ms`."""
     # Producers finish their batches on this loop.
     answered = asyncio.Event()
-    when_done([batch for each in readers for batch in each.unstored.pending()], answered.set)
-    while not answered.is_set() or any(map(_goes_with_calls, readers)):
+    when_done([batch for each in waits for batch in each.batches], answered.set)
+    while True:
         now_ms = clock.monotonic_ms()
-        for reader in (each for each in readers if each.hold & Hold.REVOKING):
-            until_ms = now_ms + reading.time_for_sends_s(reader) * 1000
-            reader.unstored.give_up_ms = min(reader.unstored.give_up_ms, until_ms)
-        if not any(each.unstored and now_ms < each.unstored.give_up_ms for each in readers):
-            return
+        # Each is asked, because that starts the time of a partition that goes.
+        if sum(each.is_over(now_ms) for each in waits) == len(waits):
+            return True
+        if now_ms >= until_ms:
+            return False
+        wait_ms = min(REVIEW_MS, max(1.0, until_ms - now_ms))
         if answered.is_set():
-            await clock.sleep_ms(_REVIEW_MS)
+            await clock.sleep_ms(wait_ms)
         else:
-            await wait_until_set(answered, _REVIEW_MS)
-
-
-def _goes_with_calls(reader: PartitionReader) -> bool:
-    return bool(reader.unstored.concurrent_calls and reader.hold & Hold.REVOKING)
+            await wait_until_set(answered, wait_ms)
 
 
 def withdraw_sends(reader: PartitionReader, reset: Reset, *, auto_commit: bool) -> None:
