@@ -1,6 +1,7 @@
 """Generate modules of the synchronous client from the asyncio one: `make sync-admin`.
 
-A statement or definition whose first line ends in `# asyncio only` is left out.
+A statement or definition whose first line ends in `# asyncio only` is left out. Of an
+`async with Shield(...)`, only the body stays.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ MODULES = {
 
 HEADER = '# Generated from aio/{} by `make sync-admin`. Do not edit.\n"""{}"""'
 ASYNCIO_ONLY = "# asyncio only"
+SHIELD = "async with Shield("
 #: Patterns and their replacements, applied to each line before `SPELLINGS`.
 FORMS = {
     r"\[(\w+) async for \1 in (.+)\]$": r"list(\2)",
@@ -50,7 +52,7 @@ SPELLINGS = {
     "_connection.arun": "_connection.run",
     "asend": "send",
     "astage": "stage",
-    "_runtime import until_done": "_io_thread import wait_for",
+    "_runtime import END_SECONDS, until_done": "_io_thread import wait_for",
     "(SharesLoop, ": "(",
     "(BaseAdded,": "(BlockingAdded,",
     "(BaseApp[": "(BlockingApp[",
@@ -87,10 +89,14 @@ def _shared_lines(source: str) -> Iterator[tuple[int, str]]:
     """The numbered lines after the docstring, without those that only asyncio needs."""
     lines = source.splitlines()
     left_out = {1}
-    if ASYNCIO_ONLY in source:
-        for node in ast.walk(ast.parse(source)):
-            if isinstance(node, ast.stmt) and lines[node.lineno - 1].endswith(ASYNCIO_ONLY):
-                left_out.update(range(node.lineno, (node.end_lineno or node.lineno) + 1))
+    if ASYNCIO_ONLY in source or SHIELD in source:
+        for node in (each for each in ast.walk(ast.parse(source)) if isinstance(each, ast.stmt)):
+            first, last = node.lineno, node.end_lineno or node.lineno
+            if lines[first - 1].endswith(ASYNCIO_ONLY):
+                left_out.update(range(first, last + 1))
+            elif lines[first - 1].lstrip().startswith(SHIELD):
+                left_out.add(first)
+                lines[first:last] = [line.removeprefix("    ") for line in lines[first:last]]
     return ((number, line) for number, line in enumerate(lines, 1) if number not in left_out)
 
 

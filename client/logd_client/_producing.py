@@ -23,7 +23,8 @@ from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import Loan, LoneRecord
 from logd_client._io_thread import check_uninterrupted
 from logd_client._loan import new_loan
-from logd_client._runtime import CallSoon, Environment, Lifecycle
+from logd_client._process_end import FlushLimit
+from logd_client._runtime import END_SECONDS, CallSoon, Environment, Lifecycle
 from logd_client._securing import SecurityOptions
 from logd_client._user_functions import check_function, check_result
 from logd_client.serializers import plain_bytes, returned_bytes, serializer_failed, wire_headers
@@ -112,6 +113,13 @@ class BaseProducer:
         if self._life.engine is None and not self._life.closed:
             return None
         return self._appender.use()
+
+    def _close_in_background(self, timeout: float | None) -> None:
+        """Go on with a `close(timeout)` that was interrupted, within the limit of an exit."""
+        seconds = min(
+            FlushLimit.seconds or END_SECONDS, END_SECONDS if timeout is None else timeout
+        )
+        self._life.close_later(lambda engine: engine.flush_or_warn(seconds))
 
     def __del__(self) -> None:
         life = getattr(self, "_life", None)

@@ -28,6 +28,7 @@ from logd_client._engine.ports import Clock, Rng
 from logd_client._io_thread import IoThread, io_thread, wait_for
 from logd_client._process_end import FlushLimit, before_exit_of_child, before_termination_of_worker
 from logd_client._securing import security_of
+from logd_client._shield import Shield
 from logd_client._transport.api import Transport
 from logd_client._transport.channel import Http2Transport
 from logd_client._transport.security import PLAINTEXT
@@ -36,8 +37,11 @@ T = TypeVar("T")
 
 logger = logging.getLogger("logd.client")
 
-#: How long the end of the process waits for clients that nobody has closed.
+#: How long the end of the process waits for clients that nobody has closed, and a cancelled scope
+#: for a close.
 END_SECONDS: Final = 10.0
+#: How long the caller of an interrupted close still waits. A sound cluster needs less.
+GRACE_SECONDS: Final = 1.0
 _UNCLOSED: Final = (
     "the process ends before its clients are done, and what they have sent may be lost: "
     "use `with`, or close() them"
@@ -224,11 +228,12 @@ class Lifecycle(Generic[E]):
         self.closing = self.finish(work)
         self.closing.add_done_callback(lambda _: _in_use.pop(self, None))
 
-    def close_later(self) -> None:
-        """Refuse further use, and close it once what is left to do for it is done; nobody waits."""
+    def close_later(self, last: Callable[[E], Coroutine[Any, Any, None]] | None = None) -> None:
+        """Refuse further use, and close it once what is left to do for it is done, or `last` in
+        place of that; nobody waits."""
         engine = self.end()
         if engine is not None:
-            self._close_by(lambda: self._finished(engine))
+            self._close_by(lambda: _finished(engine, last or self._last))
 
     def wait_closed(self, timeout: float | None = None) -> bool:
         """Wait until the engine is closed, `timeout` seconds at most, whoever closes it. Not on the
@@ -241,10 +246,31 @@ class Lifecycle(Generic[E]):
             self.io.log.drain()
         return True
 
-    async def until_closed(self) -> None:
-        """The same on this loop."""
-        if self.closing is not None:
-            await until_done(self.closing)
+    async def until_closed(self, timeout: float | None = None) -> None:
+        """The same on this loop. A cancellation leaves it a moment more."""
+        if self.closing is None:
+            return
+        try:
+            await until_done_within(self.closing, timeout)
+        except asyncio.CancelledError:
+            await self.until_closed_briefly()
+            raise
+
+    async def until_closed_briefly(self) -> None:
+        """For a close that was interrupted: its program may be about to end without `atexit`."""
+        try:
+            if self.closing is not None and not self.closing.done():
+                await until_done_within(self.closing, GRACE_SECONDS)
+        finally:
+            self.warn_if_closing()
+
+    def warn_if_closing(self) -> None:
+        if self.closing is not None and not self.closing.done():
+            logger.warning(
+                "closing the %s was interrupted, and goes on in the background; what it still has "
+                "to send is lost if the process is killed",
+                self.what,
+            )
 
     def end(self) -> E | None:
         """Refuse further use; return the engine if it has to be closed by the caller."""
@@ -272,12 +298,13 @@ class Lifecycle(Generic[E]):
             return self.closing
         return self.submit(self._last(self.engine))
 
-    async def _finished(self, engine: E) -> None:
-        try:
-            if self._last is not None:
-                await self._last(engine)
-        finally:
-            await engine.close()
+
+async def _finished(engine: E, last: Callable[[E], Coroutine[Any, Any, None]] | None) -> None:
+    try:
+        if last is not None:
+            await last(engine)
+    finally:
+        await engine.close()
 
 
 def _process_name() -> str:
@@ -372,6 +399,14 @@ async def until_done(future: Future[None]) -> None:
     future.add_done_callback(tell)
     await news.wait()
     future.result()
+
+
+async def until_done_within(future: Future[None], seconds: float | None) -> None:
+    """The same for the end of a close, so also in a cancelled scope. It returns after `seconds`."""
+    shield = Shield(END_SECONDS if seconds is None else min(seconds, END_SECONDS))
+    with contextlib.suppress(TimeoutError):
+        async with shield, asyncio.timeout(seconds):
+            await until_done(future)
 
 
 #: What is under way on I/O threads: a loop alone does not keep its tasks.

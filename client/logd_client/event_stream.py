@@ -45,5 +45,9 @@ class EventStream(BaseEventStream):
             self._step()
         return events or self._take_all()
 
+    def close(self) -> None:
+        """Stop reading. Dropping the stream does the same."""
+        self._close()
+
     def _step(self) -> None:
         self._life.run(self._reading.step(), "events")

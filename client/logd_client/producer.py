@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
@@ -17,6 +18,7 @@ from logd_client._core.sends import note_send
 from logd_client._delivery import BulkDelivery, Delivery, OnDelivery, result_on
 from logd_client._io_thread import check_may_wait, check_uninterrupted, wait_event
 from logd_client._process_end import FlushLimit
+from logd_client._runtime import GRACE_SECONDS
 from logd_client._transaction import TransactionCalls
 from logd_client._user_functions import check_function, check_result
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
@@ -253,10 +255,10 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         return self._life.run(engine.partitions_for(topic), f"metadata of {topic}")
 
     def close(self, timeout: float | None = None) -> None:
-        """Flush, for `timeout` seconds at most (None: as long as it takes), and close.
+        """Flush, for `timeout` seconds at most (None: until `delivery_timeout_ms`), and close.
 
         What is not acknowledged by then fails with ClosedError. An open transaction is aborted.
-        Idempotent.
+        Idempotent. If Ctrl-C interrupts it, the flush goes on in the background for up to 10 s.
 
         A signal handler may call it: where it has interrupted a `send`, the producer is flushed and
         closed once that goes on."""
@@ -268,16 +270,23 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
             life.wait_closed(timeout)
             return
         check_may_wait()
+        follows_ctrl_c, wait_s = isinstance(sys.exception(), KeyboardInterrupt), None
         try:
             self.flush(FlushLimit.seconds if timeout is None else timeout)
         except TimeoutError:
             if self._appender.has_pending():
                 raise
+        except (KeyboardInterrupt, SystemExit):
+            # Whoever presses it for the second time wants the program to end.
+            self._close_in_background(0 if follows_ctrl_c else timeout)
+            wait_s = GRACE_SECONDS
+            raise
         finally:
             engine = life.end()
             if engine is not None:
                 life.close(engine)
-            life.wait_closed()
+            if not life.wait_closed(wait_s):
+                life.warn_if_closing()
 
     def __enter__(self) -> Self:
         return self

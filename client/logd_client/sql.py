@@ -221,6 +221,11 @@ class Outbox(BaseOutbox):
         """
         finish(self._relay(producer, standby=standby))
 
+    def close(self) -> None:
+        """Make `relay` return after the rows in hand. It does not wait, so any thread, task or
+        signal handler may call it."""
+        self._closed = True
+
     def pending(self) -> int:
         """How many records wait for the relay."""
         return finish(self._pending())

@@ -3,6 +3,7 @@
 base            the options, and the calls that wait for nothing. Start here
 state           what a consumer keeps between its calls, and the checks of their arguments
 membership      the application's side of a group: subscribing, and the offsets to commit
+idle_members    the warning about a forgotten member of the group in this process
 time_search     the offsets that a replay by time reads
 to_end          the bookkeeping of `read_to_end` and of `run(until_end=True)`
 collected       what a `read_to_end` has returned, to put it back if the `with` block fails
@@ -15,7 +16,7 @@ policies        the checks of `time_limit`, `breaker`, `until_end` and `stop_tim
 time_limit      a handler under a time limit
 breaker         the circuit breaker of a `run`
 dead_letter_check  warnings about a dead letter topic that would refuse a record
-cancellations   a CancelledError of a handler or listener as its failure
+cancellations   whether a handler or listener has failed, or was stopped
 stop_timer      the `stop_timeout` of `run`
 calls           the calls that block; generated from `aio._consumer.calls`
 run_loop        the loops of `run`; generated likewise

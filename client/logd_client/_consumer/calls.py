@@ -10,6 +10,7 @@ from logd_wire import deferred
 from logd_wire.errors import ConfigError
 
 from logd_client._consumer.cancellations import CancellationGuard
+from logd_client._consumer.idle_members import watch_other_members
 from logd_client._consumer.policies import checked_policies
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.run_loop import RunLoop
@@ -133,6 +134,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
             if membership.configured:
                 call = engine.join(membership.subscription, membership.callbacks.told)
                 self._life.run(call, "_reader")
+                watch_other_members(self._life)
             else:
                 self._life.run(engine.start(), "_reader")
             self._read_state.started = True

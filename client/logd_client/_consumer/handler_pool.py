@@ -7,6 +7,7 @@ import contextlib
 import contextvars
 import inspect
 import queue
+import sys
 import threading
 from _queue import SimpleQueue
 from collections.abc import Callable
@@ -15,7 +16,11 @@ from types import CoroutineType
 from typing import Any
 
 from logd_client import _threads
-from logd_client._consumer.cancellations import stray_failure
+from logd_client._consumer.cancellations import (
+    interruption_behind,
+    log_failed_cleanup,
+    stray_failure,
+)
 from logd_client._executors import track_sends
 from logd_client._user_functions import awaited, check_result, is_coroutine_function
 from logd_client.values import Record
@@ -59,6 +64,7 @@ class HandlerPool:
         self._work = queue.Queue() if _threads.are_green() else queue.SimpleQueue()
         self._threads = 0
         self._is_cancelled = False
+        self._handled = sys.exception()
         #: The calls that have not ended.
         self.calls: set[Report] = set()
 
@@ -97,6 +103,11 @@ class HandlerPool:
     def _ended(self, report: Report, error: BaseException | None) -> None:
         if isinstance(error, asyncio.CancelledError) and not self._is_cancelled:
             error = stray_failure("the handler", error)
+        elif isinstance(error, Exception) and not isinstance(error, NotStartedError):
+            stop = interruption_behind(error, self._handled)
+            if stop is not None or self._is_cancelled:
+                log_failed_cleanup("the handler", error)
+                error = stop or error
         self.calls.discard(report)
         report(error)
 

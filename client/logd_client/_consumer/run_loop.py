@@ -370,8 +370,12 @@ class RunLoop:
         """The partitions must not go to another member while their calls still run."""
         pool.cancel()
         self._timer.start()
-        self._wait_until(lambda: not pool.calls or self._timer.has_expired)
-        self._wait_until(lambda: not pool.has_tasks, _CANCELLED_SECONDS)
+        try:
+            self._wait_until(lambda: not pool.calls or self._timer.has_expired)
+            self._wait_until(lambda: not pool.has_tasks, _CANCELLED_SECONDS)
+        finally:
+            if pool.calls and not self._timer.has_expired:
+                logger.warning("run() ends while handlers still run; their records come again")
 
     def _step(self, run: concurrent_run.ConcurrentRun) -> bool:
         if self._is_terminated:

@@ -38,8 +38,7 @@ class BaseEventStream:
         """Whether its timeout has passed, or it is closed."""
         return self._is_closed
 
-    def close(self) -> None:
-        """Stop reading. Dropping the stream does the same."""
+    def _close(self) -> None:
         was_closed, self._is_closed = self._is_closed, True
         if self._reading and not was_closed and self._life.generation >= 0:
             # The loop may be closed already.
@@ -58,4 +57,4 @@ class BaseEventStream:
         return list(iter(self._take, None))
 
     def __del__(self) -> None:
-        self.close()
+        self._close()

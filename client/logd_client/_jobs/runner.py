@@ -24,6 +24,8 @@ from logd_client._jobs.queue import BaseQueue
 from logd_client._jobs.schedule_keeper import ScheduleKeeper
 from logd_client._jobs.slots import Slots
 from logd_client._jobs.worker_probe import WorkerProbe
+from logd_client._runtime import END_SECONDS
+from logd_client._shield import Shield
 from logd_client._stopping.shutdown import Role, Stoppable
 
 logger = logging.getLogger("logd.client.worker")
@@ -105,12 +107,13 @@ class Runner:
             try:
                 is_clean = await self._work_until(aborting, caller)
             finally:
-                try:
-                    await self._tear_down(caller, aborting)
-                finally:
-                    aborting.cancel()
-                    if self._pool is not None:
-                        await self._pool.kill()
+                async with Shield(END_SECONDS):
+                    try:
+                        await self._tear_down(caller, aborting)
+                    finally:
+                        aborting.cancel()
+                        if self._pool is not None:
+                            await self._pool.kill()
         logger.info("stopped")
         return is_clean
 
@@ -127,23 +130,27 @@ class Runner:
             if not is_clean:
                 logger.warning("stopping at once: unfinished jobs will run again")
         finally:
-            self._worker.stop()
-            for task in self._reporting:
-                task.cancel()
-            try:
-                await slots.close(_CANCELLED_S)
-            finally:
-                # A job must not reach another worker while one of its threads goes on.
-                threads_ended = slots.give_up()
-                threads_ended.add_done_callback(lambda _: self._worker.stop(abort=True))
-                if slots.breakers is not None:
-                    slots.breakers.close()
-            if not (self.started.is_set() and threads_ended.done()):
-                working.cancel()
-            await asyncio.gather(working, return_exceptions=True)
+            async with Shield(END_SECONDS):
+                await self._end_work(slots, working)
         if not working.cancelled():
             working.result()
         return is_clean
+
+    async def _end_work(self, slots: Slots, working: asyncio.Task[None]) -> None:
+        self._worker.stop()
+        for task in self._reporting:
+            task.cancel()
+        try:
+            await slots.close(_CANCELLED_S)
+        finally:
+            # A job must not reach another worker while one of its threads goes on.
+            threads_ended = slots.give_up()
+            threads_ended.add_done_callback(lambda _: self._worker.stop(abort=True))
+            if slots.breakers is not None:
+                slots.breakers.close()
+        if not (self.started.is_set() and threads_ended.done()):
+            working.cancel()
+        await asyncio.gather(working, return_exceptions=True)
 
     async def _work(self, slots: Slots, caller: HookCaller) -> None:
         await self._hooks.start(caller)

@@ -83,6 +83,8 @@ class Slots:
         self.breakers: Breakers | None = None
         self._loop = asyncio.get_running_loop()
         self._owner = asyncio.current_task()
+        #: Earlier requests to cancel it, which are no stop of this worker.
+        self._requests = self._owner.cancelling() if self._owner else 0
         self._context = copy_context()
         self._context.run(CATCHER.set, log_stray)
         self._slots: list[Slot] = []
@@ -139,7 +141,7 @@ class Slots:
         )
 
     def _is_over(self) -> bool:
-        return self._closed or bool(self._owner and self._owner.cancelling())
+        return self._closed or bool(self._owner and self._owner.cancelling() > self._requests)
 
     async def close(self, timeout_s: float) -> None:
         """Stop coroutines and processes, and wait so long. Threads cannot be interrupted."""
@@ -415,10 +417,19 @@ class Slots:
             self._worker.answer(run, RETURNED)
         elif isinstance(error, asyncio.CancelledError) and (run.lost or self._is_over()):
             self._worker.answer(run, RETURNED)
+        elif error is not None and answer is None and self._is_interrupted(run):
+            text = "%s has raised while it was interrupted, which does not count as an attempt"
+            logger.warning(text, named(job), exc_info=error)
+            self._worker.answer(run, RETURNED)
         else:
             if answer is None:
                 answer, error = answer_of(job, handler, value, error)
             await self._end(slot, job, answer, value, error)
+
+    def _is_interrupted(self, run: Run) -> bool:
+        """Whether the worker has cancelled the run. Its cleanup may then raise anything."""
+        task = asyncio.current_task()
+        return self._is_over() or bool(run.lost and task and task.cancelling())
 
     async def _end(
         self, slot: Slot, job: Job, answer: RunResult, value: Any, error: BaseException | None

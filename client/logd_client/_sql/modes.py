@@ -14,7 +14,8 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import Any, Final, TypeVar
 
-from logd_client._runtime import Lifecycle
+from logd_client._runtime import END_SECONDS, Lifecycle
+from logd_client._shield import Shield
 
 T = TypeVar("T")
 #: Calls a function of a driver or of the application, and gives its result.
@@ -73,6 +74,10 @@ class Blocking:
     async def until_closed(self, life: Lifecycle[Any]) -> None:
         life.wait_closed()
 
+    def shield(self) -> contextlib.AbstractAsyncContextManager[None]:
+        """A block for cleanup, which can wait although its caller is cancelled."""
+        return contextlib.nullcontext()
+
     def semaphore(self, count: int) -> Any:
         return _FairSemaphore(count)
 
@@ -107,6 +112,9 @@ class Awaiting(Blocking):
 
     async def until_closed(self, life: Lifecycle[Any]) -> None:
         await life.until_closed()
+
+    def shield(self) -> contextlib.AbstractAsyncContextManager[None]:
+        return Shield(END_SECONDS)
 
     def semaphore(self, count: int) -> Any:
         return asyncio.Semaphore(count)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
+from concurrent.futures import Future
 from typing import Any, ClassVar
 
 from logd_wire.errors import ConfigError
@@ -19,7 +21,7 @@ from logd_client._stopping.shutdown import Stoppable
 from logd_client._warnings import warn_once
 
 
-class BaseOutbox:
+class BaseOutbox(ABC):
     """The base of both Outboxes: their name and database."""
 
     _database_type: ClassVar[type[BaseDatabase[Any]]]
@@ -30,11 +32,12 @@ class BaseOutbox:
         self._store = Store(self._pool)
         self.name = rows.checked_outbox(name)
         self._closed = False
+        #: For each call of `relay` in progress, what is done at its end.
+        self._relays: list[Future[None]] = []
 
-    def close(self) -> None:
-        """Make `relay` return after the rows in hand. It does not wait, so any thread, task or
-        signal handler may call it."""
-        self._closed = True
+    @abstractmethod
+    def close(self) -> object:
+        """Set `_closed`."""
 
     async def _add(self, tx: object, record: tuple[str, rows.Row]) -> str:
         record_id, row = record
@@ -57,7 +60,12 @@ class BaseOutbox:
         relay = Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby)
         run = Stoppable(self.close, timeout_s=STOP_TIMEOUT_S, abort_s=0)
         async with self._pool.mode.enter(Service(run, is_real=producer._environment.has_threads)):
-            await relay.run()
+            self._relays.append(ended := Future[None]())
+            try:
+                await relay.run()
+            finally:
+                self._relays.remove(ended)
+                ended.set_result(None)
 
     async def _pending(self) -> int:
         return sum(each.waiting for each in await self._store.backlog(self.name))

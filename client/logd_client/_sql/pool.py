@@ -116,7 +116,8 @@ class Pool:
         is_clean = False
         try:
             with contextlib.suppress(Exception):
-                await connection.rollback()
+                async with self.mode.shield():
+                    await connection.rollback()
                 is_clean = True
         finally:
             self._give_back(connection, keep=is_clean or self.source.path is not None)

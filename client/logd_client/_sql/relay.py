@@ -107,11 +107,17 @@ class Relay:
             if self._goes_on():
                 raise
         except asyncio.CancelledError:
-            for sender in self._senders.values():
-                sender.cancel()
+            for task in (*self._senders.values(), self._heart):
+                task.cancel()
             raise
         finally:
-            await self._end()
+            self._is_ending = True
+            try:
+                async with self._mode.shield():
+                    await self._hand_over()
+            finally:
+                async with self._mode.shield():
+                    await self._close()
         if self._errors:
             raise self._errors[0]
 
@@ -124,24 +130,23 @@ class Relay:
         what = "standing by for" if self._is_standby else "relaying from"
         logger.info("%s database %s", what, self._pool.source.where)
 
-    async def _end(self) -> None:
-        self._is_ending = True
-        try:
-            for sender in self._senders.values():
-                await sender.join()
-            if "database" not in self.unreachable():
-                with contextlib.suppress(LogdError):
-                    for publisher in self.publishers.values():
-                        if isinstance(publisher, RecordPublisher):
-                            await publisher.claim.release()
-        finally:
-            for pool in {self._store.pool, self._listener.pool} - {self._pool}:
-                pool.close()
-            self._jobs.close_later()
-            for publisher in self.publishers.values():
-                await publisher.close()
-            await self._mode.until_closed(self._jobs)
-            await self._heart.join()
+    async def _hand_over(self) -> None:
+        for sender in self._senders.values():
+            await sender.join()
+        if "database" not in self.unreachable():
+            with contextlib.suppress(LogdError):
+                for publisher in self.publishers.values():
+                    if isinstance(publisher, RecordPublisher):
+                        await publisher.claim.release()
+
+    async def _close(self) -> None:
+        for pool in {self._store.pool, self._listener.pool} - {self._pool}:
+            pool.close()
+        self._jobs.close_later()
+        for publisher in self.publishers.values():
+            await publisher.close()
+        await self._mode.until_closed(self._jobs)
+        await self._heart.join()
 
     # ---- the loop ----------------------------------------------------------------------------
 

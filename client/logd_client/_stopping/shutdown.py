@@ -57,7 +57,7 @@ class Stoppable:
 
     def __init__(
         self,
-        stop: Callable[[], None],
+        stop: Callable[[], object],
         abort: Callable[[], None] = lambda: None,
         timeout_s: float | None = None,
         *,

@@ -14,6 +14,8 @@ from logd_wire.errors import (
 )
 
 from logd_client._producing import Appender, BaseProducer
+from logd_client._runtime import END_SECONDS
+from logd_client._shield import Shield
 from logd_client.transaction_values import EndedTransaction, TransactionId
 from logd_client.values import Committable
 
@@ -88,7 +90,8 @@ class Transaction:
         try:
             engine = self._appender.transactional()
             engine.abort(self._progress)
-            await self._life.arun(engine.aborted())
+            async with Shield(END_SECONDS):
+                await self._life.arun(engine.aborted())
         except ClosedError:
             return
 

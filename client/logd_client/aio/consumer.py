@@ -16,6 +16,8 @@ from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
 from logd_client._consumer.time_search import time_range
 from logd_client._consumer.to_end import ReadToEnd
+from logd_client._runtime import END_SECONDS
+from logd_client._shield import Shield
 from logd_client._user_functions import check_function
 from logd_client.aio._consumer.calls import ConsumerCalls
 from logd_client.values import Committable, Deserializer, Record, Time, TopicPartition
@@ -181,9 +183,13 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     async def close(self) -> None:
         """Stop reading; a read that waits ends. A group is told, what is finished committed, and
-        partitions go to the other members at once. Idempotent."""
+        partitions go to the other members at once. Idempotent.
+
+        It does so in a cancelled scope of anyio too. If it is interrupted, it goes on in the
+        background."""
         try:
-            await self._hand_over()
+            async with Shield(END_SECONDS):
+                await self._hand_over()
         finally:
             engine = self._life.end()
             if engine is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 from typing import Any, Self
@@ -10,6 +11,7 @@ from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_events import EventReading, Moment
 from logd_client._jobs.event_stream import BaseEventStream
 from logd_client._runtime import Lifecycle
+from logd_client.aio._closing import Closing
 from logd_client.queue_values import QueueEvent
 
 
@@ -45,6 +47,11 @@ class EventStream(BaseEventStream):
         if not (events := self._take_all()) and not self.ended:
             await self._step()
         return events or self._take_all()
+
+    def close(self) -> Closing:
+        """Stop reading, with or without `await`. Dropping the stream does the same."""
+        self._close()
+        return Closing(lambda: asyncio.sleep(0))
 
     async def _step(self) -> None:
         if self._reading is None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 import contextlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, overload
@@ -20,6 +20,8 @@ from logd_client._core.producer.batch import TopicQueues
 from logd_client._core.sends import note_send
 from logd_client._delivery import AsyncBulkDelivery, AsyncDelivery, OnDelivery, answered_on
 from logd_client._process_end import FlushLimit
+from logd_client._runtime import END_SECONDS
+from logd_client._shield import Shield
 from logd_client._user_functions import awaited, check_function, check_result
 from logd_client.aio._time_slices import SharesLoop
 from logd_client.aio._transaction import TransactionCalls
@@ -291,24 +293,32 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         return await self._life.arun(engine.partitions_for(topic))
 
     async def close(self, timeout: float | None = None) -> None:
-        """Flush, for `timeout` seconds at most (None: as long as it takes), and close.
+        """Flush, for `timeout` seconds at most (None: until `delivery_timeout_ms`), and close.
 
         What is not acknowledged by then fails with ClosedError. An open transaction is aborted.
-        Idempotent.
+        Idempotent. It also flushes in a cancelled scope of anyio. If it is interrupted, the flush
+        goes on in the background for up to 10 s.
         """
         life = self._life
         if life.closed:
+            await life.until_closed(timeout)
             return
+        wait: Callable[[], Awaitable[None]] = life.until_closed
         try:
-            await self.flush(FlushLimit.seconds if timeout is None else timeout)
+            async with Shield(END_SECONDS if timeout is None else timeout + END_SECONDS):
+                await self.flush(FlushLimit.seconds if timeout is None else timeout)
         except TimeoutError:
             if self._appender.has_pending():
                 raise
+        except (asyncio.CancelledError, KeyboardInterrupt, SystemExit):
+            self._close_in_background(timeout)
+            wait = life.until_closed_briefly
+            raise
         finally:
             engine = life.end()
             if engine is not None:
                 life.close(engine)
-            await life.until_closed()
+            await wait()
 
     async def __aenter__(self) -> Self:
         return self

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Self
 
 from logd_client._core.job_policy import Duration
+from logd_client._runtime import END_SECONDS, until_done
+from logd_client._shield import Shield
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.errors import (
@@ -14,6 +18,7 @@ from logd_client._sql.errors import (
     DatabaseError,
     DatabaseUnavailableError,
     OutboxDivergedError,
+    logger,
 )
 from logd_client._sql.history import HistoryError
 from logd_client._sql.joining import join
@@ -22,9 +27,11 @@ from logd_client._sql.link import Parameters
 from logd_client._sql.modes import AWAITING
 from logd_client._sql.offsets import Offsets
 from logd_client._sql.outbox import BaseOutbox
+from logd_client._sql.relay import STOP_TIMEOUT_S
 from logd_client._sql.rows import record_row
 from logd_client._sql.store import FailedRow
 from logd_client._sql.unsent import UnsentRow, read
+from logd_client.aio._closing import Closing
 from logd_client.aio._consumer.units import Unit
 from logd_client.aio.producer import Producer
 from logd_client.values import HeadersLike
@@ -168,6 +175,21 @@ class Outbox(BaseOutbox):
         a second relay takes over. Once started, it waits out outages. Raises OutboxDivergedError.
         """
         await self._relay(producer, standby=standby)
+
+    def close(self) -> Closing:
+        """Make `relay` return after the rows in hand. Any thread, task or signal handler may call
+        it without `await`. Awaiting it waits for the relay's end, 20 s at most."""
+        self._closed = True
+        return Closing(self._until_relays_end)
+
+    async def _until_relays_end(self) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with Shield(END_SECONDS), asyncio.timeout(STOP_TIMEOUT_S):
+                for ended in self._relays.copy():
+                    await until_done(ended)
+        if self._relays:
+            text = "the relay of outbox %r has not ended after %g s; unsent rows stay in the outbox"
+            logger.warning(text, self.name, STOP_TIMEOUT_S)
 
     async def pending(self) -> int:
         """How many records wait for the relay."""

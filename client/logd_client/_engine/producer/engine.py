@@ -24,6 +24,7 @@ from logd_wire.errors import (
     UnknownTopicError,
 )
 from logd_wire.shield import wake
+from logd_wire.words import counted
 
 from logd_client._core.backoff import Backoff
 from logd_client._core.ports import FreeLock, OwnedLock
@@ -468,6 +469,21 @@ class ProducerEngine:
             done: asyncio.Future[None] = self._loop.create_future()
             batch.add_done_callback(lambda _, done=done: wake(done), self.accumulator.lock)  # type: ignore[misc]
             await done
+
+    async def flush_or_warn(self, seconds: float) -> None:
+        """The last flush of a close that has no caller left to raise to."""
+        try:
+            async with asyncio.timeout(seconds):
+                await self.flush()
+        except builtins.TimeoutError:
+            with self.accumulator.lock:
+                rest = [batch for batch in self.accumulator.hurry_all() if batch.whole is None]
+            if rest:
+                logger.warning(
+                    "an interrupted close() gives up on %s for %s, which may be lost",
+                    counted(sum((it.builder or it).count for it in rest), "unacknowledged record"),
+                    ", ".join(sorted({batch.topic for batch in rest})),
+                )
 
     async def partitions_for(self, topic: str) -> set[int]:
         """Partition numbers of `topic`, as of now."""

@@ -9,6 +9,7 @@ from logd_wire import deferred
 from logd_wire.errors import ConfigError
 
 from logd_client._consumer.cancellations import CancellationGuard
+from logd_client._consumer.idle_members import watch_other_members
 from logd_client._consumer.policies import checked_policies
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.state import (
@@ -25,7 +26,8 @@ from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._engine.offsets import Spec
 from logd_client._inside_run import is_inside_run
 from logd_client._io_thread import WAIT_SLICE_SECONDS
-from logd_client._runtime import until_done
+from logd_client._runtime import END_SECONDS, until_done
+from logd_client._shield import Shield
 from logd_client._user_functions import check_result
 from logd_client.aio._consumer.run_loop import RunLoop
 from logd_client.aio._consumer.runnable import RunnableConsumer
@@ -150,6 +152,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
             if membership.configured:
                 call = engine.join(membership.subscription, membership.callbacks.told)
                 await self._life.arun(call)
+                watch_other_members(self._life)
             else:
                 await self._life.arun(engine.start())
             self._read_state.started = True
@@ -267,12 +270,13 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
     async def unsubscribe(self) -> None:
         """Leave the group. What was finished is committed, if that was chosen."""
         group = self._membership.to_leave()
-        try:
-            await self._hand_over()
-        finally:
-            self._membership.unsubscribe()
-            if group is not None:
-                await until_done(self._life.finish(group.leave))
+        async with Shield(END_SECONDS):
+            try:
+                await self._hand_over()
+            finally:
+                self._membership.unsubscribe()
+                if group is not None:
+                    await until_done(self._life.finish(group.leave))
 
     # ---- commits ---------------------------------------------------------------------------
 

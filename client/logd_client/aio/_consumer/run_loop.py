@@ -26,6 +26,8 @@ from logd_client._core.sends import Sends, when_done
 from logd_client._executors import tracking_sends
 from logd_client._health.consumer_probe import RunProbe
 from logd_client._health.probe import START_RETRY_SECONDS, probes
+from logd_client._runtime import END_SECONDS
+from logd_client._shield import Shield
 from logd_client._stopping.registry import registry
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Stoppable
@@ -326,9 +328,10 @@ class RunLoop:
         """A cancellation or Ctrl-C is a usual way to stop, and should repeat no record either."""
         clock_s = self._consumer._environment.monotonic_s
         end_s = clock_s() + _CANCELLED_SECONDS
-        while has_pending() and not self._timer.has_expired and clock_s() < end_s:
-            self._bell.clear()
-            await self._bell.wait(REVIEW_SECONDS)
+        async with Shield(END_SECONDS):
+            while has_pending() and not self._timer.has_expired and clock_s() < end_s:
+                self._bell.clear()
+                await self._bell.wait(REVIEW_SECONDS)
 
     async def _await_sends(self, sends: Sends, work: Work) -> bool:
         """Wait for their outcomes in a transaction. False: the run or the partition goes first."""
@@ -377,8 +380,13 @@ class RunLoop:
         """The partitions must not go to another member while their calls still run."""
         pool.cancel()
         self._timer.start()
-        await self._wait_until(lambda: not pool.calls or self._timer.has_expired)
-        await self._wait_until(lambda: not pool.has_tasks, _CANCELLED_SECONDS)
+        try:
+            async with Shield((self._timer.timeout_s or 0) + END_SECONDS):
+                await self._wait_until(lambda: not pool.calls or self._timer.has_expired)
+                await self._wait_until(lambda: not pool.has_tasks, _CANCELLED_SECONDS)
+        finally:
+            if pool.calls and not self._timer.has_expired:
+                logger.warning("run() ends while handlers still run; their records come again")
 
     async def _step(self, run: concurrent_run.ConcurrentRun) -> bool:
         if self._is_terminated:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
+from contextvars import Context
 
 from logd_client._consumer import stop_timer
 
@@ -35,7 +36,8 @@ class StopTimer(stop_timer.StopTimer):
             self._loop.call_soon_threadsafe(self._loop.call_later, seconds, self.expire)
 
     def _interrupt(self) -> None:
-        self._loop.call_soon_threadsafe(self._cancel)
+        # In the context of a handler that has called `wakeup`, it would pass for that one's own.
+        self._loop.call_soon_threadsafe(self._cancel, context=Context())
 
     def _cancel(self) -> None:
         if self._is_in_block:

@@ -1,0 +1,52 @@
+"""Lets the work of a stop wait inside a cancelled scope of anyio.
+
+asyncio cancels a task once, and its cleanup can then wait. anyio cancels every wait until the scope
+is left, and keeps the loop busy meanwhile. Only a shield of anyio's own ends both.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+from typing import Any
+
+
+def _anyio() -> Any:
+    """The package, if the caller may be in one of its scopes. logd never imports it."""
+    is_used = "anyio._backends._asyncio" in sys.modules
+    is_in_task = is_used and asyncio._get_running_loop() and asyncio.current_task()
+    return sys.modules.get("anyio") if is_in_task else None
+
+
+def is_scope_cancelled() -> bool:
+    """Whether anyio will cancel the caller's next wait."""
+    anyio = _anyio()
+    return anyio is not None and anyio.current_effective_deadline() == -math.inf
+
+
+class Shield:
+    """A block that anyio's scopes cannot cancel during its first `seconds`.
+
+    A deadline that is still ahead holds, since the caller may have set it for this very block.
+    asyncio's own cancellation passes.
+    """
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self._scope: Any = None
+
+    async def __aenter__(self) -> None:
+        if (anyio := _anyio()) is None:
+            return
+        loop = asyncio.get_running_loop()
+        left_s = anyio.current_effective_deadline() - loop.time()
+        seconds = min(self._seconds, left_s) if left_s > 0 else self._seconds
+        self._scope = anyio.CancelScope(shield=True).__enter__()
+        self._timer = loop.call_later(seconds, setattr, self._scope, "shield", False)
+
+    async def __aexit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
+        # The collector closes an abandoned coroutine outside of its task, which anyio refuses.
+        if self._scope is not None and not isinstance(error, GeneratorExit):
+            self._timer.cancel()
+            self._scope.__exit__(None, None, None)
