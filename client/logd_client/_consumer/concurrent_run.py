@@ -155,7 +155,7 @@ class ConcurrentRun(Run):
         backlog = self._backlogs.setdefault(reader, Backlog(reader, reader.starts_at_take))
         self._follow_seek(backlog, reader.starts_at_take)
         reader.unstored.concurrent_sends = backlog.sends
-        reader.unstored.concurrent_cap = backlog.capped
+        reader.unstored.seek_cap = backlog.capped
         self._reading.take_unordered(reader, backlog.starts, records)
         self._scheduler.add(backlog, records)
         self._review(backlog, now_s)
@@ -406,7 +406,7 @@ class ConcurrentRun(Run):
             self._reading.move(reader, offset := unstored)
         if backlog.storing and offset is not None:
             warn_of_unstored(reader, offset)
-        reader.unstored.concurrent_sends, reader.unstored.concurrent_cap = list, uncapped
+        reader.unstored.concurrent_sends, reader.unstored.seek_cap = list, uncapped
         self._resume_reading(backlog)
         reader.unstored.concurrent_calls = 0
         del self._backlogs[reader]

@@ -15,7 +15,7 @@ from logd_wire.errors import LogdError
 from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
 from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
-from logd_client._core.consumer.unstored import BatchSends
+from logd_client._core.consumer.unstored import BatchSends, uncapped
 from logd_client._core.consumer.verdicts import Verdicts
 from logd_client._core.sends import Mark, Sends, when_done
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -62,6 +62,13 @@ class _Call(BatchSends):
         self.was_trusted = False
         #: The offset behind the records that the handler has finished.
         self.end = self.last + 1
+
+    def capped(self, offset: int, running_from: float) -> int:
+        """The part of a commit up to `offset` that a seek has not taken past this running call."""
+        if (progress := self.sends.progress) is None or self.work.sought == self.work.reader.sought:
+            return offset
+        at = progress.resolved_offset or self.first
+        return min(offset, at) if running_from <= at <= self.last else offset
 
     @cached_property
     def records(self) -> list[Record[Any, Any]]:
@@ -157,11 +164,13 @@ class OrderedRun(Run):
         """Collect the sends of the handler, which is called inside."""
         call = self._current = _Call(work, batch, self._failed.get(work.reader.tp))
         work.reader.unstored.batches.append(call)
+        work.reader.unstored.seek_cap = call.capped
         try:
             with call.sends:
                 yield
             call.has_returned = True
         finally:
+            work.reader.unstored.seek_cap = uncapped
             if call.sends.notes:
                 self._keep(call, batch)
             else:

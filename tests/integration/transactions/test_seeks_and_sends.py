@@ -104,14 +104,17 @@ async def test_a_seek_from_outside_does_not_skip_the_retry_of_a_send(cluster, wa
     )
 
 
+@by_record
 @in_memory
-async def test_a_call_that_sends_after_a_seek_has_held_the_commit_back(cluster):
-    service = await Skipper(cluster, "concurrent").prepare(4, keys=4)
-    service.refusals[1], service.seeks = 1, [4]
+async def test_a_call_that_sends_after_a_seek_has_held_the_commit_back(cluster, way):
+    service = await Skipper(cluster, way).prepare(3, keys=3)
+    service.refusals[1] = 1
 
     async def each_record(record):
         if record.offset == 1:
-            await asyncio.sleep(2)
+            await asyncio.sleep(1)
+            await service.consumer.seek(IN, 3)
+            await asyncio.sleep(1)
             assert await committed(cluster) == 1
         await service.each_record(record)
 

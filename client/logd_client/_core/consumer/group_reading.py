@@ -286,7 +286,7 @@ class GroupReading:
             return None
         # A call that still runs may yet send, unless a commit has passed it already.
         running_from = math.inf if is_asked else _committed_until(reader)
-        return _stored_until(reader, reader.unstored.concurrent_cap(offset, running_from))
+        return _stored_until(reader, reader.unstored.seek_cap(offset, running_from))
 
     def stored(self, offsets: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:
         """These offsets, each lowered to its first record with a send that is not stored."""

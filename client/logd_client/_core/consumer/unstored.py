@@ -50,7 +50,7 @@ class Unstored:
         "_remembered",
         "batches",
         "concurrent_calls",
-        "concurrent_cap",
+        "seek_cap",
         "concurrent_sends",
         "give_up_ms",
         "hand_over_ms",
@@ -73,8 +73,9 @@ class Unstored:
         #: The highest offset that the application has tried to commit.
         self.requested_until = -1
         self.concurrent_sends: Callable[[], list[BatchSends]] = list
-        #: See `Backlog.capped`.
-        self.concurrent_cap: Callable[[int, float], int] = uncapped
+        #: Lowers an offset to the calls that a seek has passed. Its second argument is the offset
+        #: from which a call counts merely because it runs.
+        self.seek_cap: Callable[[int, float], int] = uncapped
         #: What the reader has gone back for, and a seek must not skip.
         self.owed: Owed | None = None
         self._remembered: list[BatchSends] = []
