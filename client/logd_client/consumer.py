@@ -189,7 +189,8 @@ class Consumer(ConsumerCalls[K_co, V_co]):
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
         """The same without waiting. `callback` is called on the client's I/O thread: it must not
-        block. Commits are made in the order of the calls, and those that wait are merged.
+        block. A partition's commits are made in the order of the calls, and those that wait are
+        merged.
 
         Raises ConfigError if `callback` is a coroutine or generator function.
         """

@@ -168,8 +168,8 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     # ---- commits ---------------------------------------------------------------------------
 
     def commit_async(self, offsets: Committable = None, callback: OnCommit | None = None) -> None:
-        """The same without waiting. `callback` is called on this loop. Commits are made in the
-        order of the calls, and those that wait are merged.
+        """The same without waiting. `callback` is called on this loop. A partition's commits are
+        made in the order of the calls, and those that wait are merged.
 
         Raises ConfigError if `callback` is a coroutine or generator function.
         """

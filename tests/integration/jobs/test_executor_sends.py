@@ -1,6 +1,7 @@
 """What a stream's handler sends through `run_in_executor` is its own send."""
 
 import asyncio
+import logging
 from concurrent.futures import Executor, ThreadPoolExecutor
 
 import pytest
@@ -39,6 +40,25 @@ def test_a_refused_send_stops_the_run(node, concurrency, is_blocking, has_pool):
         producer.send_and_wait(topic, "v", key="k")
         with pytest.raises(LogdError, match="compact"):
             run_blocking() if is_blocking else asyncio.run(run())
+
+
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_a_refused_log_line_of_a_function_does_not_stop_the_run(node, concurrency):
+    topic, sent = f"logged-{concurrency}", []
+    with Admin(node.grpc) as admin:
+        admin.create_topic(topic, partitions=1, config={"cleanup.policy": "compact"})
+
+    class ToTopic(logging.Handler):
+        def emit(self, record):
+            sent.append(producer.send(topic, record.getMessage()))
+
+    (logger := logging.Logger("shop")).addHandler(ToTopic())
+    options = {"bootstrap_servers": node.grpc, "auto_offset_reset": "earliest"}
+    with Producer(node.grpc) as producer, Consumer(topic, **options) as consumer:
+        producer.send_and_wait(topic, "v", key="k")
+        consumer.run(logger.error, concurrency=concurrency, until_end=True)
+        with pytest.raises(LogdError, match="compact"):
+            sent[0].result()
 
 
 def test_a_pool_that_may_pickle_gets_the_function_itself():

@@ -50,13 +50,13 @@ class Unstored:
         "_remembered",
         "batches",
         "concurrent_calls",
-        "seek_cap",
         "concurrent_sends",
         "give_up_ms",
         "hand_over_ms",
         "owed",
         "repeats_until",
         "requested_until",
+        "seek_cap",
     )
 
     def __init__(self) -> None:
