@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import logging
 import sys
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any, Final
 
@@ -43,9 +44,10 @@ class _Requests:
 
     __slots__ = ("_before", "_cancel", "_own", "_task", "_token", "_uncancel", "text")
 
-    def __init__(self, task: asyncio.Task[Any]) -> None:
-        self._task: Any = task
-        self._cancel, self._uncancel = task.cancel, task.uncancel
+    def __init__(self, task: Any) -> None:
+        self._task = task
+        self._cancel: Callable[[object], bool] = task.cancel
+        self._uncancel: Callable[[], int] = task.uncancel
         # One that is yet to be raised is new.
         self._before = task.cancelling() - getattr(task, "_must_cancel", False)
         self._own = 0

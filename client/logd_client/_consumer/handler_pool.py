@@ -16,12 +16,9 @@ from types import CoroutineType
 from typing import Any
 
 from logd_client import _threads
-from logd_client._consumer.cancellations import (
-    interruption_behind,
-    log_failed_cleanup,
-    stray_failure,
-)
+from logd_client._consumer.cancellations import log_failed_cleanup, stray_failure
 from logd_client._executors import track_sends
+from logd_client._stopping.interruptions import interruption_behind
 from logd_client._user_functions import awaited, check_result, is_coroutine_function
 from logd_client.values import Record
 

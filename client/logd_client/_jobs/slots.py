@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import inspect
 import logging
+import sys
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
 from contextvars import Context, copy_context
@@ -37,6 +38,7 @@ from logd_client._jobs.slot import InChild, Outcome, RunCatcher, Slot, log_stray
 from logd_client._jobs.storing import StoringJobs
 from logd_client._jobs.time_limit import TimedRun
 from logd_client._runtime import until_done
+from logd_client._stopping.interruptions import interruption_behind, is_from_signal
 from logd_client._user_functions import awaited
 from logd_client.jobs import Job, encoded_result, failure_of
 
@@ -53,6 +55,10 @@ JobCall = tuple[Run, Handler, dict[str, Any]]
 
 
 async def _refuse(error: Any) -> None:
+    raise error
+
+
+def _raise(error: BaseException) -> None:
     raise error
 
 
@@ -85,6 +91,7 @@ class Slots:
         self._owner = asyncio.current_task()
         #: Earlier requests to cancel it, which are no stop of this worker.
         self._requests = self._owner.cancelling() if self._owner else 0
+        self._handled = sys.exception()
         self._context = copy_context()
         self._context.run(CATCHER.set, log_stray)
         self._slots: list[Slot] = []
@@ -410,7 +417,13 @@ class Slots:
             value, error = await self._attempt(slot, call, _with_django(value))
         if error is None and slot.sends.notes:
             error = await self._await_sends(slot, run)
-        if slot.calls and self._is_over():
+        stop = None if error is None else interruption_behind(error, self._handled)
+        if stop is not None and is_from_signal(stop):
+            # The signal has only happened to come during this run. It is meant for the program.
+            self._worker.answer(run, RETURNED)
+            self._loop.call_soon(_raise, stop, context=Context())
+            await asyncio.sleep(0)
+        elif slot.calls and self._is_over():
             all_done(slot.calls).add_done_callback(lambda _: self._worker.answer(run, RETURNED))
         elif run.cancelled and (error is not None or (value is None and run.saw_cancel)):
             logger.info("%s is cancelled", named(job))

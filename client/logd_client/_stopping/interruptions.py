@@ -1,4 +1,4 @@
-"""Finds the Ctrl-C, or the exit of a signal handler, that has interrupted the application's code."""
+"""Finds the Ctrl-C, or the exit of a signal handler, that has interrupted a handler's code."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def interruption_behind(error: BaseException, since: BaseException | None) -> Ba
 
 
 def is_from_signal(error: BaseException) -> bool:
-    """Whether it is a KeyboardInterrupt or SystemExit that the handler of a stop signal has raised."""
+    """Whether it is a KeyboardInterrupt or SystemExit from the handler of a stop signal."""
     if not isinstance(error, KeyboardInterrupt | SystemExit) or not (last := error.__traceback__):
         return False
     handlers = [signal.getsignal(number) for number in stop_signals()]

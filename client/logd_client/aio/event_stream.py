@@ -48,7 +48,7 @@ class EventStream(BaseEventStream):
             await self._step()
         return events or self._take_all()
 
-    def close(self) -> Closing:
+    def close(self) -> Awaitable[None]:
         """Stop reading, with or without `await`. Dropping the stream does the same."""
         self._close()
         return Closing(lambda: asyncio.sleep(0))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Self
 
@@ -176,7 +176,7 @@ class Outbox(BaseOutbox):
         """
         await self._relay(producer, standby=standby)
 
-    def close(self) -> Closing:
+    def close(self) -> Awaitable[None]:
         """Make `relay` return after the rows in hand. Any thread, task or signal handler may call
         it without `await`. Awaiting it waits for the relay's end, 20 s at most."""
         self._closed = True

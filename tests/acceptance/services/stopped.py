@@ -5,6 +5,7 @@ Its argument has the options as JSON. SIGUSR1 makes it cancel its task or its sc
 
 import asyncio
 import contextlib
+import itertools
 import json
 import os
 import signal
@@ -21,8 +22,7 @@ client = import_module(package)
 OUTPUT = f"{options.name}.out"
 #: A cancellation must not need the timeout.
 stop_timeout = 0.2 if options.stop == "sigterm" or options.is_blocking else None
-# Only the close sends what a lone producer has buffered.
-producer = client.Producer(linger_ms=60_000 if options.client == "producer" else 5)
+producer = client.Producer()
 
 
 @contextlib.contextmanager
@@ -33,6 +33,17 @@ def busy():
     finally:
         if options.cleanup_raises:
             raise ConnectionError("the cleanup has failed")
+
+
+@contextlib.contextmanager
+def flood():
+    """Inputs without end, so that some are buffered at the stop. The last one may not be sent."""
+    numbers = itertools.count()
+    with busy():
+        try:
+            yield numbers
+        finally:
+            print("taken", next(numbers), flush=True)
 
 
 def forward(number):
@@ -86,8 +97,10 @@ def new_service():
 def main():
     with producer:
         if options.client == "producer":
-            for number in range(options.hangs_at + 1):
-                forward(number)
+            producer.partitions_for(OUTPUT)
+            with flood() as numbers:
+                for number in numbers:
+                    producer.send(OUTPUT, str(number))
         service, run, block = new_service()
         with service, block:
             run(service)
@@ -96,8 +109,10 @@ def main():
 async def main_async():
     async with producer:
         if options.client == "producer":
-            for number in range(options.hangs_at + 1):
-                await forward_async(number)
+            await producer.partitions_for(OUTPUT)
+            with flood() as numbers:
+                for number in numbers:
+                    await producer.send(OUTPUT, str(number))
         service, run, block = new_service()
         async with service:
             with block:

@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -52,7 +53,7 @@ class Scene:
         self.address, self.name = address, f"stop-{uuid.uuid4().hex[:8]}"
         self.database = f"sqlite:///{folder}/outbox.db"
         self._options = options | {"name": self.name, "database": self.database}
-        self._log = folder / "log"
+        self.log = folder / "log"
         with Admin(address) as admin:
             for suffix in ("", ".out", ".dead") if options["client"] != "worker" else (".out",):
                 admin.create_topic(self.name + suffix, partitions=1)
@@ -64,15 +65,15 @@ class Scene:
         command = [sys.executable, Path(__file__).with_name("stopped.py"), options]
         variables = environment(LOGD_BOOTSTRAP=self.address)
         with (
-            self._log.open("wb") as log,
+            self.log.open("wb") as log,
             subprocess.Popen(command, env=variables, stdout=log, stderr=log) as process,
         ):
             try:
-                wait_for("the program is busy", lambda: "busy\n" in self._log.read_text())
+                wait_for("the program is busy", lambda: "busy\n" in self.log.read_text())
                 yield process
             finally:
                 process.kill()
-                print(self._log.read_text())
+                print(self.log.read_text())
 
     def stop(self, process):
         process.send_signal(SIGNALS.get(self._options["stop"], signal.SIGUSR1))
@@ -82,7 +83,11 @@ class Scene:
             self.stop(process)
             process.wait(PATIENCE_S)
         if self._options["cleanup_raises"]:
-            assert "the cleanup has failed" in self._log.read_text() or process.returncode == 1
+            assert "the cleanup has failed" in self.log.read_text()
+
+    def has_output(self):
+        with Admin(self.address) as admin:
+            return admin.describe_topic(f"{self.name}.out").partitions[0].end_offset > 0
 
     def numbers(self, suffix, **options):
         options |= {"bootstrap_servers": self.address, "auto_offset_reset": "earliest"}
@@ -91,8 +96,12 @@ class Scene:
 
 
 def check_producer(scene):
-    scene.run_and_stop()
-    assert scene.numbers(".out") == list(range(HANGS_AT))
+    with scene.program() as process:
+        wait_for("the producer sends", scene.has_output)
+        scene.stop(process)
+        process.wait(PATIENCE_S)
+    taken = int(re.search(r"taken (\d+)", scene.log.read_text())[1])
+    assert scene.numbers(".out") in (list(range(taken)), list(range(taken - 1)))
 
 
 def check_consumer(scene):
@@ -138,7 +147,7 @@ def check_relay(scene):
             wait_for(what, add)
 
         with scene.program() as process:
-            add_until("the relay sends", lambda: scene.numbers(".out"))
+            add_until("the relay sends", scene.has_output)
             scene.stop(process)
             add_until("the relay has ended", lambda: process.poll() is not None)
         with ThreadPoolExecutor(1) as pool, contextlib.closing(outbox):
@@ -181,6 +190,32 @@ def test_ctrl_c_during_a_close_does_not_end_its_flush(scene):
     with pytest.raises(KeyboardInterrupt), Interrupted(scene.address, linger_ms=60_000) as producer:
         sent = producer.send(scene.name, "7")
     assert sent.result(PATIENCE_S).offset == 0
+
+
+def test_ctrl_c_in_a_job_ends_a_bare_event_loop_and_is_no_attempt(scene):
+    app = aio.App(scene.address)
+
+    @app.queue(f"{scene.name}.jobs").task(attempts=1)
+    async def interrupted():
+        try:
+            signal.raise_signal(signal.SIGINT)
+        finally:
+            app.stop()
+            raise ConnectionError("the cleanup has failed")
+
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        try:
+            loop.run_until_complete(interrupted.send())
+            running = loop.create_task(app.run())
+            with pytest.raises(KeyboardInterrupt):
+                loop.run_until_complete(running)
+            loop.run_until_complete(running)
+            counts = loop.run_until_complete(interrupted.queue.counts())
+        finally:
+            signal.signal(signal.SIGINT, before)
+            loop.run_until_complete(app.close())
+    assert (counts.waiting, counts.failed) == (1, 0)
 
 
 async def test_the_close_of_an_outbox_may_be_awaited_and_then_waits_for_the_relay(scene, recwarn):
