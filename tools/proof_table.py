@@ -247,6 +247,12 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/storage"),
     ),
     Proof(
+        "stops",
+        "producer, consumer, worker and relay under asyncio's and anyio's cancellation, Ctrl-C and "
+        "SIGTERM, also with a cleanup that raises: no input is lost, and none is a dead letter",
+        tests("tests/acceptance/services/test_stops.py"),
+    ),
+    Proof(
         "time-bounds",
         "timeouts end their waits on time; a member that leaves hands over within 0.5 s; a full "
         "disk refuses within 1 s, and takes writes within 5 s of having room",
