@@ -13,6 +13,8 @@ from logd_client._core.jobs.work_session import Failed, Retried, Run, RunResult
 
 WINDOW_MAX: Final = 10_000
 COOLDOWN_MS_MAX: Final = 86_400_000
+#: How long a job that has failed a trial steps back, so that one behind it can have the next.
+_STEP_BACK_MS: Final = 1_000
 
 
 @dataclass(frozen=True)
@@ -47,7 +49,9 @@ class Circuit:
     The driver calls `cooled` when `cooldown_ms` have passed since the state became `open`.
     """
 
-    def __init__(self, breaker: Breaker) -> None:
+    def __init__(self, breaker: Breaker, *, may_repeat: bool = True) -> None:
+        #: False for a queue whose jobs must not start twice.
+        self._may_repeat = may_repeat
         self.state: Literal["closed", "open", "half-open"] = "closed"
         self.cooldown_ms = positive_ms("cooldown", breaker.cooldown)
         self._breaker = breaker
@@ -57,6 +61,23 @@ class Circuit:
         #: The run that decides whether it closes.
         self.trial: object = None
         self._failed_trials = 0
+        #: The errors of the latest jobs that have failed a trial, by partition and offset.
+        self._tried: dict[tuple[int, int], str] = {}
+        #: Those that have stepped back since the last cooldown.
+        self._stepped_back: set[tuple[int, int]] = set()
+
+    def step_back(self, run: Run) -> Retried | None:
+        """The answer for a job that leaves the trial to those behind it, if there are any.
+
+        The delays of failed trials stop growing, so `window` bad jobs could take all later ones.
+        """
+        if self.state != "half-open" or self._failed_trials < self._breaker.window:
+            return None
+        place = run.session.partition, run.offset
+        if place not in self._tried or place in self._stepped_back:
+            return None
+        self._stepped_back.add(place)
+        return Retried(_STEP_BACK_MS, counts=False, error=self._tried[place])
 
     def admits(self, run: object) -> bool:
         """Whether `run` may start. If so, `release` follows."""
@@ -71,6 +92,7 @@ class Circuit:
 
     def cooled(self) -> None:
         self.state = "half-open"
+        self._stepped_back.clear()
 
     def judge(self, run: Run, answer: RunResult) -> RunResult:
         """Count the end of `run`, and return the answer that its job gets."""
@@ -79,12 +101,15 @@ class Circuit:
             return answer
         was_closed, is_trial = self.state == "closed", run is self.trial
         self.count(run, has_failed=has_failed)
-        if was_closed or isinstance(answer, bytes):
+        if was_closed or isinstance(answer, bytes) or not self._may_repeat:
             return answer
         delay_ms = answer.delay_ms if isinstance(answer, Retried) else 0
         if is_trial:
             # The job itself may be at fault, so later trials must reach the jobs behind it.
             delay_ms = max(delay_ms, self._failed_trials * self.cooldown_ms)
+            self._tried[run.session.partition, run.offset] = answer.error
+            if len(self._tried) > WINDOW_MAX:
+                del self._tried[next(iter(self._tried))]
         return Retried(delay_ms, counts=False, error=answer.error)
 
     def count(self, run: object, *, has_failed: bool) -> None:
@@ -96,6 +121,7 @@ class Circuit:
             self._failed_trials = min(self._failed_trials + 1, self._breaker.window)
         elif run is self.trial:
             self.state, self._failed_trials = "closed", 0
+            self._tried.clear()
 
     def _add_to_window(self, has_failed: bool) -> None:
         window = self._breaker.window

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final
 
 from logd_wire.errors import LogdError
@@ -20,19 +20,35 @@ _HANDLERS: Final = {"closed": None, "open": 0, "half-open": 1}
 
 
 class Breakers:
-    """The circuit breakers of one worker, by queue. It runs on the loop of the handlers."""
+    """The circuit breakers of one worker, by queue. It runs on the loop of the handlers.
+
+    `once`: the queues whose jobs must not start twice.
+    """
 
     def __init__(
-        self, connection: AppConnection, worker: Worker, settings: Mapping[str, Breaker]
+        self,
+        connection: AppConnection,
+        worker: Worker,
+        settings: Mapping[str, Breaker],
+        once: Container[str],
     ) -> None:
         self._connection, self._worker = connection, worker
-        self._circuits = {queue: Circuit(breaker) for queue, breaker in settings.items()}
+        self._circuits = {
+            queue: Circuit(each, may_repeat=queue not in once) for queue, each in settings.items()
+        }
         self._cooling: dict[str, asyncio.Task[None]] = {}
 
     def admits(self, run: Run) -> bool:
-        """Whether `run` may start. If so, `release` follows."""
-        circuit = self._circuits.get(run.session.queue)
-        return circuit is None or circuit.admits(run)
+        """Whether `run` may start. If so, `release` follows; otherwise it has gone back."""
+        if (circuit := self._circuits.get(run.session.queue)) is None:
+            return True
+        if (answer := circuit.step_back(run)) is not None:
+            self._worker.answer(run, answer)
+        elif circuit.admits(run):
+            return True
+        else:
+            self._worker.give_back(run)
+        return False
 
     def release(self, run: Run) -> None:
         if circuit := self._circuits.get(run.session.queue):

@@ -122,7 +122,8 @@ class Runner:
         slots = Slots(self._worker, self._handlers, self._hooks, self._concurrency, threads=threads)
         slots.pool = self._pool
         if breakers := {it.name: b for it in self._queues if (b := it._declaration.breaker)}:
-            slots.breakers = Breakers(self._connection, self._worker, breakers)
+            once = {it.name for it in self._queues if it._policy.deliveries_max == 1}
+            slots.breakers = Breakers(self._connection, self._worker, breakers, once)
         working = asyncio.create_task(self._work(slots, caller))
         try:
             await asyncio.wait([working, aborting], return_when=asyncio.FIRST_COMPLETED)

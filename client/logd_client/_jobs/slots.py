@@ -268,7 +268,6 @@ class Slots:
         run, handler, _ = call
         breakers, pool = self.breakers, self.pool if handler.origin else None
         if breakers is not None and not breakers.admits(run):
-            self._worker.give_back(run)
             return
         with contextlib.ExitStack() as stack:
             if breakers is not None:

@@ -108,9 +108,9 @@ async def test_a_prefetched_job_that_is_cancelled_never_starts(cluster):
 class Provider:
     """A queue with a breaker, whose task fails until a time."""
 
-    def __init__(self, cluster, **options):
+    def __init__(self, cluster, breaker=None, **options):
         self.app, self.starts, self.down_until = cluster.app(), [], math.inf
-        self.queue = self.app.queue("q", breaker=Breaker(0.5, 20, 30), **options)
+        self.queue = self.app.queue("q", breaker=breaker or Breaker(0.5, 20, 30), **options)
         self.task = self.queue.task(self.notify)
 
     async def notify(self, fault=""):
@@ -162,6 +162,34 @@ async def test_a_job_that_always_fails_does_not_keep_the_breaker_open(cluster):
     async with cluster.worker(it.app):
         await sound.result()
         assert (await failure(broken[-1])).reason == "attempts"
+
+
+@in_memory
+async def test_bad_jobs_in_front_of_a_sound_one_do_not_take_all_trials(cluster):
+    it = Provider(cluster, Breaker(window=2, cooldown=2))
+    it.down_until = 0
+    *_, sound = await it.task.send_many([{"fault": "broken"}] * 10 + [{}])
+    async with cluster.worker(it.app):
+        await sound.result(timeout=40)
+
+
+@in_memory
+async def test_the_only_job_of_a_queue_outlasts_many_trials(cluster):
+    it = Provider(cluster, Breaker(window=1, cooldown=2))
+    it.down_until = now() + 20
+    _, last = await it.task.send_many([{}] * 2)
+    async with cluster.worker(it.app):
+        await last.result(timeout=30)
+
+
+@in_memory
+async def test_a_breaker_does_not_start_a_job_again_that_may_be_delivered_once(cluster):
+    it = Provider(cluster, Breaker(window=2, cooldown=5), max_deliveries=1)
+    added = await it.task.send_many([{}] * 4)
+    async with cluster.worker(it.app):
+        assert {(await failure(each)).reason for each in added} == {"attempts"}
+    assert len(it.starts) == 4
+    assert it.starts[-1] - it.starts[-2] > 5
 
 
 @in_memory
