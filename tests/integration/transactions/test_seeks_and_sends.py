@@ -1,6 +1,7 @@
 """A seek commits no record whose sends have failed or are pending."""
 
 import asyncio
+import random
 
 import pytest
 from logd_client import LogdError, on_error
@@ -148,3 +149,26 @@ async def test_a_handler_that_keeps_seeking_away_from_a_retry_gets_its_way(clust
 
     await service.run(each_batch=each_batch, on_error=on_error.retry(1, 0.1), until_end=True)
     assert await committed(cluster) == 3
+
+
+@pytest.mark.parametrize("way", ["records", "resolved", "batches", "concurrent"])
+@in_memory
+async def test_after_random_seeks_each_handled_record_has_its_output(cluster, way):
+    service, rng = await Forwarder(cluster, way).prepare(60, keys=3), random.Random(0)
+    service.refusals.update(rng.choices(range(60), k=25))
+    send, seeks = service.send, [rng.randrange(60) for _ in range(12)]
+
+    async def send_and_seek(record):
+        await asyncio.sleep(rng.choice([0, 0.001, 0.01]))
+        await send(record)
+        if seeks and rng.random() < 0.1:
+            await service.consumer.seek(IN, seeks.pop())
+
+    service.send = send_and_seek
+    running = asyncio.create_task(service.run(on_error=on_error.retry(99, 0.02, backoff_max=0.1)))
+    while seeks:
+        await asyncio.sleep(rng.random() / 10)
+        if service.calls and seeks:
+            await service.consumer.seek(IN, seeks.pop())
+    await running
+    assert (set(await service.stored()), await committed(cluster)) == (set(service.calls), 60)
