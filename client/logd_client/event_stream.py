@@ -46,7 +46,7 @@ class EventStream(BaseEventStream):
         return events or self._take_all()
 
     def close(self) -> None:
-        """Stop reading. Dropping the stream does the same."""
+        """Stop reading. Dropping the stream does the same. With asyncio, `await` is optional."""
         self._close()
 
     def _step(self) -> None:

@@ -222,8 +222,8 @@ class Outbox(BaseOutbox):
         finish(self._relay(producer, standby=standby))
 
     def close(self) -> None:
-        """Make `relay` return after the rows in hand. It does not wait, so any thread, task or
-        signal handler may call it."""
+        """Make `relay` return after the rows in hand. The call does not wait, so any thread, task
+        or signal handler may make it. With asyncio, awaiting it waits up to 20 s for that end."""
         self._closed = True
 
     def pending(self) -> int:

@@ -38,6 +38,7 @@ TYPES = {
     "AsyncGenerator[Message, None]": "Generator[Message, None, None]",
     "AsyncGenerator[dict[TopicPartition, range]]": "Generator[dict[TopicPartition, range], None]",
     "AsyncIterator": "Iterator",
+    "Awaitable[None]": "None",
     "Awaitable[QueueCalls]": "QueueCalls",
 }
 

@@ -49,7 +49,7 @@ class EventStream(BaseEventStream):
         return events or self._take_all()
 
     def close(self) -> Awaitable[None]:
-        """Stop reading, with or without `await`. Dropping the stream does the same."""
+        """Stop reading. Dropping the stream does the same. With asyncio, `await` is optional."""
         self._close()
         return Closing(lambda: asyncio.sleep(0))
 

@@ -177,8 +177,8 @@ class Outbox(BaseOutbox):
         await self._relay(producer, standby=standby)
 
     def close(self) -> Awaitable[None]:
-        """Make `relay` return after the rows in hand. Any thread, task or signal handler may call
-        it without `await`. Awaiting it waits for the relay's end, 20 s at most."""
+        """Make `relay` return after the rows in hand. The call does not wait, so any thread, task
+        or signal handler may make it. With asyncio, awaiting it waits up to 20 s for that end."""
         self._closed = True
         return Closing(self._until_relays_end)
 
