@@ -201,7 +201,8 @@ class VirtualLoop(BaseEventLoop):
 
         RuntimeError if it waits for another thread.
         """
-        task = self._main = self.create_task(main, name="main")
+        task = self.create_task(main, name="main")
+        self._main = task
         self._reasons.clear()
 
         def expire() -> None:

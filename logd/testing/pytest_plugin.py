@@ -25,9 +25,16 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
     pytest marks all packages of a distribution that has a plugin, and compiling ours takes seconds.
     It has no public way back: with PYTEST_DONT_REWRITE, it still parses and compiles a module.
     """
-    hook = getattr(pluginmanager, "rewrite_hook", None)
-    getattr(hook, "_must_rewrite", set()).difference_update(_PACKAGES)
-    getattr(hook, "_marked_for_rewrite_cache", {}).clear()
+    importer: Any = getattr(pluginmanager, "rewrite_hook", None)
+    # With `--assert=plain` it imports nothing.
+    if (find_spec := getattr(importer, "find_spec", None)) is None:
+        return
+
+    def find_other_spec(name: str, *arguments: object, **named: object) -> object:
+        is_ours = name.partition(".")[0] in _PACKAGES
+        return None if is_ours else find_spec(name, *arguments, **named)
+
+    importer.find_spec = find_other_spec
 
 
 def pytest_configure(config: pytest.Config) -> None:
