@@ -41,6 +41,7 @@ from logd.groups.records import (
     TargetEpochKey,
     pending_key,
 )
+from logd.groups.recreations import Recreations
 from logd.groups.refusals import not_empty
 from logd.groups.requests import (
     LEAVING_STATIC,
@@ -80,8 +81,16 @@ class Groups:
         self._offsets = Offsets()
         self.pending = PendingOffsets()
         self.classic = ClassicGroups(settings, self._groups, may_mix)
+        self._recreations = Recreations(
+            self._subscriptions, self._groups, self.classic, self._offsets
+        )
         self._committer = Committer(
-            settings, self._subscriptions, self._offsets, self.pending, self.classic
+            settings,
+            self._subscriptions,
+            self._offsets,
+            self.pending,
+            self.classic,
+            recreations=self._recreations,
         )
         self._watches = Watches()
         self._heartbeats = HeartbeatHandler(
@@ -151,6 +160,8 @@ class Groups:
         if isinstance(record, Forgotten) and isinstance(record.key, MemberKey):
             self._watches.end(group_id, record.key.member_id)
             self._subscriptions.forget(group_id, record.key.member_id)
+            if not group.kept:
+                self._recreations.kafka_groups.discard(group_id)
         elif isinstance(record, MemberKept):
             self._subscriptions.keep(record)
         elif isinstance(record, TargetEpoch):
@@ -181,7 +192,7 @@ class Groups:
         self._upkeep.note(self._subscriptions.restrict(may_read))
 
     def topics_changed(
-        self, topics: Topics, now_ms: int, changed: Collection[str] | None = None
+        self, topics: Topics, now_ms: int, changed: Collection[str] | None = None, wall_ms: int = 0
     ) -> Decision[None]:
         """The topics are these, of all the cluster. Nobody is answered before this was called once,
         with metadata no older than those that made this node the coordinator: what is not in them
@@ -209,7 +220,9 @@ class Groups:
         if not known:
             records += upkeep.complete(self.classic.groups, now_ms)
         else:
-            records += self.rewinds.topics_changed(before, sorted(changed), now_ms)
+            names = sorted(changed)
+            records += self.rewinds.topics_changed(before, names, now_ms)
+            records += self._recreations.topics_changed(before, names, affected, now_ms, wall_ms)
         return Decision((*records, *upkeep.retarget_few(now_ms)), None)
 
     # --- members ---------------------------------------------------------------------------------
@@ -218,7 +231,10 @@ class Groups:
         """A member joins, stays or leaves. Raises RebalanceError, InvalidGroupError,
         InvalidRequestError, MixingNotEnabledError; the group is the same afterwards."""
         self._check_topics_known()
-        return self._heartbeats.handle(request, now_ms)
+        decision = self._heartbeats.handle(request, now_ms)
+        if request.as_given and decision.reply.member_epoch > 0:
+            self._recreations.kafka_groups.add(request.group_id)
+        return decision
 
     def _check_topics_known(self) -> None:
         if not self._subscriptions.known:

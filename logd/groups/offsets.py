@@ -29,7 +29,8 @@ from logd.groups.records import (
     OffsetPending,
     pending_key,
 )
-from logd.groups.refusals import fenced, illegal_generation, unknown_member
+from logd.groups.recreations import Recreations
+from logd.groups.refusals import fenced, illegal_generation, outdated_position, unknown_member
 from logd.groups.requests import Commit, Decision, FetchOffsets, OffsetToCommit, StableOffsets
 from logd.groups.settings import GroupSettings
 from logd.groups.subscriptions import Subscriptions
@@ -91,7 +92,10 @@ class Committer:
         offsets: Offsets,
         pending: PendingOffsets,
         classic: ClassicGroups,
+        *,
+        recreations: Recreations,
     ) -> None:
+        self._recreations = recreations
         self._settings = settings
         self._subscriptions = subscriptions
         self._offsets = offsets
@@ -116,6 +120,11 @@ class Committer:
         outcomes: list[LogdError | None] = []
         for asked in request.offsets:
             partition = TopicPartitionId(asked.topic_id, asked.partition)
+            if request.as_given and self._recreations.is_outdated(request, asked):
+                # It goes with its topic, as if it had come before the deletion. A transaction
+                # must not commit its output without it.
+                outcomes.append(outdated_position() if request.transaction else None)
+                continue
             refusal = self._refusal(group, request, asked, partition, ends)
             outcomes.append(refusal)
             if refusal is None:

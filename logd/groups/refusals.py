@@ -65,6 +65,14 @@ def replaced(instance_id: str) -> InstanceIdError:
     )
 
 
+def outdated_position() -> RebalanceError:
+    return RebalanceError(
+        "the topic was deleted and created again since this member got its partitions",
+        hint="abort the transaction; the next assignment begins at the start of the new topic",
+        code=ErrorCode.ILLEGAL_GENERATION,
+    )
+
+
 def illegal_generation(current: int, said: int) -> RebalanceError:
     return RebalanceError(
         f"the group is in generation {current}, not {said}",

@@ -63,7 +63,8 @@ class Rewinds:
             if not topics[name].partitions:
                 begun.add(name)
             elif name in before and not before[name].partitions:
-                self._classic.rebalance_readers(name, now_ms)
+                for group_id in self._classic.readers(name):
+                    self._classic.rebalance(group_id, now_ms)
         records: list[GroupRecord] = []
         for group_id in sorted({*self._groups, *self._classic.groups}) if begun else ():
             records += self.remove_holders(group_id, begun, now_ms)

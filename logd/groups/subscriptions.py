@@ -36,6 +36,8 @@ class TopicView:
     #: Racks that have a replica, for each partition; empty: not known.
     racks: tuple[frozenset[str], ...] = ()
     is_mirrored: bool = False
+    #: The lowest of its partitions when this view was made. An election makes no new view.
+    leader_epoch: int = field(default=0, compare=False)
 
     @cached_property
     def ids(self) -> tuple[TopicPartitionId, ...]:

@@ -25,6 +25,8 @@ FETCH: Final = SCHEMAS["Fetch"]
 _FIRST_VERSION_WITH_LOG_START: Final = 5
 _FIRST_VERSION_WITH_EPOCH: Final = 9
 _FIRST_VERSION_WITH_READ_REPLICA: Final = 11
+#: Behind partition, leader epoch and offset.
+_LAST_EPOCH_AT: Final = 16
 #: A longer list of entries is split in several steps, which bounds the cached layouts.
 _SPLIT_MAX: Final = 1_024
 
@@ -66,6 +68,10 @@ class FetchLayout:
         """Partition, leader epoch, offset, and the most bytes."""
         values = self.entry.unpack(entry)
         return values if self._has_epoch else (values[0], -1, *values[1:])
+
+    def read_last_epoch(self, entry: bytes) -> int:
+        """The leader epoch of the record that the client has read last; -1: it does not say."""
+        return INT32.unpack_from(entry, _LAST_EPOCH_AT)[0] if self.flexible else -1
 
     def answer_head(
         self,

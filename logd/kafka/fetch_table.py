@@ -107,6 +107,7 @@ class FetchTable:
             del by_entry[row.entry]
         by_entry[entry] = row
         row.entry = entry
+        row.last_epoch = self.layout.read_last_epoch(entry) if leader_epoch < 0 else -1
         self._poller.move(row, offset, leader_epoch, bytes_max)
         return row
 

@@ -177,7 +177,7 @@ class CreateTopic(Command[TopicImage]):
     validate_only: bool = False
     #: A topic of the system itself, whose name begins with `__`; no user asks for one.
     internal: bool = False
-    #: The first leader epoch of its partitions. Only a restore sets it.
+    #: The lowest first leader epoch of its partitions. Only a restore sets it.
     leader_epoch: int = 0
 
     repeatable = True

@@ -223,6 +223,11 @@ class ClusterImage:
         default_factory=lambda: MappingProxyType({})
     )
     schemas: SchemaImage = field(default_factory=SchemaImage)
+    #: By the names of the last deleted topics: a leader epoch that none of their partitions had.
+    #: No snapshot has it, so it reaches back only as far as the log that this node has replayed.
+    unused_epochs: Mapping[str, int] = field(
+        default_factory=lambda: MappingProxyType({}), repr=False, compare=False
+    )
     _edits: Edits[TopicId] = field(default=(), init=False, repr=False, compare=False)
 
     @property

@@ -87,6 +87,7 @@ class _Draft:
         self._voters = image.voters
         self._removed = Table(image.removed)
         self._deleted = Table(image.deleted)
+        self._unused_epochs = Table(image.unused_epochs)
         self._requests = Table(image.requests)
         self._level = image.level
         self._access = image.access
@@ -126,6 +127,7 @@ class _Draft:
             self._topology.freeze(),
             self._group_configs.now,
             self._schema_draft.freeze() if self._schema_draft else self._schemas,
+            self._unused_epochs.now,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -314,6 +316,9 @@ class _Draft:
             del self._topics.own[topic.topic_id]
             del self._topic_ids.own[topic.name]
             self._topology.drop_queue(topic.topic_id)
+            epoch = max((state.leader_epoch for state in topic.partitions), default=0) + 1
+            self._unused_epochs.own.pop(topic.name, None)
+            self._unused_epochs.remember(topic.name, epoch, DELETIONS_KEPT)
         if record.request_id:
             self._deleted.remember(record.topic_id, record, DELETIONS_KEPT)
 

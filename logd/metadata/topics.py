@@ -100,7 +100,8 @@ def create_topic(
         placed = place_partitions(nodes, replicas, partitions, start=len(image.topics))
         if command.internal or max(command.replication_factor, settings.replication_factor) < 1:
             placed = growing(image, settings.peers, placed)
-    if epoch := LeaderEpoch(command.leader_epoch):
+    # Kafka's clients ignore a lower epoch than they know, and check their position at a higher one.
+    if epoch := LeaderEpoch(max(command.leader_epoch, image.unused_epochs.get(command.name, 0))):
         placed = tuple(replace(state, leader_epoch=epoch) for state in placed)
     overrides = canonical_topic_config({**settings.agreed_defaults(replicas), **command.config})
     overrides = initial_settings(image, overrides)

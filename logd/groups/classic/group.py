@@ -14,6 +14,7 @@ from logd.groups.classic.consumers import assigned, owned, subscribed
 from logd.groups.classic.requests import Answers, Join, Joined, MemberReply, Sender, Sync, Synced
 from logd.groups.records import ClassicKept, ClassicMember
 from logd.groups.refusals import illegal_generation, rebalancing, replaced, unknown_member
+from logd.model.ids import TopicId
 
 #: A new group waits for more members: briefly after the first, longer after each further one.
 FIRST_WAIT_MS: Final = 100
@@ -61,8 +62,12 @@ class ClassicGroup:
         self.protocol_type = kept.protocol_type
         self.protocol = kept.protocol
         self.generation = kept.generation
+        #: An earlier coordinator may have begun later generations than this, and stored none.
+        self._resumed_generation = kept.generation if kept.members else None
         self.phase = GroupPhase.STABLE
         self.seats = {each.member_id: Seat(each, size_of(each), now_ms) for each in kept.members}
+        #: New topics whose deleted namesakes were assigned in this generation.
+        self.recreated: set[TopicId] = set()
         self._instances = {m.instance_id: m.member_id for m in kept.members if m.instance_id}
         #: How many members support each protocol.
         self._support = Counter(name for each in kept.members for name, _ in each.protocols)
@@ -95,9 +100,20 @@ class ClassicGroup:
             raise illegal_generation(self.generation, sender.generation)
         return seat
 
+    def _current_or_ahead(self, sender: Sender) -> Seat:
+        """As `current`, but a member of a generation that was never stored only has to join again.
+
+        It got no assignment there. ILLEGAL_GENERATION would make it drop its partitions.
+        """
+        is_ahead = sender.generation > self.generation == self._resumed_generation
+        seat = self.current(sender._replace(generation=self.generation) if is_ahead else sender)
+        if is_ahead:
+            raise rebalancing()
+        return seat
+
     def check_commit(self, sender: Sender) -> None:
         """Members commit while JOINING too, before they give their partitions up."""
-        self.current(sender)
+        self._current_or_ahead(sender)
         if self.phase is GroupPhase.SYNCING:
             raise rebalancing()
 
@@ -174,7 +190,7 @@ class ClassicGroup:
 
     def sync(self, request: Sync, ticket: int, now_ms: int) -> ClassicKept | None:
         """Returns the record of the generation if this request completes it."""
-        seat = self.current(request.sender)
+        seat = self._current_or_ahead(request.sender)
         same_type = request.protocol_type in {None, self.protocol_type}
         if not same_type or request.protocol not in {None, self.protocol}:
             raise self._inconsistent(request.protocol_type, [request.protocol or ""])
@@ -190,7 +206,7 @@ class ClassicGroup:
 
     def heartbeat(self, sender: Sender, now_ms: int) -> None:
         """Renew the session. REBALANCE_IN_PROGRESS, raised after that, tells the member to join."""
-        self.current(sender).heard_ms = now_ms
+        self._current_or_ahead(sender).heard_ms = now_ms
         if self.phase is GroupPhase.JOINING:
             raise rebalancing()
 
@@ -231,6 +247,14 @@ class ClassicGroup:
         ends = [seat.heard_ms + seat.member.session_timeout_ms for seat in self._silent()]
         return min(ends if self.phase is GroupPhase.STABLE else [*ends, self._phase_ends_ms])
 
+    def subscribes_to(self, topic: str) -> bool:
+        # The search in the bytes spares most members the parsing.
+        name = topic.encode()
+        return any(
+            name in member.metadata_for(self.protocol) and topic in (self.topics_of(member) or ())
+            for member in self._members()
+        )
+
     def topics_of(self, member: ClassicMember) -> frozenset[str] | None:
         """The topics that a member reads; None: unknown."""
         return subscribed(self.protocol_type, member.metadata_for(self.protocol))
@@ -260,6 +284,7 @@ class ClassicGroup:
         if self._leader_id not in joined:
             self._leader_id = joined[0]
         self.generation += 1
+        self.recreated.clear()
         self.protocol = self._vote()
         self._gathers_until_ms = None
         self._enter(GroupPhase.SYNCING, now_ms)

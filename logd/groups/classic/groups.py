@@ -86,6 +86,10 @@ class ClassicGroups:
         read = (group.topics_of(seat.member) for seat in group.seats.values())
         return frozenset[str]().union(*(topics if each is None else topics & each for each in read))
 
+    def readers(self, topic: str) -> list[str]:
+        """The groups that subscribe to a topic."""
+        return [group_id for group_id, group in self.groups.items() if group.subscribes_to(topic)]
+
     def holds(self, group_id: str, topics: set[str]) -> bool:
         """Whether a member's assignment names one of `topics`."""
         group = self.groups.get(group_id)
@@ -159,12 +163,10 @@ class ClassicGroups:
         group.remove(group.seats.values(), now_ms)
         return self._settle(group)
 
-    def rebalance_readers(self, topic: str, now_ms: int) -> None:
-        """Have the groups that subscribe to a topic assign their partitions again."""
-        for group in list(self.groups.values()):
-            if any(topic in (group.topics_of(seat.member) or ()) for seat in group.seats.values()):
-                group.rebalance(now_ms)
-                self._settle(group)
+    def rebalance(self, group_id: str, now_ms: int) -> None:
+        """Have a group assign its partitions again."""
+        self.groups[group_id].rebalance(now_ms)
+        self._settle(self.groups[group_id])
 
     def rebalance_all(self, now_ms: int) -> Decision[None]:
         records: list[GroupRecord] = []

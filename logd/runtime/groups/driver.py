@@ -174,7 +174,8 @@ class GroupDriver(MachineDriver[Groups, GroupRecord]):
     def _tell_topics(self, machine: Groups, changed: Collection[str], now_ms: int) -> None:
         machine.restrict(self._may_read())
         self._topics_due = False
-        self._volunteer(machine, lambda: machine.topics_changed(self._topics(), now_ms, changed))
+        topics, wall_ms = self._topics(), self._context.steady.wall_ms()
+        self._volunteer(machine, lambda: machine.topics_changed(topics, now_ms, changed, wall_ms))
 
     def _on_decided(self, machine: Groups, records: Sequence[GroupRecord]) -> None:
         if records:

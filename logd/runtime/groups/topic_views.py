@@ -46,4 +46,6 @@ def _view_of(topic: TopicImage, racks: Mapping[NodeId, str]) -> TopicView:
         for replicas in dict.fromkeys(placed)
     }
     in_racks = tuple(racks_of[at] for at in placed)
-    return TopicView(topic.topic_id, len(topic.partitions), in_racks, bool(topic.mirror_source))
+    epoch = min((state.leader_epoch for state in topic.partitions), default=0)
+    is_mirrored = bool(topic.mirror_source)
+    return TopicView(topic.topic_id, len(topic.partitions), in_racks, is_mirrored, epoch)

@@ -7,13 +7,17 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, OffsetOutOfRangeError
 from logd_wire.isolation import Aborted
 
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
 from logd.runtime.records.visible_batches import SKIPPED_BYTES_MAX, read_visible
 from logd.storage import LogView, ReadResult
+
+
+class DivergedError(OffsetOutOfRangeError):
+    """A position follows a record that this log never had. `next_offset` is the log's start."""
 
 
 class Position:
@@ -23,6 +27,7 @@ class Position:
         "aborted",
         "bytes_max",
         "high_watermark",
+        "last_epoch",
         "leader_epoch",
         "listener",
         "log_start_offset",
@@ -43,6 +48,8 @@ class Position:
         self.offset = self.bytes_max = 0
         #: -1: any.
         self.leader_epoch = -1
+        #: That of the record before `offset`, if the client names no `leader_epoch`; -1: unknown.
+        self.last_epoch = -1
         #: What the client was told last; -1: nothing, or a refusal.
         self.high_watermark = self.stable_end = self.log_start_offset = -1
         #: For a `read_committed` reader: the aborted transactions among the records read last.

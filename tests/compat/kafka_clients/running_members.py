@@ -23,17 +23,24 @@ SETTINGS = {"auto.offset.reset": "earliest", "topic.metadata.refresh.interval.ms
 STATIC = {"group.instance.id": "pod"}
 
 
-def confluent(settings, address, group, note):
+def confluent(settings, address, group, note, *, assigns=False):
     own = {"bootstrap.servers": address, "group.id": group}
     consumer = confluent_kafka.Consumer(SETTINGS | own | settings)
-    consumer.subscribe(["orders"])
+    if assigns:
+        consumer.assign([confluent_kafka.TopicPartition("orders", 0)])
+    else:
+        consumer.subscribe(["orders"])
     while True:
         if (message := consumer.poll(1)) is not None and not message.error():
             note(message.value())
 
 
-def kafka_python(address, group, note):
-    consumer = kafka.KafkaConsumer("orders", bootstrap_servers=address, group_id=group, **OPTIONS)
+def kafka_python(address, group, note, *, assigns=False):
+    consumer = kafka.KafkaConsumer(bootstrap_servers=address, group_id=group, **OPTIONS)
+    if assigns:
+        consumer.assign([kafka.TopicPartition("orders", 0)])
+    else:
+        consumer.subscribe(["orders"])
     while True:
         # It raises this if it looks for its coordinator before the topic is restored.
         with contextlib.suppress(kafka.errors.UnknownTopicOrPartitionError):
@@ -61,14 +68,24 @@ MEMBERS = {
     "kafka-python": kafka_python,
     "aiokafka": aio,
 }
+#: These too follow a topic that is created again.
+FURTHER = {
+    "latest": partial(confluent, {"auto.offset.reset": "latest"}),
+    "latest-consumer": partial(
+        confluent, {"auto.offset.reset": "latest", "group.protocol": "consumer"}
+    ),
+    "assigning": partial(confluent, {}, assigns=True),
+    "assigning-kafka-python": partial(kafka_python, assigns=True),
+}
+READERS = MEMBERS | FURTHER
 
 
 def run(group, address, folder):
     with Path(folder, group).open("ab", buffering=0) as file:
-        MEMBERS[group](address, group, lambda value: file.write(value + b"\n"))
+        READERS[group](address, group, lambda value: file.write(value + b"\n"))
 
 
 if __name__ == "__main__":
-    for name in MEMBERS:
-        threading.Thread(target=run, args=(name, *sys.argv[1:]), daemon=True).start()
+    for name in sys.argv[3:] or MEMBERS:
+        threading.Thread(target=run, args=(name, *sys.argv[1:3]), daemon=True).start()
     sys.stdin.read()

@@ -1,21 +1,25 @@
-"""Running members resume at their group's offset after a restore or a recovery."""
+"""Running members resume at their group's offset after a restore or a recovery.
+
+In a topic that is created again, they begin at the start.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import shutil
+import signal
 import subprocess
 import sys
 import time
 
 import pytest
-from logd_client import Admin, Consumer, Producer
+from logd_client import Admin, Consumer, Producer, TopicPartition
 from logd_wire.errors import LogdError
 
 from logd.runtime.cluster.recovery import open_recovery
 from logd.storage import RealFiles
 from tests.compat.kafka_clients import running_members
-from tests.compat.kafka_clients.running_members import MEMBERS
+from tests.compat.kafka_clients.running_members import MEMBERS, READERS
 from tests.support.nodes import RealNode, environment
 
 
@@ -32,9 +36,9 @@ def send(node, word, count):
     return values
 
 
-def wait_for_all(measure, expected):
+def wait_for_all(measure, expected, groups=MEMBERS):
     deadline = time.monotonic() + 60
-    while behind := {each: found for each in MEMBERS if (found := measure(each)) != expected}:
+    while behind := {each: found for each in groups if (found := measure(each)) != expected}:
         assert time.monotonic() < deadline, str(behind)
         time.sleep(0.1)
 
@@ -87,6 +91,32 @@ def test_running_members_skip_no_new_record(tmp_path, restore):
         read_by_all(send(node, "lost", 10))
         restore(node, tmp_path / "backups")
         read_by_all(send(node, "new", 20))
+
+
+def test_running_consumers_read_all_of_a_topic_that_is_created_again(tmp_path):
+    def read_by_all(values):
+        def missing(group):
+            (tmp_path / group).touch()
+            return len(values.difference((tmp_path / group).read_bytes().split()))
+
+        wait_for_all(missing, 0, READERS)
+
+    with RealNode(tmp_path / "data").with_kafka() as node, contextlib.ExitStack() as stack:
+        admin = stack.enter_context(Admin(node.address))
+        admin.create_topic("orders", partitions=1)
+        for group in READERS:
+            admin.alter_group_offsets(group, {TopicPartition("orders", 0): 0}, dry_run=False)
+        command = [sys.executable, "-P", running_members.__file__, node.kafka, tmp_path, *READERS]
+        readers = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE))
+        stack.callback(readers.kill)
+        read_by_all(send(node, "old", 10))
+        # No heartbeat comes in between, and the old positions exist in the new topic.
+        readers.send_signal(signal.SIGSTOP)
+        admin.delete_topic("orders")
+        admin.create_topic("orders", partitions=1)
+        new = send(node, "new", 30)
+        readers.send_signal(signal.SIGCONT)
+        read_by_all(new)
 
 
 def test_a_member_of_logd_stops_at_a_restored_cluster_and_names_the_cure(tmp_path):

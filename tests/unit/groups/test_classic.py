@@ -113,6 +113,20 @@ def test_a_new_coordinator_keeps_the_generation_and_renews_sessions():
     assert (rig.beat("a", 1), rig.beat("b", 1)) == (REBALANCING, ErrorCode.UNKNOWN_MEMBER)
 
 
+def test_members_keep_their_partitions_if_the_coordinator_fails_between_join_and_sync():
+    rig = stable("a", "b")
+    for name in ("a", "b"):
+        rig.again(name)
+    assert rig.told["b"].generation == 2
+    rig = rig.failed_over()
+    assert [rig.sync("b", 2), rig.beat("b", 2), rig.store("b", 2)] == [REBALANCING] * 3
+    assert rig.beat("stranger", 2) is ErrorCode.UNKNOWN_MEMBER
+    for name in ("a", "b"):
+        rig.again(name)
+    assert rig.sync("a", 2, ("a", "b")).assignment == b"a@2"
+    assert rig.beat("b", 3) is ErrorCode.ILLEGAL_GENERATION
+
+
 def test_a_static_member_restarts_without_a_rebalance():
     rig = stable("a.1", "b")
     assert rig.enter("a.2", "r", READS + b"owns nothing") == Joined("a.2", 1, "r", "a.1")

@@ -147,7 +147,7 @@ def test_a_deletion_that_is_asked_for_again_is_done_once() -> None:
     first = create(machine, "orders")
     command = DeleteTopic("orders", id_of("request"))
     assert run(machine, command) == first
-    run(machine, CreateTopic(topic_id("again"), "orders"))
+    second = run(machine, CreateTopic(topic_id("again"), "orders"))
     for image in (machine.image, replay(ClusterImage(), image_records(machine.image))):
         machine.reset(image)
         again = machine.handle(command, NOW_MS)
@@ -156,7 +156,7 @@ def test_a_deletion_that_is_asked_for_again_is_done_once() -> None:
         assert (again.reply.topic_id, again.reply.name) == (first.topic_id, "orders")
     assert "a request id is 16 bytes" in refused(machine, DeleteTopic("orders", b"x")).message
     other = DeleteTopic("orders", id_of("other"))
-    assert run(machine, other) == TopicImage(topic_id("again"), "orders", first.partitions, ())
+    assert run(machine, other) == TopicImage(topic_id("again"), "orders", second.partitions, ())
     assert find_problems(machine.image) == []
 
 
