@@ -251,6 +251,8 @@ class QuorumInfo:
     busy_share: float | None = None
     #: How far its wall clock is ahead of the caller's; None: it does not say.
     clock_ahead_ms: int | None = None
+    #: How far the cluster's calendar is ahead of the steady clock that measures ages.
+    calendar_offset_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -66,8 +66,9 @@ _OF_PARTITION: Final[dict[str, Callable[[PartitionGauges], int]]] = {
     "logd_partition_damaged_ranges": lambda found: found.damaged_ranges,
 }
 
-_OF_GAUGES: Final[dict[str, Callable[[Gauges], int]]] = {
+_OF_GAUGES: Final[dict[str, Callable[[Gauges], float]]] = {
     "logd_writer_queue": lambda gauges: gauges.writer_queue,
+    "logd_calendar_offset_seconds": lambda gauges: gauges.calendar_offset_ms / 1000,
     "logd_security_open": lambda gauges: int(not gauges.is_enforcing),
     "logd_topics": lambda gauges: gauges.topic_count,
     "logd_partitions": lambda gauges: gauges.partition_count,

@@ -82,6 +82,11 @@ def majority_time(votes: Sequence[int], nodes: int, present: int) -> int:
     return median_low([*votes, *[present] * (seats - len(votes))])
 
 
+def date_of(steady_ms: int, calendar_offset_ms: int) -> int:
+    """A stored time as clients see it. -1 and 0 mean that there is none, and stay."""
+    return steady_ms + calendar_offset_ms if steady_ms > 0 else steady_ms
+
+
 def certain_ms(doubted: range, first_ms: int | None, now_ms: int) -> int:
     """The time by which to judge a line of deadlines that begins with `first_ms`."""
     if first_ms is None or first_ms >= doubted.stop or now_ms >= doubted.stop + CONFIRM_MS:

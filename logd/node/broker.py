@@ -116,6 +116,7 @@ class Broker:
         self.copies = partitions.copies
         self.local_partitions = partitions.all
         self.steady_ms = steady.wall_ms
+        self.calendar_offset_ms = steady.calendar_offset_ms
         self._serving = serving
         self.stall = stall
         self._consensus = consensus

@@ -84,6 +84,7 @@ class NodeCondition:
     certificate_end_ms: int | None = None
     busy_share: float | None = None
     wall_ms: int | None = None
+    calendar_offset_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +143,8 @@ class ClusterService:
             problems.append(Reason("connections_full", shortage))
         if reason := self._broker.queues.budget.shortage():
             problems.append(reason)
-        return replace(found, problems=problems)
+        offset_ms = self._broker.calendar_offset_ms()
+        return replace(found, problems=problems, calendar_offset_ms=offset_ms)
 
     async def oldest_transaction_ms(self, caller: Caller) -> int:
         """The longest that a transaction has held readers back here."""

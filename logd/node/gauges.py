@@ -77,6 +77,7 @@ class Gauges:
     writer_queue: int
     is_enforcing: bool
     writer_busy_ms: int
+    calendar_offset_ms: int
     topic_count: int
     partition_count: int
     leaderless: int
@@ -121,6 +122,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
         writer_queue=driver.waiting,
         is_enforcing=image.access.mode is Mode.ENFORCED,
         writer_busy_ms=driver.busy_ms,
+        calendar_offset_ms=broker.calendar_offset_ms(),
         topic_count=len(image.topics),
         partition_count=len(here),
         leaderless=short["leaderless"],

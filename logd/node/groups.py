@@ -300,6 +300,10 @@ class GroupService:
             if self._access.may_see(caller, each.topic_id)
         ]
 
+    def calendar_offset_ms(self) -> int:
+        """What `date_of` needs for the time of a commit."""
+        return self._broker.calendar_offset_ms()
+
     async def fetch_stable_offsets(
         self,
         caller: Caller,

@@ -153,6 +153,7 @@ class Node:
             handles=HandleBudget(ports.open_segments_max),
             on_fatal=self._on_fatal,
             journal=self._new_journal(),
+            calendar_ms=self._calendar.wall_ms,
         )
         self._driver.start(self._spawn, "disk")
         self._partitions = Partitions(
@@ -454,7 +455,8 @@ class Node:
             own_id=self.config.node.id,
             driver=self._driver,
             wall_ms=ports.clock.wall_ms,
-            latest_ms=lambda: max(ports.clock.wall_ms(), self._steady.wall_ms()),
+            possible_dates=self._steady.possible_dates,
+            calendar_offset_ms=self._steady.calendar_offset_ms,
             monotonic_ms=ports.clock.monotonic_ms,
             lag_ms_max=self.config.replication.lag_ms_max,
             propose=proposals,

@@ -22,6 +22,7 @@ from logd.metadata import (
     TopicImage,
 )
 from logd.model.access import Mode, Operation, Resource
+from logd.model.clocks import date_of
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.node import limits
 from logd.node.access import Access
@@ -293,7 +294,10 @@ class RecordService:
         """The producers of this node's copy of a partition, with their open transactions."""
         topic = self._access.topic(caller, Operation.READ, name)
         topic.partition(partition)
-        return await self._broker.logs.producers(TopicPartitionId(topic.topic_id, partition))
+        found = await self._broker.logs.producers(TopicPartitionId(topic.topic_id, partition))
+        if offset_ms := self._broker.calendar_offset_ms():
+            return [each._replace(last_ms=date_of(each.last_ms, offset_ms)) for each in found]
+        return found
 
     async def init_producer_id(self, caller: Caller) -> tuple[int, int]:
         """An unused producer id, and its epoch."""

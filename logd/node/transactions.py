@@ -11,6 +11,7 @@ from logd_wire.errors import InvalidRequestError, LogdError
 
 from logd.metadata import PartitionImage
 from logd.model.access import Operation, Resource
+from logd.model.clocks import date_of
 from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.queue_config import is_queue
@@ -205,12 +206,13 @@ class TransactionService:
             topic = self._broker.image.topics.get(topic_id)
             if topic is not None and self._access.may_see(caller, topic.name):
                 topics.append((topic.name, tuple(each.partition for each in some)))
+        offset_ms = self._broker.calendar_offset_ms()
         return Description(
             name,
             entry.shown_state,
             entry.producer,
             entry.timeout_ms,
-            entry.started_ms,
-            entry.changed_ms,
+            date_of(entry.started_ms, offset_ms),
+            date_of(entry.changed_ms, offset_ms),
             tuple(sorted(topics)),
         )

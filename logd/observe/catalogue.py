@@ -100,6 +100,11 @@ _NODE: Final = (
     _gauge("logd_budget_limit_bytes", "Size of the budget.", "budget"),
     _gauge("logd_writer_queue", "Batches and other operations queued for the writer."),
     _gauge(
+        "logd_calendar_offset_seconds",
+        "How far the cluster's calendar is ahead of the steady clock that measures ages. It is 0 "
+        "unless the wall clocks were set.",
+    ),
+    _gauge(
         "logd_security_open",
         "1 while the node serves callers without a login; `logd security enforce` ends that.",
     ),

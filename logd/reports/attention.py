@@ -16,11 +16,13 @@ from logd.reports.clients import CONNECTIONS_FULL, is_saturated
 from logd.reports.commands import command
 from logd.reports.groups import partition_name
 from logd.reports.health import (
+    CLOCK_WAS_SET,
     QUEUE_MEMORY_FULL,
     QUEUE_MEMORY_LOW,
     SHORTAGES,
     is_hanging,
     partition_problems,
+    set_clock_in_words,
 )
 from logd.reports.no_quorum import no_quorum
 from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT, states_of
@@ -77,7 +79,7 @@ def findings(seen: Activity, now_ms: int) -> list[Finding]:
         title, remedy = "The cluster does not answer", "Start a node, and wait for it"
         waits = command("cluster", "health", "--exit-when-healthy")
         return [Finding("unreachable", CRITICAL, title, seen.unreachable, remedy, waits), *found]
-    found += _of_cluster(seen)
+    found += (*_of_cluster(seen), *_of_clocks(seen))
     found += (_of_transaction(t, now_ms) for t in seen.transactions if is_hanging(t, now_ms))
     for queue in seen.busiest_queues():
         found += (*_of_queue(queue), *_of_schedule(queue, seen.queues_at_ms))
@@ -184,6 +186,13 @@ def _of_connections(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
             command("cluster", "clients", "--node", str(node.id), "--limit", "0"),
             name=str(node.id),
         )
+
+
+def _of_clocks(seen: Activity) -> Iterator[Finding]:
+    offsets_ms = (said.calendar_offset_ms for said in seen.answers.values() if said)
+    if words := set_clock_in_words(max(offsets_ms, key=abs, default=0)):
+        remedy = "Compare the nodes' clocks with this machine's", command("cluster", "health")
+        yield Finding(CLOCK_WAS_SET, WARNING, "The wall clock was set", _sentence(words), *remedy)
 
 
 def _of_queue_memory(seen: Activity, node: NodeFigures) -> Iterator[Finding]:

@@ -11,7 +11,9 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import NetworkError
 from logd_wire.words import counted, printable
 
+from logd.model.clocks import SKEW_MS_MAX
 from logd.model.names import RESTORE_TOPIC
+from logd.model.units import rough_duration
 from logd.reports.advice import advice
 from logd.reports.clients import CONNECTIONS_FULL
 from logd.reports.diagnosis import (
@@ -36,6 +38,7 @@ _TRANSACTION_MS_MAX = 120_000
 _CLOCKS_APART_MS_MAX = 60_000
 TRANSACTION_OPEN = "transaction_open"
 QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL = "queue_memory_low", "queue_memory_full"
+CLOCK_WAS_SET = "clock_was_set"
 #: What a node reports of the load that its clients cause.
 SHORTAGES = (CONNECTIONS_FULL, QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL)
 
@@ -94,8 +97,10 @@ def cluster_health(
         "partitions": sum(len(topic.partitions) for topic in topics),
     }
     warnings = [each for each in problems if each.name == QUEUE_MEMORY_LOW]
-    advised = [*warnings, *(Problem(*each) for each in advice(cluster, topics, users))]
-    return Health([each for each in problems if each not in warnings], summary, advised)
+    # All nodes share the clocks, whose difference may take months to close.
+    clocks = [each for each in problems if each.name == CLOCK_WAS_SET]
+    advised = [*warnings, *clocks[:1], *(Problem(*each) for each in advice(cluster, topics, users))]
+    return Health([each for each in problems if each not in warnings + clocks], summary, advised)
 
 
 def node_problems(node: QuorumInfo) -> Problems:
@@ -107,6 +112,8 @@ def node_problems(node: QuorumInfo) -> Problems:
             " this machine's; set both clocks by NTP"
         )
         problems = (*problems, ("clock_differs", words))
+    if words := set_clock_in_words(node.calendar_offset_ms):
+        problems = (*problems, (CLOCK_WAS_SET, words))
     if node.oldest_transaction_ms <= _TRANSACTION_MS_MAX:
         return problems
     words = (
@@ -114,6 +121,23 @@ def node_problems(node: QuorumInfo) -> Problems:
         " `logd transaction list --open`, and docs/operating/operations.md if that lacks it"
     )
     return (*problems, (TRANSACTION_OPEN, words))
+
+
+def set_clock_in_words(offset_ms: int) -> str:
+    """What a difference between the calendar and the steady clock means; empty for a small one."""
+    if abs(offset_ms) <= _CLOCKS_APART_MS_MAX:
+        return ""
+    apart = rough_duration(abs(offset_ms))
+    effect = (
+        f"records may stay up to {apart} longer than their retention"
+        if abs(offset_ms) <= SKEW_MS_MAX
+        else "nothing is deleted by age until they agree again, which takes up to a day"
+    )
+    return (
+        f"the wall clock was set, and is {apart} {'ahead of' if offset_ms > 0 else 'behind'} the"
+        f" steady clock that measures ages. Timestamps follow the wall clock, and {effect};"
+        " check that the date is right, and see docs/reference/clocks.md"
+    )
 
 
 def is_hanging(transaction: TransactionInfo, now_ms: int) -> bool:

@@ -74,9 +74,9 @@ class GroupHandlers:
                 require_stable=request.require_stable,
             )
         )
-        response = group_pb2.FetchOffsetsResponse()
+        response, offset_ms = group_pb2.FetchOffsetsResponse(), self._groups.calendar_offset_ms()
         async for each in Pacer(self._edge.clock).each(offsets):
-            response.offsets.append(values.offset_message(each, self._name))
+            response.offsets.append(values.offset_message(each, self._name, offset_ms))
         return response
 
     # --- administration ----------------------------------------------------------------------

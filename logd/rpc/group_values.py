@@ -17,6 +17,7 @@ from logd.groups import (
     OffsetToCommit,
     Partitions,
 )
+from logd.model.clocks import date_of
 from logd.model.ids import TopicId
 from logd.model.transactions import Transactional
 from logd.node.groups import ByTopic
@@ -118,7 +119,7 @@ def heartbeat_message(
 
 
 def offset_message(
-    committed: OffsetCommitted, name: Callable[[TopicId], str]
+    committed: OffsetCommitted, name: Callable[[TopicId], str], calendar_offset_ms: int
 ) -> group_pb2.CommittedOffset:
     """One committed offset."""
     return group_pb2.CommittedOffset(
@@ -128,7 +129,7 @@ def offset_message(
         offset=committed.offset,
         leader_epoch=committed.leader_epoch,
         metadata=committed.metadata,
-        commit_time_ms=committed.commit_ms,
+        commit_time_ms=date_of(committed.commit_ms, calendar_offset_ms),
     )
 
 

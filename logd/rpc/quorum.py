@@ -99,6 +99,7 @@ class QuorumHandlers:
             certificate_end_ms=condition.certificate_end_ms,
             busy_share=condition.busy_share,
             wall_ms=condition.wall_ms,
+            calendar_offset_ms=condition.calendar_offset_ms,
             oldest_transaction_ms=await self._cluster.oldest_transaction_ms(caller),
         )
 

@@ -1,11 +1,14 @@
-"""The clock for append times and ages: all nodes share it, and it ignores a wrong wall clock."""
+"""The clock for stored times and ages: all nodes share it, and it ignores a wrong wall clock.
+
+Its times are no dates. One that goes to a client needs `calendar_offset_ms` added.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 
-from logd.model.clocks import AGREEMENT_MS, CONFIRM_MS, ClockReading, Standing
+from logd.model.clocks import AGREEMENT_MS, CONFIRM_MS, SKEW_MS_MAX, ClockReading, Standing
 from logd.model.units import rough_duration
 from logd.runtime.calendar_clock import CalendarClock
 from logd.storage import ClockGuard, Files, Moment, load_clock, store_clock
@@ -60,6 +63,16 @@ class SteadyClock:
                     rough_duration(abs(step_ms)),
                 )
         return self._offset_ms
+
+    def possible_dates(self) -> tuple[int, int]:
+        """The earliest and the latest that the date may be. Any thread.
+
+        After a large jump either clock may be the right one, and no write is refused for that.
+        """
+        steady_ms, calendar_ms = self.wall_ms(), self.calendar.wall_ms()
+        if abs(calendar_ms - steady_ms) <= SKEW_MS_MAX:
+            return calendar_ms, calendar_ms
+        return min(steady_ms, calendar_ms), max(steady_ms, calendar_ms)
 
     def trusted_since_ms(self) -> int:
         """Nothing counts as older than this; while the clocks are apart, nothing as old at all."""

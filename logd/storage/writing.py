@@ -23,12 +23,17 @@ from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
 
 #: Append times this far ahead of now were made by a clock that has been set back since.
 _AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
+#: A date that goes back by less is noise between clocks, and not a correction.
+_HELD_MS_MAX: Final = 10_000
 #: Base offset, length, leader epoch, magic and CRC: the `HEAD_BYTES` of a batch.
 _HEAD: Final = struct.Struct(">qiibI")
 
 
 class Appended(NamedTuple):
-    """Where a batch lies. A duplicate has the offset and time of the batch it repeats."""
+    """Where a batch lies. A duplicate has the offset and time of the batch it repeats.
+
+    The time is that of the steady clock.
+    """
 
     base_offset: int
     next_offset: int
@@ -38,7 +43,7 @@ class Appended(NamedTuple):
     def as_stored(self, batch: Buffer, leader_epoch: int) -> bytes:
         """Return the batch that was given to the log, with the changes that the log made."""
         if isinstance(self, AppendedWithTime):
-            batch, _ = with_append_time(batch, read_header(batch), self.append_time_ms)
+            batch, _ = with_append_time(batch, read_header(batch), self.date_ms)
         length = len(batch) - LENGTH_PREFIX_BYTES
         return STAMP.pack(self.base_offset, length, leader_epoch) + batch[STAMP_BYTES:]
 
@@ -46,7 +51,14 @@ class Appended(NamedTuple):
 class AppendedWithTime(Appended):
     """Where a batch lies whose timestamps the log has replaced."""
 
-    __slots__ = ()
+    #: Their new value, by the calendar.
+    date_ms: int
+
+    @classmethod
+    def of(cls, appended: Appended, date_ms: int) -> AppendedWithTime:
+        dated = tuple.__new__(cls, appended)
+        dated.date_ms = date_ms
+        return dated
 
 
 class AppendedMarker(Appended):
@@ -170,10 +182,15 @@ def _write_rest(
         written += handle.file.pwrite([view[written:]], position + written)
 
 
+def next_date(calendar_ms: int, *earlier_ms: int) -> int:
+    """The timestamp for a batch. It goes back behind earlier ones only with a corrected clock."""
+    return max([calendar_ms, *(each for each in earlier_ms if each - calendar_ms <= _HELD_MS_MAX)])
+
+
 def roll_is_due(segment: Segment, config: LogConfig, now_ms: int) -> bool:
     """By time alone. Times of a clock that was set back since and those of now do not mix."""
     return segment.size > 0 and (
-        now_ms - segment.first_append_ms >= config.roll_ms
+        (now_ms - segment.first_append_ms >= config.roll_ms and now_ms > segment.copied_until_ms)
         or segment.last_append_ms - now_ms > _AHEAD_MS_MAX
     )
 

@@ -17,6 +17,7 @@ from logd.cli.exits import ExitCode, UsageProblem
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit, hand_over
 from logd.reports.health import (
+    CLOCK_WAS_SET,
     TRANSACTION_OPEN,
     Health,
     Problem,
@@ -48,7 +49,8 @@ def ask_cluster(invocation: Invocation) -> Health:
         cluster = admin.describe_cluster()
         topics = admin.list_topics(include_internal=True)
         own = _own_problems(admin, cluster.node_id)
-        users = () if own or cluster.controller_id is None else _visible_users(admin)
+        is_troubled = any(name != CLOCK_WAS_SET for name, _ in own)
+        users = () if is_troubled or cluster.controller_id is None else _visible_users(admin)
     answering = which_answer(
         (node for node in cluster.nodes if node.id != cluster.node_id),
         **security_options(invocation),

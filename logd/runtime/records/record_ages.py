@@ -16,7 +16,9 @@ def bounds_ages(config: TopicConfig) -> bool:
     return config.message_timestamp_before_max_ms != INT64_MAX and not config.uses_append_time
 
 
-def check_ages(name: str, config: TopicConfig, batch: Buffer, clock: Callable[[], int]) -> None:
+def check_ages(
+    name: str, config: TopicConfig, batch: Buffer, possible_dates: Callable[[], tuple[int, int]]
+) -> None:
     """Raise InvalidRecordError, whose `next_offset` is the index of a record that is too old.
 
     A header lacks the oldest timestamp, so the records are decoded.
@@ -24,7 +26,7 @@ def check_ages(name: str, config: TopicConfig, batch: Buffer, clock: Callable[[]
     if not bounds_ages(config):
         return
     age_ms_max = config.message_timestamp_before_max_ms
-    earliest_ms = clock() - age_ms_max
+    earliest_ms = min(possible_dates()) - age_ms_max
     for index, record in enumerate(iter_records(batch, verify=False)):
         if record.timestamp < earliest_ms and record.timestamp != -1:
             raise InvalidRecordError(

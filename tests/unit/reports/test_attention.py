@@ -58,6 +58,15 @@ def test_records_are_to_go_only_if_they_fill_the_disk(size, kind, command):
     assert finding.command.startswith(f"logd {command}")
 
 
+def test_a_clock_that_was_set_is_a_warning_also_beside_a_silent_node():
+    assert not found(calendar_offset_ms=60_000)
+    answers = {1: replace(SAID, calendar_offset_ms=-1_800_000), 2: None}
+    seen = Activity(cluster=ClusterInfo("c", 1, 1, "1", (), (MEMBER,)), answers=answers)
+    [finding] = findings(seen, now_ms=0)
+    assert (finding.kind, finding.severity) == ("clock_was_set", "warning")
+    assert "30m behind" in finding.cause
+
+
 def test_a_leak_of_connections_leads_to_its_clients():
     [finding] = found(problems=(("connections_full", "9 by User:ann"),))
     assert (finding.title, finding.cause) == ("Node 1 refuses connections", "9 by User:ann.")

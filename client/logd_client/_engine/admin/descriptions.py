@@ -228,6 +228,7 @@ def quorum_info(answer: admin_pb2.DescribeQuorumResponse, now_ms: int) -> Quorum
         certificate_end_ms=answer.certificate_end_ms or None,
         busy_share=answer.busy_share if answer.HasField("busy_share") else None,
         clock_ahead_ms=answer.wall_ms - now_ms if answer.wall_ms else None,
+        calendar_offset_ms=answer.calendar_offset_ms,
     )
 
 
