@@ -134,6 +134,8 @@ class SegmentRebuild:
                 new.add_found(found, append_ms, interval)
             else:
                 new.add_known(found, times, last_ms, interval)
+        if old.first_append_ms >= 0:
+            new.first_append_ms = min(new.first_append_ms, old.first_append_ms)
 
     def result(self) -> CleanedFile:
         """The new file as the swap takes it."""

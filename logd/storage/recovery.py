@@ -355,6 +355,9 @@ class Recovery:
             walked.segment.sealed = True
             walked.segment.size = segment.size
             walked.segment.next_offset = segment.next_offset
+        elif segment.summarized and segment.header_crc == walked.segment.header_crc:
+            # It may be a whole compacted log, whose ages the walk would reset.
+            take_counters(walked.segment, segment)
         return walked
 
     def _walk(self, found: Recovered, segment: Segment, counted: Segment | None) -> _Walked:

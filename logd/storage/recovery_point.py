@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from logd.storage.files import File, Files, is_no_space, join, pwrite_all
 from logd.storage.layout import RECOVERY_POINT, SNAPSHOT_SUFFIX, TEMPORARY_SUFFIX
-from logd.storage.log_context import LogContext, ends_match
+from logd.storage.log_context import LogContext, ends_match, take_counters
 from logd.storage.producers import SNAPSHOT_MAGIC, ProducerState, encode_snapshot, parse_snapshot
 from logd.storage.segment import DIGEST_SUFFIX, SIDECAR_MAGICS, Segment, remove_sidecars
 from logd.storage.segment_list import SegmentList
@@ -62,6 +62,7 @@ def resume(
 ) -> RecoveryPoint | None:
     """Return the furthest point of `last` at or below `end_offset`, and remove the log's other one.
 
+    If only the producers are missing, `last` takes the counters, for their append times.
     The caller syncs the directory before the log is written to. Raises OSError.
     """
     files = context.files
@@ -73,6 +74,8 @@ def resume(
         if segment is not None and producers is not None:
             remove_point(files, context.directory)
             return RecoveryPoint(segment, producers)
+        if segment is not None and segment.size == last.size:
+            take_counters(last, segment)
     remove_sidecars(files, last)
     if (segment := _prefix(context, last, parts.__getitem__, end_offset)) is not None:
         segment.sidecars_stale = True

@@ -28,6 +28,7 @@ EXPIRED_MAX: Final = 256
 class RetainedLog(Protocol):
     """What retention reads of a log, besides its segments."""
 
+    start_offset: int
     written_end: int
     cleaning: CleaningControl
 
@@ -84,6 +85,8 @@ class RetentionCheck:
     @property
     def is_summarized(self) -> bool:
         """Whether `status` knows all that it needs without looking at the disk."""
+        if self._log.config.retention_ms >= 0 and self._compacted_end():
+            return False
         return all(segment.summarized or not segment.size for segment in self._segments.all)
 
     @property
@@ -95,4 +98,12 @@ class RetentionCheck:
         log = self._log
         needed_from = log.cleaning.needed.first if log.config.is_queue else math.inf
         size, is_short = self._segments.size_bytes, log.cleaning.is_short_of_space
-        return Bounds(size, log.written_end, limit_offset, needed_from, is_short)
+        start, merged_end = log.start_offset, self._compacted_end()
+        return Bounds(size, log.written_end, limit_offset, needed_from, is_short, start, merged_end)
+
+    def _compacted_end(self) -> float:
+        """Merged segments outlast a change of policy. A queue's have expired before their merge."""
+        log = self._log
+        if log.config.is_queue:
+            return 0
+        return math.inf if log.config.compacts else log.cleaning.mapped_end

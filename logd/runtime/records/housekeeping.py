@@ -115,10 +115,11 @@ def report_recovery(name: str, recovery: RecoveryReport) -> None:
 def report_removed(name: str, removed: Sequence[DeletedSegment]) -> None:
     """Log what retention took away, with the reasons."""
     if removed:
+        count = sum(segment.is_whole for segment in removed)
         _logger.info(
             "%s: %s removed, offsets below %d: %s",
             name,
-            counted(len(removed), "segment"),
+            counted(count, "segment") if count else "part of a segment",
             removed[-1].next_offset,
             ", ".join(sorted({segment.reason for segment in removed})),
         )
