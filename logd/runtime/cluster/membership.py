@@ -139,9 +139,9 @@ class Membership:
             address_of=self.addresses.of,
         )
         self._make_sessions(writer, timekeeper)
-        self.bounds = self._make_bounds()
+        self.bounds = self._make_bounds(timekeeper)
 
-    def _make_bounds(self) -> LogBounds:
+    def _make_bounds(self, timekeeper: Timekeeper) -> LogBounds:
         return LogBounds(
             own_id=self._node_id,
             get=self._partitions.get,
@@ -149,6 +149,7 @@ class Membership:
             image=lambda: self.metadata.image,
             disk=self._ports.disk,
             clock=self._ports.clock,
+            apart_ms=lambda: timekeeper.reading().state.apart_ms,
             transport=self._ports.transport,
             address_of=self.addresses.of,
         )

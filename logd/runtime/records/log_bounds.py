@@ -6,6 +6,7 @@ import asyncio
 from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
+from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -79,7 +80,10 @@ class _Measured(NamedTuple):
 
 
 class LogBounds:
-    """Answers for the partitions that this node leads, and asks other nodes for theirs."""
+    """Answers for the partitions that this node leads, and asks other nodes for theirs.
+
+    Its times are those of the steady clock. `apart_ms` says how far the calendar is ahead of that.
+    """
 
     def __init__(
         self,
@@ -90,6 +94,7 @@ class LogBounds:
         image: Callable[[], ClusterImage],
         disk: Disk,
         clock: Clock,
+        apart_ms: Callable[[], int],
         transport: PeerTransport | None,
         address_of: Callable[[NodeId], str],
     ) -> None:
@@ -99,6 +104,7 @@ class LogBounds:
         self._image = image
         self._disk = disk
         self._clock = clock
+        self._apart_ms = apart_ms
         self._transport = transport
         self._address_of = address_of
         self._tails: WeakKeyDictionary[PartitionLog, Tail] = WeakKeyDictionary()
@@ -214,8 +220,9 @@ class LogBounds:
     async def _read(self, readings: list[_Reading]) -> list[BoundsAnswer]:
         """Measure in one call on a reader thread, and remember the answers."""
         tails = {each.log: self._tails[each.log] for each in readings if each.log in self._tails}
+        measure = partial(_measure, tails=tails, apart_ms=self._apart_ms())
         try:
-            answers = await self._disk.read(lambda: [_measure(each, tails) for each in readings])
+            answers = await self._disk.read(lambda: list(map(measure, readings)))
         except LogdError as error:
             return [error] * len(readings)
         self._tails.update(tails)
@@ -229,22 +236,22 @@ class LogBounds:
         return answers
 
 
-def _measure(reading: _Reading, tails: dict[PartitionLog, Tail]) -> BoundsAnswer:
+def _measure(reading: _Reading, tails: dict[PartitionLog, Tail], apart_ms: int) -> BoundsAnswer:
     """A queue's decisions are no lag. `tails` gets what is learned of them."""
     view, offset, end, log = reading.view, reading.offset, reading.end, reading.log
     try:
         if reading.partition.config.queue is None:
-            first, appended_ms = _first_unread(view, offset, end)
+            first, appended_ms = _first_unread(view, offset, end, apart_ms)
             return Bounds(view.start_offset, end, appended_ms, skipped=first - offset)
         tails[log] = find_tail(view, end, tails.get(log, Tail()))
         first, jobs = count_unread(view, offset, tails[log].jobs_end)
-        appended_ms = _append_time(view, first, end) if jobs else -1
+        appended_ms = _append_time(view, first, end, apart_ms) if jobs else -1
         return Bounds(view.start_offset, end, appended_ms, skipped=end - offset - jobs)
     except LogdError as error:
         return error
 
 
-def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
+def _first_unread(view: LogView, offset: int, end: int, apart_ms: int) -> tuple[int, int]:
     """The offset behind the markers, gaps and aborted batches at `offset`, and its append time.
 
     They are no lag: most clients commit the offset behind their last record.
@@ -255,23 +262,26 @@ def _first_unread(view: LogView, offset: int, end: int) -> tuple[int, int]:
         aborted = AbortedBatches(view.aborted(offset, read.next_offset))
         for _, header in iter_headers(read.records):
             if header.records_count and not header.is_control and not aborted.holds(header):
-                return offset, _time_of(view, header)
+                return offset, _time_of(view, header, apart_ms)
             offset = header.next_offset
         bytes_max = room = room - len(read.records)
-    return offset, _append_time(view, offset, end)
+    return offset, _append_time(view, offset, end, apart_ms)
 
 
-def _append_time(view: LogView, offset: int, end: int) -> int:
+def _append_time(view: LogView, offset: int, end: int, apart_ms: int) -> int:
     """When the record at `offset`, or the first one after it, was appended; -1: nobody knows."""
     read = view.read(offset, bytes_max=1, limit_offset=end)
-    return _time_of(view, read_header(read.records)) if read.records else -1
+    return _time_of(view, read_header(read.records), apart_ms) if read.records else -1
 
 
-def _time_of(view: LogView, header: BatchHeader) -> int:
+def _time_of(view: LogView, header: BatchHeader, apart_ms: int) -> int:
     """The log keeps the time of every few kilobytes. In between the record's own time decides."""
-    if header.is_append_time:
-        return header.max_timestamp
     earliest_ms, latest_ms = view.append_times_around(header.base_offset)
-    if earliest_ms < 0 and header.base_timestamp <= 0:
+    # Compaction stores a delete horizon in the place of the first timestamp.
+    has_first = not (header.is_append_time or header.has_delete_horizon)
+    date_ms = header.base_timestamp if has_first else header.max_timestamp
+    if earliest_ms < 0 and date_ms <= 0:
         return latest_ms
-    return max(min(header.base_timestamp, latest_ms), earliest_ms)
+    # The date was given either since the clocks went apart, or before.
+    fitting = [each for each in (date_ms - apart_ms, date_ms) if earliest_ms <= each <= latest_ms]
+    return fitting[0] if fitting else max(min(date_ms - apart_ms, latest_ms), earliest_ms)

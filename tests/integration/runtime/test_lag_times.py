@@ -14,11 +14,11 @@ from tests.support.group_calls import GroupCaller
 from tests.support.loops import until
 
 
-async def trickle(cluster: MemoryCluster, size: int) -> list[int]:
-    """Append records two seconds apart; return when."""
+async def trickle(cluster: MemoryCluster, size: int | None) -> list[int]:
+    """Append records two seconds apart, or tombstones without a size; return when."""
     producer, times = cluster.producer(), []
-    for _ in range(6):
-        await producer.send_and_wait("t", bytes(size))
+    for number in range(6):
+        await producer.send_and_wait("t", size and bytes(size), key=b"%d" % number)
         times.append(cluster.clock.wall_ms())
         await asyncio.sleep(2)
     return times
@@ -53,6 +53,38 @@ def test_after_a_crash() -> None:
         times = await trickle(cluster, 3_000)
         await cluster.crash()
         await cluster.restart()
+        assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("size", [None, 3_000])
+def test_after_compactions_and_on_a_leader_that_copied_their_result(size: int | None) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        config, admin = {"cleanup.policy": "compact"}, cluster.admin()
+        topic = await cluster.create_topic("t", replication_factor=1, config=config)
+        times = await trickle(cluster, size)
+        for _ in range(2):
+            await cluster.producer().send_and_wait("t", b"new", key=b"busy")
+            await admin.compact_topic("t", [], now=True, wait=True)
+            await asyncio.sleep(2)
+        assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
+        other = topic.partitions[0].replicas[0] % 3 + 1
+        await admin.reassign_partitions({("t", 0): (other,)})
+        broker = cluster.processes[other].node.broker
+        await until(lambda: broker.image.topic_named("t").partitions[0].leader_id == other)
+        assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
+
+    run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize("set_ms", [600_000, -600_000])
+def test_of_timestamps_by_a_wall_clock_that_was_set(set_ms: int) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        topic = await cluster.create_topic("t", config={"message.timestamp.type": "LogAppendTime"})
+        cluster.clock.jump_wall(set_ms)
+        await asyncio.sleep(3)
+        times = await trickle(cluster, 10)
         assert await times_by_lag(cluster, topic.id) == pytest.approx(times, abs=500)
 
     run(scenario)
