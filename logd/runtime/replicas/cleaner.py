@@ -35,6 +35,7 @@ from logd.runtime.replicas.cleaning_pass import (
     OpenPass,
     PassContext,
     PassInterruptedError,
+    PassOutdatedError,
     totals_of,
 )
 from logd.runtime.replicas.cleaning_room import CleaningRoom
@@ -464,6 +465,9 @@ class Cleaner:
     async def _note_trouble(self, partition: Partition, error: Exception) -> None:
         """A failover may interrupt any pass, so only a repeat of that is an error."""
         words, room_bytes = str(error), None
+        if isinstance(error, PassOutdatedError):
+            _logger.info("%s: compaction goes on with a new pass: %s", partition.name, words)
+            return
         if isinstance(error, NoRoomError):
             room_bytes = (await self._room.measure()).spare_bytes
         if self._partitions.get(partition.id) is not partition:

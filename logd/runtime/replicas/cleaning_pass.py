@@ -24,6 +24,10 @@ class PassInterruptedError(CleaningError):
     """The plan of a pass no longer fits its log. A new pass can continue its work."""
 
 
+class PassOutdatedError(CleaningError):
+    """A pass would forget deletes that a replica has come to lack. A new one keeps them."""
+
+
 class InlineCleaning:
     """Implements `Cleaning` on the node's own threads: for tests, and where nobody is disturbed."""
 
@@ -108,6 +112,7 @@ class OpenPass:
         self._from_offset = plan.rewritten_end
         self._uses_reserve = False
         self._is_long = False
+        self._is_outdated = False
         self._begun_ms = context.clock.monotonic_ms()
         #: The steps that have finished a group and are in place.
         self.groups: list[CleaningResult] = []
@@ -130,7 +135,9 @@ class OpenPass:
                 await self.discard()
             else:
                 self._check_current()
-                raise PassInterruptedError("a replica fell behind, or there is no room")
+                if self._is_outdated:
+                    raise PassOutdatedError("a new or restarted replica may lack some deletes")
+                raise PassInterruptedError("there is no room to put a cleaned segment in place")
             io_bytes -= result.io_bytes
             if io_bytes <= 0:
                 break
@@ -188,7 +195,8 @@ class OpenPass:
             # A backup starts over each time that the forgotten end passes it, so it moves at once.
             bound = min(self._plan.first_dirty, partition.replicated_end)
             result = replace(result, forgotten_end=max(result.forgotten_end, bound))
-        return result.forgotten_end <= partition.replicated_end and log.cleaning.install(result)
+        self._is_outdated = result.forgotten_end > partition.replicated_end
+        return not self._is_outdated and log.cleaning.install(result)
 
     def _is_trimmed(self, result: CleaningResult) -> bool:
         """Whether retention or a trim has removed a segment of the step's group."""

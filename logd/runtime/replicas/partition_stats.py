@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import dataclass
 from functools import partial
 
+from logd.model.ids import NodeId
 from logd.runtime.ports import Disk
 from logd.runtime.records.housekeeping import retention_in_words
 from logd.runtime.records.partition import Partition
@@ -31,7 +33,9 @@ class PartitionStats:
     progress: tuple[ReplicaProgress, ...] = ()
 
 
-async def stats_of(partition: Partition, moment: Moment, disk: Disk) -> PartitionStats:
+async def stats_of(
+    partition: Partition, nodes: Container[NodeId], moment: Moment, disk: Disk
+) -> PartitionStats:
     """What there is to tell of a partition that is on this node."""
     view = partition.view
     return PartitionStats(
@@ -41,7 +45,7 @@ async def stats_of(partition: Partition, moment: Moment, disk: Disk) -> Partitio
         segments=view.segment_count,
         damage=tuple(str(damage) for damage in view.damage),
         retention=await _retention_of(partition, moment, disk),
-        progress=tuple(replica_progress(partition)),
+        progress=tuple(replica_progress(partition, nodes)),
     )
 
 

@@ -498,7 +498,8 @@ class Partitions:
 
     async def stats(self, key: TopicPartitionId, image: ClusterImage) -> PartitionStats:
         """Sizes and offsets of a partition on this node; raises LogdError when it is not here."""
-        return await stats_of(self.find(key, -1, image), self._steady.check(), self._disk)
+        partition = self.find(key, -1, image)
+        return await stats_of(partition, image.nodes, self._steady.check(), self._disk)
 
     async def producers(self, key: TopicPartitionId, image: ClusterImage) -> list[KnownProducer]:
         """The producers that this node's copy remembers; raises as `copy_of`."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
 
 from logd.model.ids import NodeId
@@ -20,10 +20,12 @@ class ReplicaProgress:
     bytes_left: int
 
 
-def replica_progress(partition: Partition) -> Iterator[ReplicaProgress]:
-    """Nothing where another node leads."""
+def replica_progress(partition: Partition, nodes: Container[NodeId]) -> Iterator[ReplicaProgress]:
+    """Nothing where another node leads. `nodes`: the registered ones, in service or not."""
     view = partition.view
-    for node_id, end_offset in partition.followers_behind():
+    for node_id, said_offset in partition.followers_behind():
+        # What a replaced node has said was on the disk that is lost.
+        end_offset = said_offset if node_id in nodes else -1
         begin = max(end_offset, view.start_offset)
         left = max(view.written_end_offset - begin, 0)
         yield ReplicaProgress(node_id, end_offset, left, view.size_from(begin))

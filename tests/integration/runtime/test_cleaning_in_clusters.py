@@ -156,6 +156,35 @@ def test_only_the_leader_moves_the_start_of_a_log() -> None:
     run(scenario, nodes=3, config=SETTINGS)
 
 
+def test_old_keys_expire_on_every_replica_while_passes_merge_them_with_new_ones() -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        config = {"cleanup.policy": "compact,delete", "retention.ms": "6s", "segment.ms": "1s"}
+        await cluster.create_topic("t", config=config, replication_factor=3)
+        async with cluster.producer() as producer:
+            await producer.send_and_wait("t", b"once", key=b"old")
+            for second in range(1, 10):
+                await asyncio.sleep(1)
+                await producer.send_and_wait("t", bytes(200), key=b"busy")
+                assert second > 5 or not led(cluster, 1).view.start_offset
+        assert all(led(cluster, node).view.start_offset for node in NODES)
+
+    run(scenario, nodes=3, config=SETTINGS)
+
+
+def test_the_progress_of_a_replaced_node_does_not_count_its_lost_disk() -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        admin = cluster.admin()
+        await admin.create_topic("t", replica_assignment=[[1, 2, 3]])
+        await cluster.producer().send_and_wait("t", b"v")
+        await cluster.stop(3)
+        assert [each.records_left for each in (await described(cluster, 1))[0].progress] == [0]
+        await admin.replace_node(3)
+        (progress,) = (await described(cluster, 1))[0].progress
+        assert (progress.end_offset, progress.records_left) == (-1, 1)
+
+    run(scenario, nodes=3)
+
+
 def test_every_copy_says_how_long_ago_it_was_compacted() -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         await cluster.create_topic("t", config=COMPACT, replication_factor=3)

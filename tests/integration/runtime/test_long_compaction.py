@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import random
+from dataclasses import replace
 
 import pytest
 
@@ -279,6 +280,25 @@ def test_an_interrupted_pass_is_an_error_only_if_it_repeats(interruptions, error
         run(scenario, config=SETTINGS)
     assert caplog.text.count("compaction is interrupted") == 1
     assert [each.levelname for each in caplog.records].count("ERROR") == errors
+
+
+def test_a_new_replica_ends_a_pass_without_an_error_or_a_pause(caplog):
+    async def scenario(cluster):
+        await fill(cluster, keys=())
+        async with cluster.producer() as producer:
+            for n in range(60):
+                await producer.send_and_wait("t", bytes(8000) if n % 2 else None, key=b"%d" % n)
+        await switch_on(cluster, **{"delete.retention.ms": "1s"})
+        await until(lambda: log_of(cluster).cleaning.state.forgotten_end)
+        (led,) = cluster.process.node._partitions.all()
+        led.follow(replace(led.state, replicas=(1, 2)), led._node_epochs)
+        await until(lambda: meters(cluster).passes == 2, seconds=40)
+        assert 50 in await offsets(cluster)
+
+    with caplog.at_level(logging.INFO, "logd.cleaner"):
+        run(scenario, config=SETTINGS)
+    assert "may lack some deletes" in caplog.text
+    assert {each.levelname for each in caplog.records if each.name == "logd.cleaner"} == {"INFO"}
 
 
 def test_a_repair_from_a_dirty_replica_takes_the_progress_back():
