@@ -70,7 +70,7 @@ class _Requests:
 
     @property
     def count(self) -> int:
-        return int(self._task.cancelling()) - self._before
+        return int(self._task.cancelling() - self._before)
 
     @property
     def has_stop(self) -> bool:
