@@ -29,16 +29,27 @@ class Shield:
     """A block that anyio's scopes cannot cancel during its first `seconds`.
 
     A deadline that is still ahead holds, since the caller may have set it for this very block.
-    asyncio's own cancellation passes.
+    asyncio's own cancellation passes, unless it was requested before the block: Ctrl-C and a
+    TaskGroup may cancel a task while it runs. That one is raised after the block.
     """
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._scope: Any = None
+        self._deferred: tuple[asyncio.Task[Any], asyncio.CancelledError] | None = None
 
     async def __aenter__(self) -> None:
-        if (anyio := _anyio()) is None:
-            return
+        if (anyio := _anyio()) is not None:
+            self._enter_scope(anyio)
+        task = asyncio.current_task() if asyncio._get_running_loop() else None
+        if task is not None and getattr(task, "_must_cancel", False):
+            is_repeated = isinstance(sys.exception(), asyncio.CancelledError)
+            try:
+                await asyncio.sleep(0)
+            except asyncio.CancelledError as cancelled:
+                self._deferred = None if is_repeated else (task, cancelled)
+
+    def _enter_scope(self, anyio: Any) -> None:
         loop = asyncio.get_running_loop()
         left_s = anyio.current_effective_deadline() - loop.time()
         seconds = min(self._seconds, left_s) if left_s > 0 else self._seconds
@@ -47,6 +58,12 @@ class Shield:
 
     async def __aexit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
         # The collector closes an abandoned coroutine outside of its task, which anyio refuses.
-        if self._scope is not None and not isinstance(error, GeneratorExit):
+        if isinstance(error, GeneratorExit):
+            return
+        if self._scope is not None:
             self._timer.cancel()
             self._scope.__exit__(None, None, None)
+        if self._deferred is not None and not isinstance(error, asyncio.CancelledError):
+            task, cancelled = self._deferred
+            task.uncancel()
+            task.cancel(*cancelled.args)

@@ -333,6 +333,21 @@ async def test_a_timeout_around_a_close_holds_and_the_flush_goes_on(cluster, lib
     assert await values(cluster) == [0, 1, 2]
 
 
+@in_memory
+async def test_a_cancellation_that_comes_while_the_task_runs_waits_for_its_close(cluster):
+    producer, sent = await cut_off_producer(cluster, request_timeout_ms=1_000)
+    asyncio.get_running_loop().call_later(4, mend, cluster)
+
+    async def work():
+        async with producer:
+            asyncio.current_task().cancel()
+
+    task = asyncio.create_task(work())
+    await asyncio.wait([task])
+    assert (task.cancelled(), task.cancelling(), sent.done()) == (True, 1, True)
+    assert await values(cluster) == [0, 1, 2]
+
+
 @pytest.mark.parametrize("kind", ["admin", "app"])
 @in_memory
 async def test_a_block_in_a_cancelled_scope_ends_with_its_connections_closed(cluster, kind):
