@@ -33,6 +33,8 @@ class FlushLimit:
     seconds: float | None = None
     #: Whether a run has given work up, whose sends will be repeated.
     is_work_abandoned = False
+    #: Whether the exit has closed all clients, so that no later flush has anything to wait for.
+    is_over = False
 
 
 class _Exit:

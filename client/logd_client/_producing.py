@@ -109,10 +109,12 @@ class BaseProducer:
         """Set up what a subclass needs in order to wait."""
 
     def _started(self) -> ProducerEngine | None:
-        """The engine; None when the producer was never used, so that there is nothing to do."""
-        if self._life.engine is None and not self._life.closed:
-            return None
-        return self._appender.use()
+        """The engine; None when there is nothing to do: before the first use, or after the exit.
+
+        `logging` flushes its handlers last of all, and an error there would skip the other ones.
+        """
+        is_idle = FlushLimit.is_over if self._life.closed else self._life.engine is None
+        return None if is_idle else self._appender.use()
 
     def _close_in_background(self, timeout: float | None) -> None:
         """Go on with a `close(timeout)` that was interrupted, within the limit of an exit."""

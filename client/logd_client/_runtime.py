@@ -364,6 +364,7 @@ def _close_rest() -> None:
         with contextlib.suppress(ResourceWarning):
             life.dropped()
     _wait_at_end([life.closing for life in mine])
+    FlushLimit.is_over = True
 
 
 def deliver_rest() -> None:

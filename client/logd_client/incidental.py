@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
-from contextvars import Token, copy_context
+from contextvars import Token
 from functools import cache, partial, update_wrapper
-from types import MethodType
+from types import FunctionType, MethodType
 from typing import Any
 
 from logd_wire.errors import ConfigError
@@ -47,26 +47,50 @@ class _IncidentalBlock:
             SENDS.reset(token)
 
 
+class _IncidentalCall(partial[Any]):
+    """One call of a method of `logging`, which Python drops as soon as it has returned or raised.
+
+    The slot holds what is called then. A `finally` would need a frame, and a `def __del__` would
+    swallow a Ctrl-C.
+    """
+
+    __slots__ = ("__del__",)
+    __del__: Callable[[], None]
+
+
 class _IncidentalMethod:
     """A method of `logging` whose sends, and those of the tasks that it starts, are incidental.
 
     It adds no frame to the stack, because logging handlers count frames to find their caller.
+    It stays in the caller's context, where handlers such as Sentry's keep their state.
     """
 
     def __init__(self, method: Callable[..., Any]) -> None:
-        update_wrapper(self, method, updated=())
         self._method = method
+        update_wrapper(self, method, updated=())
 
     def __get__(self, instance: object, _owner: object = None) -> Callable[..., Any]:
         return self if instance is None else MethodType(self, instance)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """Only for a function does `mock.create_autospec` make something that binds `self`."""
+        return FunctionType
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._method, name)
+
+    def __reduce__(self) -> str:
+        """A function is copied and pickled by its name."""
+        return str(self._method.__qualname__)
 
     @property
     def __call__(self) -> Callable[..., Any]:
         if SENDS.get() is None:
             return self._method
-        context = copy_context()
-        context.run(SENDS.set, None)
-        return partial(context.run, self._method)
+        call = _IncidentalCall(self._method)
+        call.__del__ = partial(SENDS.reset, SENDS.set(None))
+        return call
 
 
 @cache

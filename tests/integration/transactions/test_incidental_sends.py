@@ -2,9 +2,12 @@
 
 import asyncio
 import contextlib
+import contextvars
+import copy
 import logging
 import logging.handlers
 import sys
+from unittest import mock
 
 import pytest
 from logd_client import ConfigError, JobFailedError, LogdError, incidental_sends
@@ -121,6 +124,43 @@ async def test_a_logging_handler_finds_its_caller_behind_the_frames_of_logging(c
     await service.run(each_record=each_record, until_end=True)
     await each_record(None)
     assert callers == ["each_record"] * 2
+
+
+@pytest.mark.parametrize("fails", [False, True])
+@in_memory
+async def test_a_logging_handler_changes_its_callers_context_except_for_the_sends(cluster, fails):
+    service, seen = await Forwarder(cluster, "records").prepare(1), []
+    trail = contextvars.ContextVar("trail", default=())
+
+    class Breadcrumbs(logging.Handler):
+        def emit(self, record):
+            trail.set((*trail.get(), record.msg))
+            if fails:
+                raise KeyError
+
+    async def each_record(_record):
+        for line in ("one", "two"):
+            try:
+                logger_with(Breadcrumbs()).warning(line)
+            except KeyError as error:
+                seen.append(error)
+        seen.append(trail.get())
+        await service.producer.send("out", "output without a key")
+
+    with pytest.raises(LogdError, match="no key"):
+        await service.run(each_record=each_record, until_end=True)
+    assert (seen.pop(), len(seen)) == (("one", "two"), 2 * fails)
+
+
+@pytest.mark.parametrize("method", ["Handler.handle", "Logger.callHandlers"])
+@in_memory
+async def test_a_test_can_mock_a_method_of_logging_after_a_run(cluster, method):
+    service = await Forwarder(cluster, "records").prepare(1)
+    await service.run(each_record=lambda _: None, until_end=True)
+    with mock.patch(f"logging.{method}", autospec=True) as mocked:
+        logger_with(logging.Handler()).warning("hello")
+    assert mocked.call_args.args[1].msg == "hello"
+    assert copy.deepcopy(logging.Handler.handle) is logging.Handler.handle
 
 
 def test_a_block_cannot_be_shared_while_it_is_in_use():

@@ -57,6 +57,28 @@ if sys.argv[1] == "generator":
     left = closing()
     next(left)
 """
+#: `logging` flushes its handlers after the client's functions of `atexit`, the newest first.
+LOGS = """
+import logging, logging.handlers, sys
+from tests.unit.client.facades import SERVERS, Facades
+from tests.unit.client.fake_cluster import FakeCluster
+
+logd = Facades(FakeCluster())
+logd.cluster.create("t")
+producer = logd.Producer(SERVERS)
+
+class ToTopic(logging.Handler):
+    def emit(self, record):
+        producer.send("t", self.format(record))
+
+    def flush(self):
+        producer.flush()
+
+logger = logging.getLogger("shop")
+logger.addHandler(logging.handlers.MemoryHandler(10, target=logging.StreamHandler(sys.stdout)))
+logger.addHandler(ToTopic())
+logger.warning("buffered")
+"""
 
 
 async def cancel_when(condition: Callable[[], object], call: Awaitable[object]) -> None:
@@ -352,3 +374,9 @@ def test_clients_may_be_closed_when_the_process_is_all_but_over(when: str) -> No
     command = [sys.executable, "-c", LATE, when]
     done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60)
     assert done.stdout == "[b'1', b'2', b'3'] {} dict_values([1])\n", done.stderr
+
+
+def test_a_logging_handler_may_flush_its_producer_at_the_exit() -> None:
+    command = [sys.executable, "-c", LOGS]
+    done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60)
+    assert (done.stdout, "ClosedError" in done.stderr) == ("buffered\n", False), done.stderr
