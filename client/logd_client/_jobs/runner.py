@@ -36,6 +36,12 @@ _CANCELLED_S: Final = 2.0
 _GIVING_UP_S: Final = 9.0
 
 
+def _cancellations() -> int:
+    """The requests to cancel this task that it has received. A failed TaskGroup may leave one."""
+    task = asyncio.current_task()
+    return task.cancelling() - getattr(task, "_must_cancel", False) if task else 0
+
+
 class Runner:
     """One `App.run`: a worker, its slots and processes, and the hooks of its start and stop.
 
@@ -64,8 +70,8 @@ class Runner:
             concurrency = size.processes
         self._connection, self._queues, self._concurrency = connection, queues, concurrency
         self._hooks, self._stop_timeout_s = hooks, stop_timeout_s
-        #: Whether the hooks of the start have succeeded, so that those of the stop are due.
-        self._is_set_up = False
+        #: Set when the hooks of the start have succeeded, so that those of the stop are due.
+        self._set_up = asyncio.Event()
         self._reporting: list[asyncio.Task[None]] = []
         self._worker = connection.worker([queue.name for queue in queues], concurrency)
         self._keeper, self._worker.schedules = keeper, keeper.announcement
@@ -104,12 +110,14 @@ class Runner:
         thread = HandlerThread(in_place=not self._connection.environment.has_threads)
         with probes.watching(self._probe), guarded(self.loop), contextlib.closing(thread):
             caller, aborting = HookCaller(thread), asyncio.create_task(self._wait_for_abort())
+            earlier = _cancellations()
             try:
                 is_clean = await self._work_until(aborting, caller)
             finally:
                 async with Shield(END_SECONDS):
                     try:
-                        await self._tear_down(caller, aborting)
+                        is_cancelled = _cancellations() > earlier
+                        await self._tear_down(caller, aborting, is_cancelled=is_cancelled)
                     finally:
                         aborting.cancel()
                         if self._pool is not None:
@@ -155,7 +163,7 @@ class Runner:
 
     async def _work(self, slots: Slots, caller: HookCaller) -> None:
         await self._hooks.start(caller)
-        self._is_set_up = True
+        self._set_up.set()
         if self._pool is not None:
             await self._pool.start(self._hooks, self._connection.options, self.stop)
             for name, handlers in self._handlers.items():
@@ -197,19 +205,29 @@ class Runner:
     async def _wait_for_abort(self) -> None:
         await self._stopped.wait()
         if not self.started.is_set():
+            await self._let_hooks_start()
             return
         logger.info("stopping when the running jobs have finished")
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._stop_timeout_s):
                 await self._aborted.wait()
 
-    async def _tear_down(self, caller: HookCaller, aborting: asyncio.Task[None]) -> None:
-        if not (self._is_set_up and (self._hooks.on_stop or self._pool)):
+    async def _let_hooks_start(self) -> None:
+        """If they are cut short, nothing closes what they have opened."""
+        if self._hooks.on_start and self._hooks.on_stop:
+            limit_s = _CANCELLED_S if self._stop_timeout_s is None else self._stop_timeout_s
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(limit_s, _CANCELLED_S)):
+                    await self._set_up.wait()
+
+    async def _tear_down(
+        self, caller: HookCaller, aborting: asyncio.Task[None], *, is_cancelled: bool
+    ) -> None:
+        if not (self._set_up.is_set() and (self._hooks.on_stop or self._pool)):
             return
         hooks = asyncio.create_task(self._on_stop(caller))
-        owner = asyncio.current_task()
         try:
-            if owner is not None and not owner.cancelling():
+            if not is_cancelled:
                 await asyncio.wait([hooks, aborting], return_when=asyncio.FIRST_COMPLETED)
             await asyncio.wait([hooks], timeout=_CANCELLED_S)
         finally:

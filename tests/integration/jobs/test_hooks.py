@@ -115,6 +115,45 @@ async def test_the_stop_timeout_holds_for_the_hooks_of_the_stop(cluster):
 
 
 @pytest.mark.parametrize(
+    ("start_s", "stop_timeout", "hooks", "took_s"),
+    [(1, None, ["start", "stop"], 0.5), (100, None, [], 2), (100, 1, [], 1)],
+)
+@in_memory
+async def test_a_stop_during_the_start_waits_a_moment_so_that_both_hooks_run(
+    cluster, start_s, stop_timeout, hooks, took_s
+):
+    app, seen = cluster.app(), []
+    await app.queue("q").task(name="t")(lambda: seen.append("job")).send()
+    app.on_start(lambda: asyncio.sleep(start_s))
+    app.on_start(lambda: seen.append("start"))
+    app.on_stop(lambda: seen.append("stop"))
+    running = asyncio.create_task(app.run(stop_timeout=stop_timeout))
+    await asyncio.sleep(0.5)
+    app.stop()
+    began = now()
+    await running
+    assert (seen, now() - began) == (hooks, pytest.approx(took_s, abs=0.1))
+
+
+@in_memory
+async def test_an_earlier_cancellation_of_its_task_does_not_hurry_the_hooks_of_the_stop(cluster):
+    app, seen = cluster.app(), []
+    await app.queue("q").task(name="t")(app.stop).send()
+    app.on_stop(lambda: asyncio.sleep(10))
+    app.on_stop(lambda: seen.append("stop"))
+
+    async def main():
+        # A failed TaskGroup leaves the same count behind before Python 3.13.
+        asyncio.current_task().cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(1)
+        await app.run()
+
+    await asyncio.create_task(main())
+    assert seen == ["stop"]
+
+
+@pytest.mark.parametrize(
     ("kind", "hook", "words"),
     [
         ("after_job", lambda job: None, r"write def hook\(job, error\)"),
