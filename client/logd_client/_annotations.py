@@ -26,6 +26,15 @@ def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -
     return inspect.signature(function, follow_wrapped=follow_wrapped, **_SIGNATURE)
 
 
+def names_undefined(function: Callable[..., Any]) -> bool:
+    """Whether an annotation that is no text names what is not defined, or not yet."""
+    try:
+        inspect.signature(function)
+    except NameError:
+        return True
+    return False
+
+
 def annotations_of(kind: type) -> dict[str, Any]:
     """As `kind.__annotations__`."""
     return inspect.get_annotations(kind, **_ANNOTATIONS)

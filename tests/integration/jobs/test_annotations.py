@@ -65,6 +65,17 @@ class Policy:
         seen.append(error.args)
         return Skip()
 """
+#: Before 3.14, a class has to be above the task that names it.
+TASK = """
+@app.queue("q").task
+def double(parcels: list[Parcel], **others: Parcel) -> Parcel:
+    return Parcel(2 * sum(each.grams for each in [*parcels, *others.values()]))
+"""
+PARCEL = """
+@dataclass
+class Parcel:
+    grams: int
+"""
 DJANGO = """
 import django
 from django.conf import settings
@@ -106,6 +117,17 @@ async def test_tasks_and_hooks_run_and_known_types_are_still_checked(cluster, sh
         added = await ship.send(shop.Order("ann"), shop.Note("hi"), ["red"])
         assert await added.result() == ["ann", "hi", ["red"], "ann"]
     assert set(shop.seen) == {"start", "before", "around", None}
+
+
+@in_memory
+async def test_a_task_converts_a_class_wherever_python_lets_it_stand(cluster, shop):
+    shop.app = cluster.app()
+    exec(TASK + PARCEL if sys.version_info >= (3, 14) else PARCEL + TASK, vars(shop))
+    with pytest.raises(SerializationError, match="parcels"):
+        shop.double.job([{"grams": 1}])
+    async with cluster.worker(shop.app):
+        added = await shop.double.send([shop.Parcel(1)], gift=shop.Parcel(2))
+        assert await added.result() == shop.Parcel(6)
 
 
 @pytest.mark.parametrize("is_method", [True, False])

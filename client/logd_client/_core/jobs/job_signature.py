@@ -6,13 +6,14 @@ import inspect
 import reprlib
 import typing
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from functools import partial
 from inspect import Parameter
 from types import SimpleNamespace
 from typing import Any, Final, Literal
 
 from logd_wire.errors import ConfigError
 
-from logd_client._annotations import signature_of
+from logd_client._annotations import names_undefined, signature_of
 from logd_client._core.jobs.job_types import (
     NEVER,
     SCALARS,
@@ -21,6 +22,7 @@ from logd_client._core.jobs.job_types import (
     Codecs,
     UnknownError,
     hints,
+    late_codec,
     restated,
 )
 from logd_client._core.jobs.job_values import set_fields
@@ -50,13 +52,20 @@ class Signature:
                 hint="register the method of an instance: queue.task(mailer.send); for Celery's "
                 "bind=True, name the parameter job",
             )
-        self.result = _result_codec(name, resolved_hint(signature.return_annotation, function))
+        # From Python 3.14 on, an annotation may name a class that the module defines further down.
+        is_early = names_undefined(function)
+        returned = resolved_hint(signature.return_annotation, function)
+        self.result = _result_codec(name, returned)
+        if is_early and returned is Any:
+            self.result = late_codec(partial(_late_result, function))
         for parameter in signature.parameters.values():
             hint = resolved_hint(parameter.annotation, function)
             if parameter.name == "job" and hint in (Any, job_type, job_type | None):
                 self.takes_job = True
             else:
                 self._add(f"parameter {parameter.name!r} of task {name!r}", parameter, hint)
+                if is_early and hint is Any:
+                    self._resolve_later(function, parameter)
         codecs = [*self._codecs.values(), *filter(None, [self._others])]
         self.may_take_models = not all(codec.is_exact for codec, _ in codecs)
         self.is_flat = all(codec in SCALARS.values() for codec, _ in codecs)
@@ -85,6 +94,17 @@ class Signature:
         self._codecs[parameter.name] = (codec, shown)
         if hint in _PLAIN:
             self._exact[parameter.name] = hint
+
+    def _resolve_later(self, function: Callable[..., object], parameter: Parameter) -> None:
+        def make() -> Codec:
+            annotation = signature_of(function).parameters[parameter.name].annotation
+            return Codecs().of(resolved_hint(annotation, function))
+
+        found = late_codec(make), inspect.formatannotation(parameter.annotation)
+        if parameter.kind is Parameter.VAR_KEYWORD:
+            self._others = found
+        else:
+            self._codecs[parameter.name] = found
 
     def takes(self, name: str) -> bool:
         return name in self._codecs or self._others is not None
@@ -170,6 +190,14 @@ def _result_codec(task: str, hint: Any) -> Codec:
             hint="return None, an id, JSON's own types, a dataclass or a pydantic model",
         )
     return codec
+
+
+def _late_result(function: Callable[..., object]) -> Codec:
+    try:
+        return _result_codec("", resolved_hint(signature_of(function).return_annotation, function))
+    except ConfigError:
+        # It is too late to refuse the task, so each result fails that is not JSON.
+        return NEVER
 
 
 def resolved_hint(annotation: object, function: Callable[..., object]) -> Any:

@@ -10,7 +10,7 @@ import typing
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from enum import Enum
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from operator import attrgetter, methodcaller
 from types import NoneType, UnionType
 from typing import Any, Final, Literal, NamedTuple, Union
@@ -55,6 +55,19 @@ class Codec(NamedTuple):
         if not self.is_exact:
             check_same(value, self.read(json.loads(to_json(plain))))
         return plain
+
+
+class _LateCodec(Codec):
+    """A codec whose `write` has compared already, if its type needs that."""
+
+    def write_same(self, value: object) -> Any:
+        return self.write(value)
+
+
+def late_codec(make: Callable[[], Codec]) -> Codec:
+    """Stands in for the codec that `make` returns at the first conversion."""
+    made = cache(make)
+    return _LateCodec(lambda it: made().write_same(it), lambda it: made().read(it), is_exact=False)
 
 
 def _checked(fits: Callable[[Any], bool]) -> Codec:
