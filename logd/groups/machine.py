@@ -411,6 +411,7 @@ class Groups:
         older than `trusted_since_ms`: before that the wall clock is not to be believed."""
         if not self._subscriptions.known:
             return Decision((), None)
+        self._recreations.tick(now_ms)
         most = self._settings.forgotten_max
         records = self._upkeep.tick(now_ms)
         records += (tombstones := self._upkeep.tombstones(most))
@@ -447,7 +448,7 @@ class Groups:
         if self._emptied or self._upkeep.is_due:
             return 0
         earliest_ms = self._watches.next_deadline_ms()
-        for each in (self._expiry_ms, self.classic.deadline_ms):
+        for each in (self._expiry_ms, self.classic.deadline_ms, self._recreations.deadline_ms):
             if each is not None and (earliest_ms is None or each < earliest_ms):
                 earliest_ms = each
         return earliest_ms

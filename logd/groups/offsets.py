@@ -167,9 +167,15 @@ class Committer:
             check_member(group, request.member_id, request.member_epoch)
         group_id, named = request.group_id, request.partitions
         asked = self._offsets.partitions(group_id) if named is None else sorted(set(named))
-        is_deleted = self._subscriptions.is_deleted
-        stored = (self._offsets.get(group_id, at) for at in asked if not is_deleted(at.topic_id))
-        return tuple(each for each in stored if each and (request.as_given or each.offset >= 0))
+        is_deleted, get = self._subscriptions.is_deleted, self._offsets.get
+        stored = (get(group_id, at) for at in asked if not is_deleted(at.topic_id))
+        found = [each for each in stored if each and (request.as_given or each.offset >= 0)]
+        if request.as_given and (lent := self._recreations.lent(group_id)):
+            merged = {_partition_of(each): each for each in (*lent, *found)}
+            found = [
+                merged[at] for at in (sorted(merged) if named is None else asked) if at in merged
+            ]
+        return tuple(found)
 
     def fetch_stable(
         self, group: Group | None, request: FetchOffsets, matters: Callable[[OffsetCommitted], bool]

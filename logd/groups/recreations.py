@@ -8,7 +8,7 @@ others, and keep old positions out of the new offsets. docs/internals/kafka.md h
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Set
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd.groups.classic.groups import ClassicGroups
 from logd.groups.group import Group
@@ -20,6 +20,27 @@ from logd.model.ids import TopicId, TopicPartitionId
 
 #: The readers of so many deleted topics are remembered.
 _DELETIONS_MAX: Final = 1_024
+#: Kafka's default for the longest rebalance, after which members have asked for their offsets.
+_LOAN_MS: Final = 300_000
+
+
+class _Reader(NamedTuple):
+    """What a group's offsets in a deleted topic say about its clients."""
+
+    commits: bool
+    #: A member that resumed from an offset without an epoch cannot validate its position.
+    has_epochs: bool
+
+
+class _Loan(NamedTuple):
+    """First offsets that are not stored, and hold only for the members of the time.
+
+    A group that never commits would keep stored ones, and replay the topic at every start.
+    """
+
+    members: frozenset[str]
+    offsets: tuple[OffsetCommitted, ...]
+    until_ms: int
 
 
 class Recreations:
@@ -38,8 +59,10 @@ class Recreations:
         self._offsets = offsets
         #: Groups with members that have sent Kafka's ConsumerGroupHeartbeat.
         self.kafka_groups: set[str] = set()
-        #: By the name of a deleted topic: its groups, and whether their positions had epochs.
-        self._readers: dict[str, dict[str, bool]] = {}
+        #: By the name of a deleted topic: its groups.
+        self._readers: dict[str, dict[str, _Reader]] = {}
+        #: By group, in the order of their ends.
+        self._loans: dict[str, _Loan] = {}
         #: For a new topic: the groups whose clients go back to its start by themselves.
         self._validating: dict[TopicId, set[str]] = {}
 
@@ -59,16 +82,50 @@ class Recreations:
             if readers and new and new.partitions and not new.is_mirrored:
                 running = {*affected, *self._classic.readers(name)}
                 for group_id in sorted(running.intersection(readers)):
-                    validates = readers[group_id] and new.leader_epoch > 0
+                    reader = readers[group_id]
+                    validates = reader.has_epochs and new.leader_epoch > 0
                     records += self._reassign(group_id, name, now_ms, validates=validates)
-                    records += _first_offsets(group_id, name, new, wall_ms)
+                    offsets = _first_offsets(group_id, name, new, wall_ms)
+                    if reader.commits:
+                        records += offsets
+                    else:
+                        self._lend(group_id, offsets, now_ms)
         return records
+
+    def _lend(self, group_id: str, offsets: Iterable[OffsetCommitted], now_ms: int) -> None:
+        offsets = (*self.lent(group_id), *offsets)
+        self._loans.pop(group_id, None)
+        self._loans[group_id] = _Loan(
+            frozenset(self._members(group_id)), offsets, now_ms + _LOAN_MS
+        )
+
+    def lent(self, group_id: str) -> list[OffsetCommitted]:
+        """Where the group's Kafka members begin in partitions without a committed offset."""
+        if (loan := self._loans.get(group_id)) is None:
+            return []
+        members = self._members(group_id)
+        if not members or not loan.members.issuperset(members):
+            return []
+        return [each for each in loan.offsets if not self._subscriptions.is_deleted(each.topic_id)]
+
+    def _members(self, group_id: str) -> Set[str]:
+        if (classic := self._classic.groups.get(group_id)) is not None:
+            return classic.seats.keys()
+        return group.kept.keys() if (group := self._groups.get(group_id)) else frozenset()
+
+    @property
+    def deadline_ms(self) -> int | None:
+        return next(iter(self._loans.values())).until_ms if self._loans else None
+
+    def tick(self, now_ms: int) -> None:
+        while (due_ms := self.deadline_ms) is not None and due_ms <= now_ms:
+            del self._loans[next(iter(self._loans))]
 
     def _note_deletion(self, name: str, topic: TopicView, affected: Set[str]) -> None:
         self._validating.pop(topic.topic_id, None)
         holders = (each for each in affected if self._kafka_holds(each, topic))
         readers = {
-            group_id: self._has_epochs(group_id, topic)
+            group_id: self._reader(group_id, topic)
             for group_id in (*holders, *self._classic.readers(name))
         }
         if readers:
@@ -82,10 +139,10 @@ class Recreations:
         is_kafka = group_id in self.kafka_groups or any(map(group.is_classic, group.kept))
         return is_kafka and not group.owners.keys().isdisjoint(topic.ids)
 
-    def _has_epochs(self, group_id: str, topic: TopicView) -> bool:
-        """A member that resumed from an offset without an epoch cannot validate its position."""
-        stored = (self._offsets.get(group_id, at) for at in topic.ids)
-        return not any(each and each.offset > 0 > each.leader_epoch for each in stored)
+    def _reader(self, group_id: str, topic: TopicView) -> _Reader:
+        stored = [each for at in topic.ids if (each := self._offsets.get(group_id, at))]
+        lacks_epochs = any(each.offset > 0 > each.leader_epoch for each in stored)
+        return _Reader(commits=bool(stored), has_epochs=not lacks_epochs)
 
     def _reassign(
         self, group_id: str, name: str, now_ms: int, *, validates: bool

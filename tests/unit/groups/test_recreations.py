@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from logd_wire.errors import ErrorCode
 
-from logd.groups import Commit, InTransaction, OffsetToCommit, TopicView
+from logd.groups import Commit, FetchOffsets, InTransaction, OffsetToCommit, TopicView
 from tests.unit.groups.rig import GROUP, Coordinator, topic_id, topics
 from tests.unit.groups.test_rewinds import holding
 
@@ -20,6 +20,12 @@ def commit(rig, member_id, epoch, offset, leader_epoch, *, topic=NEW_ID, **more)
     request = Commit(GROUP, member_id, epoch, asked, as_given=True, **more)
     [refusal] = rig.take(rig.groups.commit(request, rig.wall_ms))
     return refusal and refusal.code
+
+
+def told(rig):
+    """The offsets that a Kafka client gets."""
+    found = rig.groups.fetch_offsets(FetchOffsets(GROUP, as_given=True))
+    return {(each.topic_id, each.partition): each.offset for each in found}
 
 
 def kafka_member(**said):
@@ -51,7 +57,7 @@ def test_until_the_next_generation_only_a_position_from_the_new_topic_counts(lea
     rig = holding({"orders": [0]})
     rig.change_topics(RECREATED)
     assert commit(rig, "pod.1", 1, 100, leader_epoch) is None
-    assert rig.offsets()[NEW_ID, 0] == stored
+    assert told(rig)[NEW_ID, 0] == stored
     rig.again("pod.1")
     rig.sync("pod.1", 2)
     commit(rig, "pod.1", 2, 7, leader_epoch)
@@ -94,6 +100,7 @@ def test_what_a_member_has_read_before_its_new_assignment_counts_if_it_validates
 
 def test_the_next_coordinator_ignores_an_old_position_too():
     rig = kafka_member()
+    commit(rig, "a", rig.member("a").member_epoch, 100, 0, topic=OLD_ID)
     rig.change_topics(RECREATED)
     rig = rig.failed_over()
     commit(rig, "a", rig.member("a").member_epoch, 100, 0)
@@ -111,7 +118,34 @@ def test_other_groups_get_no_offsets():
     assert not any(map(rig.offsets, ("logd", "elsewhere", GROUP)))
 
 
+@pytest.mark.parametrize("make", [kafka_member, lambda: holding({"orders": [0]})])
+def test_a_group_that_never_commits_begins_at_the_start_and_keeps_no_offsets(make):
+    rig = make()
+    rig.change_topics(RECREATED)
+    assert told(rig) == AT_THE_START
+    assert not told(rig.failed_over())
+
+
+def test_later_members_of_a_group_that_never_commits_follow_their_reset_policy():
+    rig = kafka_member()
+    rig.change_topics(RECREATED)
+    rig.heartbeat("a", -1)
+    assert not told(rig)
+    rig.join("b", as_given=True, session_timeout_ms=0)
+    assert not told(rig)
+
+
+def test_a_late_rebalance_of_a_group_that_never_commits_replays_nothing():
+    rig = kafka_member()
+    rig.change_topics(RECREATED)
+    for _ in range(300):
+        assert told(rig) == AT_THE_START
+        rig.settle(1)
+        rig.after(1_000)
+    assert (len(rig.members()), told(rig)) == (1, {})
+
+
 def test_a_mirror_brings_its_own_offsets():
     rig = kafka_member()
     rig.change_topics({"orders": TopicView(NEW_ID, 2, is_mirrored=True)})
-    assert not rig.offsets()
+    assert not told(rig)
