@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 
 from logd.model.clocks import AGREEMENT_MS, CONFIRM_MS, SKEW_MS_MAX, ClockReading, Standing
 from logd.model.units import rough_duration
@@ -38,6 +39,8 @@ class SteadyClock:
         if self.guard.standing is Standing.NEW:
             self.is_unsaved.set()
         self._offset_ms = 0
+        # What the calendar did before this node ran is not known.
+        self._dated_since_ms = math.inf
         self._reported = self.guard.state._replace(braked=False)
         self._is_outvoted = False
 
@@ -62,6 +65,8 @@ class SteadyClock:
                     "forward" if step_ms > 0 else "back",
                     rough_duration(abs(step_ms)),
                 )
+        if self._offset_ms <= -4 * NOISE_MS:
+            self._dated_since_ms = math.inf
         return self._offset_ms
 
     def possible_dates(self) -> tuple[int, int]:
@@ -90,14 +95,16 @@ class SteadyClock:
         if self.guard.standing is Standing.RUNNING:
             self._report_changes()
             self._report_own_clock(self.calendar.machine.wall_ms() - calendar_ms)
-            self.calendar_offset_ms()
+            if self.calendar_offset_ms() > -4 * NOISE_MS:
+                self._dated_since_ms = min(self._dated_since_ms, self.wall_ms())
         return self.moment()
 
     def moment(self) -> Moment:
         """What the last check found."""
         state, now_ms = self.guard.state, self.guard.now_ms()
         brake = self._brake_in_words() if state.braked else ""
-        return Moment(now_ms, brake, state.trusted_since_ms, state.steady_ms - now_ms)
+        margin_ms = state.steady_ms - now_ms
+        return Moment(now_ms, brake, state.trusted_since_ms, margin_ms, self._dated_since_ms)
 
     def _brake_in_words(self) -> str:
         state = self.guard.state

@@ -8,7 +8,8 @@ it lies behind the last append (a stamp of the future would pin the log), or so 
 first append that the segment would have been gone when it was written (old records that are
 copied here stay as long as new ones). Then the time of the last append counts. A time far behind
 the last append counts once it has come, because the append time may be the wrong one.
-`LogAppendTime` follows a wall clock that may have been set back, so it makes nothing older.
+`LogAppendTime` follows a wall clock that may have been set back, so it counts only for appends
+since `dated_since_ms`. An old one there comes from a restore or a mirror, and is the true age.
 
 *A compacted segment* may hold records of any age, and gain newer ones with each pass. Its beginning
 therefore goes alone, up to the last entry of its time index whose append time has expired. That
@@ -47,6 +48,8 @@ class Moment(NamedTuple):
     trusted_since_ms: int = 0
     #: How far new stamps are ahead of `now_ms`, which errs on the early side.
     margin_ms: int = 0
+    #: Since then the calendar has not been behind the steady clock.
+    dated_since_ms: float = math.inf
 
 
 class DeletedSegment(NamedTuple):
@@ -218,9 +221,8 @@ def _believed_ms(times: _Times, config: LogConfig, moment: Moment) -> int:
     """Return the time that the age of some batches is counted from; see the module's text."""
     stamp_ms, first_ms, append_ms = times
     # A timestamp that the log has set is a date, by a clock that may have been wrong.
-    is_plausible = (
-        not config.uses_append_time and first_ms - config.retention_ms <= stamp_ms <= append_ms
-    )
+    is_doubted = config.uses_append_time and first_ms < moment.dated_since_ms
+    is_plausible = not is_doubted and first_ms - config.retention_ms <= stamp_ms <= append_ms
     # A leader of release 0.3.0 or older stamps days in the past after its machine was off.
     outran_clock = append_ms + SKEW_MS_MAX < stamp_ms <= moment.now_ms + SKEW_MS_MAX
     if stamp_ms < 0 or not (is_plausible or outran_clock):

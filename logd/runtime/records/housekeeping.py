@@ -155,13 +155,17 @@ def configure(partition: Partition, config: LogConfig) -> None:
 def retain(partition: Partition, moment: Moment, limit_offset: int) -> list[DeletedSegment]:
     """On the writer: roll, remove, unlink what was removed long enough ago. What there is no room
     for on a full disk is done later: whatever goes meanwhile makes some."""
-    now_ms, brake, trusted_since_ms, _ = moment
+    now_ms, brake, trusted_since_ms, _, dated_since_ms = moment
     with contextlib.suppress(StorageFullError):
         partition.log.maybe_roll(now_ms)
     removed: list[DeletedSegment] = []
     try:
         removed = partition.log.enforce_retention(
-            now_ms, limit_offset, brake=brake, trusted_since_ms=trusted_since_ms
+            now_ms,
+            limit_offset,
+            brake=brake,
+            trusted_since_ms=trusted_since_ms,
+            dated_since_ms=dated_since_ms,
         )
     except StorageFullError as error:
         _logger.error("%s: nothing could be removed: %s", partition.name, error)

@@ -277,6 +277,21 @@ def test_new_producers_are_not_taken_for_old_ones(backups):
     run(scenario)
 
 
+def test_restored_records_age_from_their_log_append_time(backups):
+    async def scenario(cluster):
+        config = {"retention.ms": "40s", "message.timestamp.type": "LogAppendTime"}
+        await cluster.create_topic("t", config=config)
+        await write(cluster, "t", numbered(3))
+        await backups.create(cluster)
+        await asyncio.sleep(20)
+        await backups.restore_topic(cluster, "t", new_name="u")
+        for seconds, count in ((15, 3), (10, 0)):
+            await asyncio.sleep(seconds)
+            assert len(stored(cluster, "u")[2]) == count
+
+    run(scenario, config={"retention.check.interval.ms": "2s"})
+
+
 def test_records_that_have_expired_in_the_backup_get_their_retention_again(backups):
     async def scenario(old):
         await old.create_topic("t", config={"retention.ms": "20m"})
