@@ -123,7 +123,7 @@ def test_a_group_that_never_commits_begins_at_the_start_and_keeps_no_offsets(mak
     rig = make()
     rig.change_topics(RECREATED)
     assert told(rig) == AT_THE_START
-    assert not told(rig.failed_over())
+    assert not rig.offsets()
 
 
 def test_later_members_of_a_group_that_never_commits_follow_their_reset_policy():
