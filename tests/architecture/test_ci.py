@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from dataclasses import replace
@@ -78,4 +79,8 @@ def test_ci_runs_every_step_and_ends_with_a_failure(tmp_path, failing, last_line
     done = subprocess.run([run], env=environment, capture_output=True, text=True, check=False)
     lines = done.stdout.splitlines()
     assert sum(line.startswith("ran ") for line in lines) == 5
+    timed = re.findall(r"(?m)^ *(\d+) s wall +(\d+) s CPU  (.*)", done.stdout)
+    *steps, (wall_s, cpu_s, name) = timed
+    assert (len(steps), name) == (6, "in all")
+    assert [sum(int(step[part]) for step in steps) for part in (0, 1)] == [int(wall_s), int(cpu_s)]
     assert (done.returncode, lines[-1]) == (int(bool(failing)), last_line)
