@@ -14,7 +14,14 @@ from playwright.async_api import Browser, Page, async_playwright
 
 MISSING: Final = "no Chromium is on PATH (Debian: apt-get install chromium)"
 
-_NAMES: Final = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
+#: The first has no code for windows and toolbars, and so needs less CPU.
+_NAMES: Final = (
+    "chromium-headless-shell",
+    "chromium",
+    "chromium-browser",
+    "google-chrome",
+    "google-chrome-stable",
+)
 #: The browser reaches the loopback interface and nothing else.
 _FLAGS: Final = (
     "--disable-background-networking",
