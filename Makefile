@@ -30,7 +30,7 @@ PIP := -m pip --disable-pip-version-check
 # `make UV= test` installs with pip although uv is there.
 UV ?= $(shell command -v uv)
 # More workers than cores: the slow tests mostly wait for real processes.
-WORKERS ?= 3
+WORKERS ?= 4
 # The quick tests seldom wait, and each worker collects them all: one for each core, up to four.
 CORES = $(or $(filter 1 2 3,$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)),4)
 TEST_WORKERS ?= $(if $(filter file,$(origin WORKERS)),$(CORES),$(WORKERS))

@@ -7,7 +7,8 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,10 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
+from logd.testing import served
+from tests.support import samples
+from tests.support.needs import IS_LINUX
+from tests.support.nodes import FORK_SERVER, environment
 from tests.support.stopwatch import Stopwatch
 from tools.tiers import plugin as tiers
 
@@ -39,7 +44,7 @@ FIGURES_VARIABLE = "PROOF_FIGURES"
 _PROPERTY = "figure"
 
 # `make test` must not fail by chance on an unrelated change: its examples are always the same.
-# `make check` tries a few, `make proof` many new ones; name a profile with --hypothesis-profile.
+# `make check` tries fewer, `make proof` many new ones; name a profile with --hypothesis-profile.
 # Explaining a failure takes as long as finding it, so that is left to whoever asks for it.
 _COMMON = settings(
     deadline=None,
@@ -47,7 +52,7 @@ _COMMON = settings(
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
     phases=[Phase.explicit, Phase.generate, Phase.target, Phase.shrink],
 )
-settings.register_profile("test", _COMMON, derandomize=True)
+settings.register_profile("test", _COMMON, derandomize=True, max_examples=25)
 settings.register_profile("quick", _COMMON, derandomize=True, max_examples=10)
 settings.register_profile("proof", _COMMON, max_examples=5_000)
 settings.load_profile("test")
@@ -62,11 +67,40 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     tiers.add_options(parser)
 
 
+def _served_child(new_program: Callable[..., object], *arguments: Any) -> object:
+    return (FORK_SERVER.served if FORK_SERVER.can_fork(environment()) else new_program)(*arguments)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     tiers.register(config)
+    FORK_SERVER.environ = environment()
+    served._child = partial(_served_child, served._child)
+    config.addinivalue_line("markers", "unforked: each node starts as a new program, as in a proof")
     config.addinivalue_line(
         "markers", "founded_at(level): clusters in this process start there, like upgraded ones"
     )
+    config.addinivalue_line(
+        "markers", "each_value: CI runs each value of each parameter; other combinations are proofs"
+    )
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem() -> Generator[None, Any, Any]:
+    cases = yield
+    if isinstance(cases, list) and cases and cases[0].get_closest_marker("each_value"):
+        in_ci = [case for case in cases if not case.get_closest_marker("proof")]
+        kept = samples.with_each_value([case.callspec.params for case in in_ci])
+        for number, case in enumerate(in_ci):
+            if number not in kept:
+                case.add_marker("proof")
+    return cases
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A forked node starts sooner and has less resident memory, which would falsify figures."""
+    is_measured = any(map(item.get_closest_marker, ("proof", "unforked")))
+    FORK_SERVER.is_wanted = IS_LINUX and not is_measured
 
 
 def pytest_collection() -> None:

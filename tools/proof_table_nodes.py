@@ -103,6 +103,12 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_soak.py",
     ),
     of_nodes(
+        "aged-data",
+        "three nodes serve producers, groups and replays on the data of six earlier boots, while "
+        "each is killed in turn; retention and compaction take only what is due",
+        "test_aged_data.py",
+    ),
+    of_nodes(
         "members",
         "members of a group that die, freeze, come and go, and their coordinator too: nothing is "
         "skipped, nobody waits for long",

@@ -15,7 +15,7 @@ from logd_wire import WireRecord, encode_batch
 
 from tests.support.nodes import RealNode
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(90)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.unforked, pytest.mark.timeout(90)]
 
 MIB = 1024 * 1024
 RecordFigure = Callable[[str, int | float | str], None]

@@ -17,7 +17,11 @@ from tests.support.kafka import fetching, frame
 from tests.support.nodes import RealNode
 from tests.support.quorum import PATIENCE_S
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.xdist_group("kafka-neighbours")]
+pytestmark = [
+    pytest.mark.acceptance,
+    pytest.mark.unforked,
+    pytest.mark.xdist_group("kafka-neighbours"),
+]
 
 
 @pytest.fixture(scope="module")

@@ -26,7 +26,7 @@ from tests.support.needs import need_linux
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
 from tools.processes import Processes
 
-pytestmark = pytest.mark.acceptance
+pytestmark = [pytest.mark.acceptance, pytest.mark.unforked]
 
 SECONDS = float(os.environ.get("OVERLOAD_SECONDS", "600"))
 CONNECTIONS = {"kafka": 51, "idempotent": 51, "grpc": 99, "amqp": 99}

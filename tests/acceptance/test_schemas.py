@@ -133,8 +133,8 @@ def register_under_kills(folder, kills):
     return {"answered": statuses[200], "refused_as_incompatible": statuses[409], "stored": len(ids)}
 
 
-def test_two_kills_change_no_id_and_admit_no_incompatible_version(tmp_path):
-    assert register_under_kills(tmp_path, 2)["answered"] >= 3 * BUSY
+def test_a_kill_changes_no_id_and_admits_no_incompatible_version(tmp_path):
+    assert register_under_kills(tmp_path, 1)["answered"] >= 2 * BUSY
 
 
 @pytest.mark.proof

@@ -142,6 +142,7 @@ def test_a_steady_client_makes_up_for_slow_turns(monkeypatch):
 
 
 @pytest.mark.timeout(360)
+@pytest.mark.proof
 def test_all_kinds_of_work_outlast_a_kill(tmp_path):
     counts, _ = soak(tmp_path / "soak", kills=1, every_s=15)
     assert all(count for name, count in counts.items() if "acknowledged" in name)

@@ -1,5 +1,6 @@
 """The two tiers of the tests: their lists, the choice by cost, and what pytest makes of both."""
 
+import itertools
 import json
 import subprocess
 import sys
@@ -7,6 +8,7 @@ import sys
 import pytest
 
 from tests.architecture.sources import ROOT
+from tests.support.samples import with_each_value
 from tools.tiers.__main__ import rewrite
 from tools.tiers.choice import Cost, slow_functions
 from tools.tiers.lists import Tiers, function_of, read_list
@@ -28,6 +30,17 @@ def test_an_essential_case_of_a_slow_function_is_not_slow():
     tiers = Tiers(slow=frozenset({"a.py::f"}), essential=frozenset({"a.py::f[1]"}))
     tests = ["a.py::f[1]", "a.py::f[2]", "a.py::f", "a.py::new"]
     assert list(map(tiers.is_slow, tests)) == [False, True, True, False]
+
+
+def test_a_sample_of_combinations_has_each_value_and_spreads_the_others():
+    values = {"fault": ["kill", "cut", "pause", "full"], "kind": [[], [1]], "count": [1, 8]}
+    cases = [dict(zip(values, each, strict=True)) for each in itertools.product(*values.values())]
+    kept = [cases[number] for number in with_each_value(cases)]
+    assert len(kept) == 4
+    for name, choices in values.items():
+        assert {[case[name] for case in kept].count(each) for each in choices} == {
+            4 // len(choices)
+        }
 
 
 def test_a_function_is_slow_by_its_cases_or_by_their_number():
@@ -64,7 +77,7 @@ def test_a_run_records_costs_and_counts_what_it_leaves_out(tmp_path):
     command = [sys.executable, "-m", "pytest", "-q", "-n1", f"--costs={tmp_path}/costs.jsonl"]
     slow = "tests/sim/test_seeds.py::test_every_named_state_is_reached"
     quick = f"{__file__}::test_users_share_the_set_up_of_a_fixture"
-    command += ["-m", "not slow and not proof", f"{slow}[node]", f"{slow}[flows]", quick]
+    command += ["-m", "not slow and not proof", f"{slow}[raft]", f"{slow}[flows]", quick]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     # The case `flows` is a proof, and so in neither tier.
     assert "`make test-slow` has 1 more tests." in done.stdout

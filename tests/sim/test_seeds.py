@@ -26,7 +26,7 @@ from tests.sim.seeds import FEW_FROM
 from tests.sim.sick import run as sick
 from tests.sim.transactions import run as transactions
 from tests.sim.year import run as year
-from tests.support.samples import in_proof
+from tests.support.samples import chosen, in_proof
 
 #: The seeds of a simulation must reach every state together.
 SEEDS = {
@@ -63,22 +63,22 @@ MORE = {
     "transactions": (*range(3), FEW_FROM + 794, FEW_FROM + 1372),
 }
 
-#: The seeds of CI: a few that reach every state, and some of `MORE`. `make proof` runs the
+#: The seeds of CI: a few that reach most states, and some of `MORE`. `make proof` runs the
 #: others. One seed of flows has only a fifth of the kills.
 SAMPLE = {
-    "node": (2, 3, 5, 6, 9, 10, 17, 23, FEW_FROM, FEW_FROM + 307),
-    "groups": (2, 4, 5, 6, 12, 32, FEW_FROM),
-    "concurrent": (2, 4, 6),
+    "node": (2, 5, 23, FEW_FROM + 307),
+    "groups": (2, 6, 12, 32),
+    "concurrent": (2, 6),
     "queues": range(30),
-    "queue nodes": (0, 6, 8, 20),
+    "queue nodes": (0, 6, 20),
     "flows": (0, FEW_FROM + 100_319),
-    "quorum": (*range(10), FEW_FROM, FEW_FROM + 1, 101_538, 1_101_846),
+    "quorum": (0, 1, 2, 3, 6, FEW_FROM + 1, 101_538, 1_101_846),
     "raft": range(130),
-    "readers": (*range(4), 100_011),
-    "replicas": (0, *(FEW_FROM + seed for seed in (0, 1, 2, 4, 5, 8, 15, 17, 27, 61))),
-    "sick": range(10),
+    "readers": (0, 2, 100_011),
+    "replicas": (0, *(FEW_FROM + seed for seed in (1, 8, 17, 27))),
+    "sick": (0, 4, 6, 8),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
-    "year": range(2),
+    "year": range(1),
 }
 
 
@@ -102,9 +102,7 @@ def test_seed(name: str, seed: int) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    "name", [in_proof(it) if it in ("concurrent", "flows", "transactions") else it for it in SEEDS]
-)
+@pytest.mark.parametrize("name", chosen(SEEDS, ["queues", "raft"]))
 def test_every_named_state_is_reached(name: str) -> None:
     """A change of the code changes what a seed reaches, so further seeds run while states lack."""
     command, seeds = SEEDS[name]

@@ -16,6 +16,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from tests.support.forked_nodes import ForkedNode, ForkServer
 from tests.support.needs import IS_LINUX, need_linux
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -87,6 +88,9 @@ def installed_environment(**extra: str) -> dict[str, str]:
     return {name: value for name, value in environment(**extra).items() if name != "PYTHONPATH"}
 
 
+FORK_SERVER = ForkServer()
+
+
 class RealNode:
     """`logd serve` on a folder and a port; both stay the same over restarts."""
 
@@ -112,7 +116,7 @@ class RealNode:
         self._flags = flags
         self._settings = {"LOGD__LISTENERS__GRPC": self.address, **(settings or {})}
         self._prefix: tuple[str, ...] = ()
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | ForkedNode | None = None
 
     def set(self, name: str, value: str) -> None:
         """Change an environment setting for the next start."""
@@ -161,16 +165,19 @@ class RealNode:
     def launch(self) -> None:
         """Start, without waiting for anything."""
         installed = self.installation
-        command = [*self._prefix, str(installed or sys.executable), "-m", "logd", "serve"]
-        command += ["--data-dir", str(self.data_dir), "--port", str(self.port), *self._flags]
+        words = ["serve", "--data-dir", str(self.data_dir), "--port", str(self.port), *self._flags]
+        environ = (installed_environment if installed else environment)(**self._settings)
+        if not (installed or self._prefix) and FORK_SERVER.can_fork(environ):
+            self._process = FORK_SERVER.command(words, environ, ROOT, self.log_path)
+            return
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
-                command,
+                [*self._prefix, str(installed or sys.executable), "-m", "logd", *words],
                 stdout=log,
                 stderr=log,
                 stdin=subprocess.DEVNULL,
                 cwd=installed.parent if installed else ROOT,
-                env=(installed_environment if installed else environment)(**self._settings),
+                env=environ,
                 start_new_session=True,
             )
 

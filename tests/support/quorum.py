@@ -164,13 +164,15 @@ def wait_for(what: str, holds: Callable[[], bool], timeout_s: float = PATIENCE_S
     """Ask again and again until it holds; an error of the cluster counts as no."""
     deadline, last = time.monotonic() + timeout_s, ""
     while True:
+        asked = time.monotonic()
         try:
             if holds():
                 return
         except LogdError as error:
             last = f"; the last error: {error}"
         assert time.monotonic() < deadline, f"not within {timeout_s:g} s: {what}{last}"
-        time.sleep(0.02)
+        # A costly question, such as a command, would otherwise keep a core busy.
+        time.sleep(min(max(3 * (time.monotonic() - asked), 0.02), 0.2))
 
 
 def voters(cluster: ClusterInfo) -> set[int]:

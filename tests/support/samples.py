@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 from hypothesis import settings
 
@@ -16,8 +18,32 @@ def sampled(cases, first):
     return [*cases[:first], *(in_proof(case) for case in cases[first:])]
 
 
+def chosen(cases, in_ci):
+    """Return all `cases`, of which CI runs those of `in_ci`."""
+    assert all(case in cases for case in in_ci), f"{in_ci} are not all among {cases}"
+    return [case if case in in_ci else in_proof(case) for case in cases]
+
+
+def with_each_value(cases):
+    """Return the numbers of a few `cases` in which each parameter has each of its values.
+
+    A case maps parameters to values. Of equally good cases, that with the rarest values is chosen.
+    """
+    # Values need not be hashable, and pytest gives all cases the same objects.
+    values = [{(name, id(value)) for name, value in case.items()} for case in cases]
+    uses, kept = Counter(), set()
+
+    def wear(number):
+        counts = [uses[value] for value in values[number]]
+        return -counts.count(0), sum(counts)
+
+    while not all(uses[value] for case in values for value in case):
+        kept.add(best := min(range(len(cases)), key=wear))
+        uses.update(values[best])
+    return kept
+
+
 def examples(count):
-    """Return `count` as a test's own `max_examples`, or the few examples of `make check`."""
-    if settings.get_current_profile_name() == "quick":
-        return min(count, settings().max_examples)
-    return count
+    """Return a test's own `max_examples`: `count` in `make proof`, and a part of it elsewhere."""
+    profile = settings.get_current_profile_name()
+    return {"quick": min(count, 10), "test": max(count // 4, min(count, 10))}.get(profile, count)

@@ -9,14 +9,21 @@ from collections import Counter
 import pytest
 
 from tests.support.quorum import wait_for
+from tests.support.samples import chosen
 
 INPUTS, BEFORE_FAULT = 200, 80
-KINDS = itertools.product(("consumer", "worker"), ("function", "coroutine"), ("1", "8"))
+PARTS = ("consumer", "worker"), ("function", "coroutine"), ("1", "8")
+KINDS = ["-".join(parts) for parts in itertools.product(*PARTS)]
 
 
-@pytest.fixture(params=list(KINDS), ids="-".join)
+def every_kind(*in_ci):
+    """CI runs each kind with some fault, and each fault with a consumer and a worker."""
+    return pytest.mark.parametrize("deployment", chosen(KINDS, in_ci), indirect=True)
+
+
+@pytest.fixture
 def deployment(request, deploy):
-    kind, handler, concurrency = request.param
+    kind, handler, concurrency = request.param.split("-")
     return deploy(kind=kind, is_coroutine=handler == "coroutine", concurrency=int(concurrency))
 
 
@@ -34,6 +41,9 @@ def assert_nothing_repeated(deployment):
     assert deployment.outputs() == once
 
 
+@every_kind(
+    "consumer-function-1", "consumer-coroutine-8", "worker-function-8", "worker-coroutine-1"
+)
 def test_sigterm(deployment):
     first = start_and_hold(deployment)
     first.process.terminate()
@@ -46,6 +56,7 @@ def test_sigterm(deployment):
     assert_nothing_repeated(deployment)
 
 
+@every_kind("consumer-function-8", "worker-coroutine-8")
 def test_sigkill(deployment):
     start_and_hold(deployment, session_timeout_ms=2_000).kill()
     deployment.api.release()
@@ -54,6 +65,7 @@ def test_sigkill(deployment):
     assert deployment.api.calls.count(deployment.api.calls[BEFORE_FAULT]) > 1
 
 
+@every_kind("consumer-coroutine-1", "worker-function-1")
 def test_a_rebalance(deployment):
     first, second = start_and_hold(deployment), deployment.start()
     second.wait("/readyz")
@@ -70,6 +82,7 @@ def test_a_rebalance(deployment):
     assert_nothing_repeated(deployment)
 
 
+@every_kind("consumer-function-8", "worker-coroutine-1")
 def test_a_dead_output(deployment, sink):
     first, calls = start_and_hold(deployment, delivery_timeout_ms=1_000), deployment.api.calls
     sink.kill()
@@ -81,6 +94,7 @@ def test_a_dead_output(deployment, sink):
     deployment.finish(deployment.start())
 
 
+@every_kind("consumer-coroutine-8", "worker-function-8")
 def test_a_failing_api(deployment):
     service, api = start_and_hold(deployment, has_breaker=True), deployment.api
     api.fails = lambda number: True

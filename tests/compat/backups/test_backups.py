@@ -10,6 +10,7 @@ from logd_client import Admin, Consumer, TopicPartition
 from tests.compat.folder.test_folders import RELEASES
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.nodes import RealNode
+from tests.support.samples import chosen
 
 pytestmark = pytest.mark.slow
 SAVED = b"first\n" * 100 + b"second\n"
@@ -17,7 +18,7 @@ SAVED = b"first\n" * 100 + b"second\n"
 SETTINGS = {"LOGD__GROUPS__OFFSETS_RETENTION_MS": "36500d"}
 
 
-@pytest.fixture(params=RELEASES)
+@pytest.fixture
 def backups(request, tmp_path):
     with tarfile.open(Path(__file__).with_name(f"{request.param}.tar.gz")) as archive:
         # The first releases of Python 3.11 have no filters.
@@ -41,6 +42,7 @@ def check_restored(shell, address, orders):
         assert [(job.name, job.data) for job in jobs] == [("welcome", "ann")]
 
 
+@pytest.mark.parametrize("backups", RELEASES, indirect=True)
 def test_a_cluster_and_a_topic_are_restored(backups, shell, tmp_path):
     assert shell.out("backup", "list", backups, "-F", "name") == b"1\n2\n"
     with RealNode(tmp_path / "new", settings=SETTINGS) as new:
@@ -51,6 +53,7 @@ def test_a_cluster_and_a_topic_are_restored(backups, shell, tmp_path):
         assert shell.out("consume", "copy", "-e") == b"first\n" * 100
 
 
+@pytest.mark.parametrize("backups", chosen(RELEASES, [RELEASES[0], RELEASES[-1]]), indirect=True)
 def test_the_next_backup_builds_on_them(backups, shell, tmp_path):
     with RealNode(tmp_path / "data", settings=SETTINGS) as upgraded:
         made = shell.out("backup", "create", backups, "--keep=2", "-Fjson", "-b", upgraded.address)

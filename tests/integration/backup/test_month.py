@@ -16,6 +16,7 @@ from logd.backups.thinning import DAY_MS, DAYS, HOUR_MS
 from logd.testing import run
 from tests.integration.backup.rig import Backups, image_of, new_cluster, stored, write
 from tests.integration.backup.skipping import PROMPT_RETENTION, skip
+from tests.support.samples import sampled
 from tests.support.simulated_backups import MemoryBucket
 
 pytestmark = pytest.mark.timeout(600)
@@ -177,7 +178,7 @@ async def content(cluster, event, name):
     return [(each, (await queue.get(each)).state) for each in "abc"]
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", sampled(range(2), first=1))
 def test_what_an_event_removes_can_be_restored_until_the_retention_ends(seed):
     async def scenario(cluster):
         rng, month, kept_runs = random.Random(seed), Month(cluster), DAYS * RUNS_A_DAY
@@ -196,6 +197,7 @@ def test_what_an_event_removes_can_be_restored_until_the_retention_ends(seed):
     run(scenario, seed=seed, config=NODE)
 
 
+@pytest.mark.proof
 def test_without_losses_the_number_of_objects_stays_level():
     async def scenario(cluster):
         month, objects, manifests = Month(cluster), [], []

@@ -29,6 +29,7 @@ from tests.integration.backup.test_jobs import add, work
 from tests.integration.backup.test_transactions import abort, commit, values
 from tests.support.flows import Queues, flow, node, schedule
 from tests.support.rights import ROOT, rpc, services_of
+from tests.support.samples import in_proof
 from tests.support.schema_values import avro
 
 pytestmark = pytest.mark.usefixtures("small_steps")
@@ -219,14 +220,15 @@ def test_a_missing_chunk_shows_at_once_and_a_damaged_one_is_never_served(backups
     run(scenario)
 
 
-def test_a_queue_starts_paused_whichever_call_is_interrupted(backups):
+@pytest.mark.parametrize("stride", [7, in_proof(1)])
+def test_a_queue_starts_paused_whichever_call_is_interrupted(backups, stride):
     async def scenario(cluster):
         app = cluster.app()
         await add(app.queue("q"), "abc")
         await work(app.queue("q"), most=1)
         await asyncio.sleep(1)
         await backups.create(cluster)
-        for call in range(1, 100):
+        for call in range(1, 100, stride):
             name = f"copy{call}"
             try:
                 await backups.restore_topic(cluster, "q", at_call(call), new_name=name)
@@ -237,7 +239,7 @@ def test_a_queue_starts_paused_whichever_call_is_interrupted(backups):
             assert await work(app.queue(name)) == []
             await cluster.admin().queue(name).resume()
             assert await work(app.queue(name)) == ["b", "c"]
-        assert call > 6
+        assert call > 6 * stride
 
     run(scenario)
 

@@ -12,10 +12,14 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from logd.cli.benchmark.processes import stop
 from logd.cli.main import app
+from tests.support.nodes import RealNode
+from tests.support.quorum import wait_for
 
 ROOT = Path(__file__).resolve().parents[3]
+_DEV_LISTENERS = {
+    f"LOGD__LISTENERS__{name}": "127.0.0.1:0" for name in ("KAFKA", "AMQP", "SCHEMA_REGISTRY")
+}
 
 
 @dataclass
@@ -78,9 +82,7 @@ def start_node(
 ) -> tuple[subprocess.Popen[bytes], str]:
     """A node on a free port, and its address once it serves."""
     if "--dev" in arguments:
-        environ = {"LOGD__LISTENERS__KAFKA": "127.0.0.1:0", **(environ or {})}
-        environ.setdefault("LOGD__LISTENERS__AMQP", "127.0.0.1:0")
-        environ.setdefault("LOGD__LISTENERS__SCHEMA_REGISTRY", "127.0.0.1:0")
+        environ = {**_DEV_LISTENERS, **(environ or {})}
     process = shell.start(
         "serve", "--port", "0", *arguments, stdin=subprocess.DEVNULL, environ=environ
     )
@@ -97,13 +99,11 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shell]:
     """A shell whose commands talk to a `--dev` node, which lives as long as the module's tests."""
     folder = tmp_path_factory.mktemp("node")
     shell = Shell(clean_environ(folder))
-    process, address = start_node(shell, "--dev", "--data-dir", str(folder / "data"), "-q")
-    shell.environ["LOGD_BOOTSTRAP"] = address
-    try:
+    with RealNode(folder / "data", flags=("--dev", "-q"), settings=_DEV_LISTENERS) as running:
+        address = shell.environ["LOGD_BOOTSTRAP"] = running.address
+        wait_for("the node prints its address", lambda: f"{address}\n" in running.log_tail())
         yield shell
-    finally:
-        stop(process)
-        process.communicate()
+        running.stop()
 
 
 @pytest.fixture

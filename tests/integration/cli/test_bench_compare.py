@@ -13,6 +13,7 @@ from bench.compare import checkout, rig
 from bench.compare.workloads import WORKLOADS
 from bench.interpreters import ROOT, own
 from tests.support.needs import need_linux
+from tests.support.samples import in_proof
 from tools.processes import ServerError
 
 #: Makes 2 000 more calls for each `send_and_wait`.
@@ -40,14 +41,15 @@ def compare(folder, *words):
 
 
 @pytest.mark.timeout(600)
-def test_the_base_runs_its_own_cached_code(tmp_path):
+@pytest.mark.parametrize("workloads", [["lone"], in_proof(list(WORKLOADS))], ids=["one", "all"])
+def test_the_base_runs_its_own_cached_code(tmp_path, workloads):
     need_linux("the CPU clocks of other processes")
     base = checkout.build(checkout.resolve("HEAD"), tmp_path / "commits")
     with (base / "client/logd_client/producer.py").open("a") as source:
         source.write(SLOW_CLIENT)
-    done = compare(tmp_path, "HEAD")
+    done = compare(tmp_path, "HEAD", "--only", *workloads)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert all(f"| {name} | nodes | unsure |" in done.stdout for name in WORKLOADS)
+    assert all(f"| {name} | nodes | unsure |" in done.stdout for name in workloads)
     (calls,) = json.loads((tmp_path / "compare.json").read_text())["runs"]["lone calls"]
     assert 1_500 < calls["base.client"] - calls["tree.client"] < 2_500
 

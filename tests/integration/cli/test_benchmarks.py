@@ -17,6 +17,7 @@ from bench.figures import load
 from logd.cli.benchmark.processes import bare_messages_per_second
 from tests.integration.cli.conftest import Shell
 from tests.support.needs import need_linux
+from tests.support.samples import in_proof
 
 
 @pytest.mark.parametrize(
@@ -71,7 +72,7 @@ def under_way(folder: Path) -> bool:
     [
         ("logd bench produce --records 50_000_000", signal.SIGINT),
         ("logd bench consume --everyday --records 20_000_000", signal.SIGTERM),
-        ("logd bench e2e --records 1_000_000", signal.SIGINT),
+        in_proof("logd bench e2e --records 1_000_000", signal.SIGINT),
         ("logd bench produce --records 10 --size 1", signal.SIGINT),
         ("bench --only everyday-long --out results", signal.SIGINT),
     ],

@@ -12,7 +12,8 @@ from urllib.request import ProxyHandler, build_opener
 import pytest
 from logd_client import Consumer
 
-from tests.integration.cli.conftest import Shell, clean_environ, start_node, stop
+from logd.cli.benchmark.processes import stop
+from tests.integration.cli.conftest import Shell, clean_environ, start_node
 from tests.integration.cli.test_hosts import sent_by
 from tests.support.needs import need_linux
 

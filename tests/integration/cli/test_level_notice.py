@@ -10,8 +10,8 @@ import tempfile
 import pika
 import pytest
 
+from logd.cli.benchmark.processes import stop
 from logd.model.levels import level_notice
-from tests.integration.cli.conftest import stop
 from tests.support.nodes import free_port
 
 #: A node whose cluster starts at level 6, like an upgraded one.

@@ -7,8 +7,8 @@ import socket
 
 import pytest
 
+from logd.cli.benchmark.processes import stop
 from logd.storage.inspect import verify_directory
-from tests.integration.cli.conftest import stop
 
 
 @pytest.fixture

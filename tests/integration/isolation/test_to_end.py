@@ -80,6 +80,7 @@ def test_it_raises_when_retention_overtakes_it(reset):
 
 @pytest.mark.parametrize("group_id", [None, "g"])
 @pytest.mark.parametrize("node", [1, 2, 3])
+@pytest.mark.each_value
 def test_it_outlasts_a_dead_node(node, group_id):
     async def scenario(cluster):
         sent = await fill(cluster, 3)

@@ -11,6 +11,7 @@ from logd.model.topology import Binding
 from logd.runtime.messages.dead_letter_lines import DeadLetterLines
 from logd.testing import run
 from tests.support.message_client import TO_DEAD, Client, values
+from tests.support.samples import sampled
 
 REFUSES = {"overflow": "reject-publish"}
 AT_ONCE = {"ttl.ms": 0}
@@ -146,7 +147,7 @@ def test_beside_an_older_node_each_letter_waits_for_all_its_targets(monkeypatch)
     run(scenario)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sampled(range(3), first=1))
 def test_each_target_gets_each_letter_once_and_in_order_while_leaders_crash(seed):
     async def scenario(cluster):
         dice, client, sent = random.Random(seed), Client(cluster), numbered(40)

@@ -36,6 +36,7 @@ def leave_room(cluster, nodes, size):
 
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("holds_one", [False, True])
+@pytest.mark.each_value
 def test_they_give_way_before_a_publisher_is_blocked(nodes, holds_one):
     async def scenario(cluster):
         client = Publisher(cluster)

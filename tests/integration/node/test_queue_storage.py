@@ -14,6 +14,7 @@ from logd.runtime.queues.codec import encode_turn
 from logd.testing import run
 from tests.support.raw_queue import ME, Raw, values
 from tests.support.replicated_topic import NODES, all_in_sync, copy_on, others, until
+from tests.support.samples import sampled
 from tests.unit.storage.kit import read_from
 
 OFTEN = {"log.cleaner.backoff.ms": "1s", "retention.check.interval.ms": "1s"}
@@ -161,7 +162,7 @@ def test_decisions_are_neither_records_nor_lag():
     run(scenario, nodes=3)
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", sampled(range(2), first=1))
 def test_loads_and_power_losses_beside_the_cleaner_keep_every_live_job(seed):
     async def scenario(cluster):
         raw, dice = await Raw(cluster).create(**BRIEF), random.Random(seed)

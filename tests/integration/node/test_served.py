@@ -21,6 +21,8 @@ from tests.support.nodes import ROOT, environment
 from tests.support.quorum import wait_for
 from tools import dist
 
+pytestmark = pytest.mark.unforked
+
 MANUAL = (ROOT / "docs/jobs/testing.md").read_text().split("## A cluster in memory")[0]
 EXAMPLES = re.findall(r"```python\n(.*?)```", MANUAL, re.DOTALL)
 

@@ -148,6 +148,7 @@ def play(seed: int) -> None:
 
 @pytest.mark.parametrize("fault", ["dies", "hangs"])
 @pytest.mark.parametrize("seed", range(8))
+@pytest.mark.each_value
 def test_without_the_controller_the_others_go_on_serving(seed: int, fault: str) -> None:
     """The next one has answered them before their sessions are over."""
 

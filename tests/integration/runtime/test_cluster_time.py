@@ -192,6 +192,7 @@ def test_a_downtime_that_ntp_takes_back_has_no_effect(restarts):
 
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("off_ms", [HOUR_MS // 2, 2 * DAY_MS, 8 * DAY_MS])
+@pytest.mark.each_value
 def test_what_is_stored_before_ntp_corrects_all_clocks_keeps_its_time(nodes, off_ms):
     async def scenario(cluster):
         await reboot(cluster, everyone(cluster, -off_ms), off_ms=off_ms)

@@ -376,6 +376,7 @@ def test_a_full_disk_of_one_node_stops_none() -> None:
 
 @pytest.mark.parametrize("free_bytes", [0, 100, 2_000, 20_000])
 @pytest.mark.parametrize("leads", [True, False])
+@pytest.mark.each_value
 def test_a_node_stops_in_good_order_on_a_full_disk(leads: bool, free_bytes: int) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         leader = await formed(cluster, 1, 2, 3)

@@ -132,6 +132,7 @@ def test_a_copy_of_a_single_node_serves_beside_its_original():
 @pytest.mark.parametrize("reaches_original", [True, False])
 @pytest.mark.parametrize("own_host", ["copy", "memory"], ids=["copied", "cloned"])
 @pytest.mark.parametrize("leads", [True, False], ids=["controller", "follower"])
+@pytest.mark.each_value
 def test_a_copy_of_a_running_node_is_refused(leads, own_host, reaches_original):
     async def scenario(cluster):
         files = await cold_copy(cluster, 1, 2, 3)

@@ -94,6 +94,7 @@ def test_a_sick_controller_is_evicted_and_named_and_returns(cause, words, fault)
 
 @pytest.mark.parametrize("stall_ms", [300, math.inf])
 @pytest.mark.parametrize("slow", [(1, 2, 3), (1, 3)])
+@pytest.mark.each_value
 def test_nobody_is_evicted_or_fenced_when_most_disks_are_slow(slow, stall_ms):
     async def scenario(cluster):
         await cluster.create_topic("t", partitions=3)

@@ -13,6 +13,7 @@ from logd_wire.errors import InvalidGroupError, RebalanceError, UnknownTopicErro
 
 from logd.testing import MemoryCluster, run
 from logd.testing.clients import MemoryConsumer
+from tests.support.samples import sampled
 
 SESSION_MS = 6_000
 OPTIONS: dict[str, Any] = {
@@ -304,7 +305,7 @@ def test_nothing_is_missed_of_a_topic_that_comes_later() -> None:
     run(scenario)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", sampled(range(4), first=1))
 def test_a_storm_of_members_loses_nothing(seed: int) -> None:
     """Members come, leave, are cut off and come back at random; in the end everything was
     delivered and committed, and no committed offset ever went back."""

@@ -151,6 +151,7 @@ def test_a_vote_that_was_taken_away_stays_away_under_another_controller() -> Non
 
 @pytest.mark.parametrize("leads", [True, False], ids=["controller", "other"])
 @pytest.mark.parametrize("after_ms", range(0, 24, 2))
+@pytest.mark.each_value
 def test_topics_come_and_go_while_the_controller_is_killed(after_ms: int, leads: bool) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         for turn in range(2):

@@ -86,6 +86,7 @@ def test_running_nodes_repair_themselves_even_if_all_are_damaged(kind):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("node", "how"), [(1, "stop"), (3, "crash")])
+@pytest.mark.each_value
 def test_a_starting_node_copies_the_metadata_and_keeps_its_partitions(kind, node, how):
     async def scenario(cluster):
         await prepare(cluster, kind)
@@ -105,6 +106,7 @@ def test_a_starting_node_copies_the_metadata_and_keeps_its_partitions(kind, node
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("started", [(1, 2), NODES])
+@pytest.mark.each_value
 def test_one_whole_voter_is_enough(kind, started):
     async def scenario(cluster):
         await prepare(cluster, kind)

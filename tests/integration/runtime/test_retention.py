@@ -219,6 +219,7 @@ def test_a_topic_that_has_no_room_keeps_nobody_from_making_some() -> None:
 
 @pytest.mark.parametrize("jump_ms", [10 * YEAR_MS, -10 * YEAR_MS])
 @pytest.mark.parametrize("restart", ["", "process", "machine"])
+@pytest.mark.each_value
 def test_ten_years_wrong_delete_nothing_early(jump_ms: int, restart: str) -> None:
     """Records before, during and after the jump: each is there for its 48 hours at least."""
 

@@ -36,6 +36,7 @@ def test_it_catches_up_under_the_same_controller(taken, caplog):
 
 @pytest.mark.parametrize("node", NODES)
 @pytest.mark.parametrize("has_restarted", [True, False])
+@pytest.mark.each_value
 def test_it_leads_nothing_with_its_old_logs_after_all_nodes_were_down(node, has_restarted, caplog):
     async def scenario(cluster):
         await filled(cluster)

@@ -35,6 +35,7 @@ def as_an_older_client_left_it(db):
 
 
 @pytest.mark.parametrize("config", [{}, {"cluster.id": "ab" * 16}], ids=["new id", "fixed id"])
+@pytest.mark.each_value
 def test_a_restored_cluster_stops_a_database_that_is_ahead_until_it_is_rewound(
     db, database_url, tmp_path, config
 ):

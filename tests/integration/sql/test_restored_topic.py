@@ -70,6 +70,7 @@ def test_an_older_dump_gets_the_missing_records(db, site):
 
 
 @pytest.mark.parametrize("cure", ["command", "update"])
+@pytest.mark.each_value
 def test_a_database_that_is_ahead_stops_until_it_is_rewound(db, database_url, site, cure):
     site.apply(db, "a", 1)
     site.save()

@@ -54,6 +54,7 @@ def catch_up(address, db, text):
 
 
 @pytest.mark.parametrize("first", ["database", "cluster"])
+@pytest.mark.each_value
 def test_each_record_of_the_restored_cluster_takes_effect_once(db, database_url, tmp_path, first):
     folder = tmp_path / "backup"
     with serve() as old, Admin(old.grpc) as admin:

@@ -227,6 +227,7 @@ async def test_a_record_that_was_decoded_before_the_run_can_become_a_dead_letter
 @every_way
 @pytest.mark.parametrize("seed", range(3))
 @in_memory
+@pytest.mark.each_value
 async def test_after_retries_the_last_outputs_of_a_key_are_in_order(cluster, way, seed):
     service, rng = await Forwarder(cluster, way).prepare(60, keys=3), random.Random(seed)
     service.refusals.update(rng.choices(range(60), k=20))

@@ -52,6 +52,7 @@ async def test_a_revoked_partition_is_held_for_most_of_the_rebalance_timeout(clu
 @pytest.mark.parametrize("end", ["rebalance", "stop", "both"])
 @pytest.mark.parametrize("others", [[], [101]])
 @in_memory
+@pytest.mark.each_value
 async def test_only_the_sends_of_a_partition_that_goes_are_withdrawn(
     cluster, way, end, others, caplog
 ):

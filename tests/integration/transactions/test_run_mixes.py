@@ -8,6 +8,7 @@ from logd_client import Breaker, Retry, on_error
 
 from tests.integration.transactions.client_scenes import in_memory, member, values
 from tests.integration.transactions.test_handler_sends import DEAD, Forwarder
+from tests.support.samples import sampled
 
 COUNT, KEYS = 90, 6
 
@@ -64,7 +65,7 @@ class Mix:
             await self.run(consumer, until_end=True)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", sampled(range(20), first=6))
 @in_memory
 async def test_every_record_has_its_output_or_a_dead_letter(cluster, seed):
     sending = {"delivery_timeout_ms": 1_500, "request_timeout_ms": 300}

@@ -103,6 +103,7 @@ def check_readable(user, it, expected):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("operation", OPERATIONS)
+@pytest.mark.each_value
 def test_an_operation_keeps_messages_and_rights(users, kind, operation):
     it = create(users.root, kind)
     expected = write_everywhere(users.owner, it)

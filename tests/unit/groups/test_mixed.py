@@ -8,6 +8,7 @@ from logd_wire.errors import ErrorCode, GroupNotEmptyError, InvalidRequestError
 from logd.groups import GroupSettings, InTransaction
 from logd.groups.classic.consumers import encode_assignment
 from logd.groups.classic.requests import Sender, Sync
+from tests.support.samples import sampled
 from tests.unit.groups.classic_rig import Classic
 from tests.unit.groups.mixed_world import Modern, Old, World, commit, numbers_in, owning, sync
 from tests.unit.groups.rig import GROUP, REBALANCE_MS, SESSION_MS
@@ -36,7 +37,7 @@ def rejoin(rig, name, *owned):
     return generation, numbers_in(sync(rig, name, generation).assignment)
 
 
-@pytest.mark.parametrize("seed", range(16))
+@pytest.mark.parametrize("seed", sampled(range(16), first=4))
 def test_no_partition_has_two_owners_while_members_change_protocol(seed):
     world = World(seed)
     for kind in (Modern, Old) * 2:

@@ -11,6 +11,7 @@ from random import Random
 
 import pytest
 
+from tests.support.samples import sampled
 from tests.unit.groups.world import SLOTS, World
 
 SEEDS = 240
@@ -89,7 +90,7 @@ def run(seed: int, steps: int = STEPS) -> World:
     return history.world
 
 
-@pytest.mark.parametrize("block", range(SEEDS // 10))
+@pytest.mark.parametrize("block", sampled(range(SEEDS // 10), first=6))
 def test_seeds(block: int) -> None:
     for seed in range(block * 10, block * 10 + 10):
         try:

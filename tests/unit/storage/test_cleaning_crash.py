@@ -10,6 +10,7 @@ import pytest
 
 from logd.storage import LogView, MemoryFiles, PartitionLog, create_log
 from logd.storage.cleaner.state import CleanState
+from tests.support.samples import sampled
 from tests.unit.storage.compaction_kit import (
     COMPACT,
     HOUR_MS,
@@ -145,7 +146,7 @@ def wanted_and_before() -> tuple[Rows, Rows]:
     return rows(log.view), before
 
 
-@pytest.mark.parametrize("seed", range(-1, 6))
+@pytest.mark.parametrize("seed", sampled(range(-1, 6), first=3))
 def test_a_crash_at_each_operation(seed: int) -> None:
     wanted, before = wanted_and_before()
     operations = operations_of_a_pass()
@@ -157,7 +158,7 @@ def test_a_crash_at_each_operation(seed: int) -> None:
         check(files, where, wanted, before)
 
 
-@pytest.mark.parametrize("seed", range(-1, 3))
+@pytest.mark.parametrize("seed", sampled(range(-1, 3), first=2))
 def test_a_second_crash_while_the_first_is_recovered(seed: int) -> None:
     """At each operation of the opening that follows a crash in the middle of a swap."""
     wanted, before = wanted_and_before()
