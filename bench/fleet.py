@@ -12,7 +12,7 @@ from typing import NamedTuple
 from bench import install, interpreters
 from bench.grid import Group
 from bench.runs import Running
-from bench.servers.peers import SYSTEMS, start_logd
+from bench.servers.peers import SYSTEMS
 from bench.servers.securing import client_options
 from tools.processes import Processes
 
@@ -64,11 +64,8 @@ class Fleet:
             install.ensure(part)
         if setup.system.startswith("baseline"):
             assert self._baseline is not None
-            kafka, amqp = (setup.system.endswith((port, "-all")) for port in ("-kafka", "-amqp"))
             python = self.python_of(setup)
-            running.address = start_logd(
-                running.processes, setup.durability, setup.nodes, python, kafka=kafka, amqp=amqp
-            )
+            running.address = start(running.processes, setup.durability, setup.nodes, python)
             running.python = interpreters.driving_checkout(self._baseline)
         else:
             running.address = start(running.processes, setup.durability, setup.nodes)

@@ -30,6 +30,7 @@ from bench.runner import Tables
 from bench.sheet import Comparison, table
 from bench.single import tables as single_tables
 from bench.sizing import tables as sizing_tables
+from bench.small import tables as small_tables
 from bench.steady import tables as steady_tables
 from bench.steps import tables as steps_tables
 from bench.transactions import tables as transactions_tables
@@ -43,6 +44,7 @@ _PARTS: dict[str, Tables] = {
     "single": single_tables,
     "links": links_tables,
     "crowd": crowd_tables,
+    "small": small_tables,
     "transactions": transactions_tables,
     "mirror": mirror_tables,
     "sizing": sizing_tables,
@@ -62,6 +64,7 @@ _SECTIONS = {
     "steady": "[steady load](#a-steady-load-on-many-partitions)",
     "single": "[one at a time](#one-message-at-a-time)",
     "crowd": "[many clients](#many-clients)",
+    "small": "[small requests](#small-requests)",
     "jobs": "[jobs](#background-jobs)",
     "flows": "[flows](#schedules-and-flows)",
     "bullmq": "[BullMQ](#bullmq)",

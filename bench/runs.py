@@ -7,7 +7,7 @@ import select
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass, field, fields, replace
 from threading import Timer
@@ -50,23 +50,22 @@ class Assignment(Protocol):
     def to_json(self) -> str: ...
 
 
-class Worker:
-    """One client process, in a process group of its own."""
+class Child:
+    """A process in a group of its own, which is told and answers in lines."""
 
-    def __init__(self, python: Interpreter, driver: str, task: Assignment) -> None:
+    def __init__(
+        self, command: Sequence[str], environment: Mapping[str, str] | None = None
+    ) -> None:
         self._errors = tempfile.TemporaryFile("w+", errors="replace")  # noqa: SIM115
         self._process = subprocess.Popen(
-            python.command(f"bench.drivers.{driver}", task.to_json()),
+            command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._errors,
             text=True,
-            env={**os.environ, **python.environment()},
+            env={**os.environ, **(environment or {})},
             start_new_session=True,
         )
-        self._limit = Timer(task.seconds + _GRACE_SECONDS, kill_group, [self._process])
-        self._limit.daemon = True
-        self._limit.start()
 
     @property
     def pid(self) -> int:
@@ -104,9 +103,23 @@ class Worker:
         return RunError(said or "a worker ended without a word or took too long")
 
     def close(self) -> None:
-        self._limit.cancel()
         with self._errors, self._process:
             kill_group(self._process)
+
+
+class Worker(Child):
+    """A client process that runs a driver, for a limited time."""
+
+    def __init__(self, python: Interpreter, driver: str, task: Assignment) -> None:
+        command = python.command(f"bench.drivers.{driver}", task.to_json())
+        super().__init__(command, python.environment())
+        self._limit = Timer(task.seconds + _GRACE_SECONDS, kill_group, [self._process])
+        self._limit.daemon = True
+        self._limit.start()
+
+    def close(self) -> None:
+        self._limit.cancel()
+        super().close()
 
 
 def run_lanes(group: Group, lanes: Sequence[Lane], running: Running) -> list[Document]:

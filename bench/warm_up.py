@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from statistics import median
 
 _RISE = 1.1
 #: The JVM compiles in bursts, so a single round without compiling does not show that it is warm.
 _QUIET_ROUNDS = 4
+_LEVEL_ROUNDS, _LEVEL_RISE = 5, 1.03
 
 
 def still_rising(rounds: Sequence[Sequence[float]]) -> bool:
@@ -34,3 +36,16 @@ class WarmUp:
     @property
     def is_over(self) -> bool:
         return self._quiet_rounds >= _QUIET_ROUNDS and not still_rising(self.rounds)
+
+    @property
+    def is_level(self) -> bool:
+        """Stricter than `is_over`, for a load that saturates the machine.
+
+        The compiler then gets little CPU time, and the figures rise too slowly for `still_rising`.
+        """
+        if not self.is_over or len(self.rounds) < 2 * _LEVEL_ROUNDS:
+            return False
+        return all(
+            median(each[_LEVEL_ROUNDS:]) <= _LEVEL_RISE * median(each[:_LEVEL_ROUNDS])
+            for each in zip(*self.rounds[-2 * _LEVEL_ROUNDS :], strict=True)
+        )

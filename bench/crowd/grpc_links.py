@@ -6,7 +6,7 @@ from logd_proto.v1.log_pb2 import ProduceRequest, ProduceResponse
 from logd_wire.http2 import frames
 from logd_wire.http2.frames import HEAD, SETTING, UINT31_MAX, frame
 
-from bench.crowd.kafka_links import Batches
+from bench.crowd.kafka_links import NO_PRODUCER, Batches
 from bench.crowd.load import WINDOW, Crowd, Place, Values, Writer
 
 _STREAM = 1
@@ -33,9 +33,17 @@ _OPENING = (
 class GrpcWriter(Writer):
     """Sends one batch in each message, within the node's windows."""
 
-    def __init__(self, crowd: Crowd, place: Place, values: Values, window: int = WINDOW) -> None:
+    def __init__(
+        self,
+        crowd: Crowd,
+        place: Place,
+        values: Values,
+        window: int = WINDOW,
+        producer: tuple[int, int] = NO_PRODUCER,
+    ) -> None:
         super().__init__(crowd, place.address, window)
         self._batches = Batches(place, values, len(crowd.writers))
+        self._batches.producer = producer
         self._request = ProduceRequest()
         self._batch = self._request.batches.add(
             topic_id=bytes.fromhex(place.topic_id), leader_epoch=-1, acks=-1

@@ -261,12 +261,14 @@ def _start_rabbitmq_node(processes: Processes, number: int, names: int) -> str:
 
 
 #: System -> (how it starts, the parts of `bench.install` that it needs).
-SYSTEMS: dict[str, tuple[Callable[[Processes, str, int], str], tuple[str, ...]]] = {
+SYSTEMS: dict[str, tuple[Callable[..., str], tuple[str, ...]]] = {
     "logd": (start_logd, ()),
     "baseline": (start_logd, ()),
     "baseline-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "baseline-amqp": (partial(start_logd, amqp=True), ("clients",)),
     "baseline-all": (partial(start_logd, kafka=True, amqp=True), ()),
+    "baseline-kafka-tls": (partial(start_logd, kafka=True, secured=True), ()),
+    "logd-kafka-tls": (partial(start_logd, kafka=True, secured=True), ()),
     "logd-all": (partial(start_logd, kafka=True, amqp=True), ()),
     "logd-tls": (partial(start_logd, secured=True), ()),
     "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),

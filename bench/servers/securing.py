@@ -23,7 +23,11 @@ def prepare(folder: Path) -> str:
         (folder / name).touch(0o600)
         (folder / name).write_bytes(content)
     tls = "".join(f'{name} = "{folder / name}"\n' for name in ("ca", "cert", "key"))
-    return f'[tls]\n{tls}[security]\nadmin_password_file = "{folder / "password"}"\n'
+    return f'[tls]\n{tls}[security]\nadmin_password_file = "{password_file(folder)}"\n'
+
+
+def password_file(folder: Path) -> Path:
+    return folder / "password"
 
 
 def client_options(folder: Path) -> dict[str, str]:
@@ -31,5 +35,5 @@ def client_options(folder: Path) -> dict[str, str]:
     return {
         "ssl_cafile": str(folder / "ca"),
         "sasl_plain_username": "admin",
-        "sasl_plain_password": (folder / "password").read_text(),
+        "sasl_plain_password": password_file(folder).read_text(),
     }

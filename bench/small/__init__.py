@@ -1,0 +1,1 @@
+"""Many producers that each send a little: one record in each request."""

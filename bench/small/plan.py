@@ -1,0 +1,102 @@
+"""The rows, their goals, and the servers that take turns in each."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from bench.fleet import Setup
+
+SYSTEMS = ("logd", "kafka", "baseline")
+
+
+@dataclass(frozen=True)
+class Shape:
+    """What the producers send. The goals are set for these defaults."""
+
+    connections: int = 300
+    in_flight: int = 5
+    size: int = 100
+    #: Requests a second, or 0 for a closed loop.
+    rate: int = 0
+    #: 0 leaves each row its own count.
+    partitions: int = 0
+    new_producers: bool = False
+
+
+class Goal(NamedTuple):
+    """A bound on a figure of logd, as a multiple of another server's."""
+
+    figure: str
+    relation: str
+    bound: float
+    other: str
+    nodes: int = 1
+
+
+class Row(NamedTuple):
+    """One workload."""
+
+    label: str
+    goals: Sequence[Goal]
+    partitions: int = 24
+
+
+ROWS = {
+    "few": Row(
+        "Kafka's port", [Goal("rate", "≥", 2, "kafka"), Goal("rate", "≥", 3, "baseline", nodes=3)]
+    ),
+    "many": Row(
+        "Kafka's port",
+        [Goal("rate", "≥", 1.2, "kafka"), Goal("rate", "≥", 2.5, "baseline", nodes=3)],
+        partitions=1_000,
+    ),
+    "tls": Row("Kafka's port with TLS and SCRAM", [Goal("rate", "≥", 2.5, "baseline")]),
+    "grpc": Row("logd's Produce stream", [Goal("cpu", "≤", 0.5, "baseline")]),
+    "quiet": Row(
+        "Kafka's port with a quiet client",
+        [Goal("quiet.p95", "≤", 1, "baseline"), Goal("mib", "≤", 1, "baseline")],
+    ),
+}
+#: Kafka has no Produce stream, and `bench.servers` starts it without TLS.
+_ONLY_ON_LOGD = ("tls", "grpc")
+
+
+class Run(NamedTuple):
+    """A row on so many nodes of one system."""
+
+    row: str
+    nodes: int
+    system: str
+
+    @property
+    def name(self) -> str:
+        return f"{self.row} {self.nodes} {self.system}"
+
+    @classmethod
+    def named(cls, name: str) -> Run:
+        row, nodes, system = name.split()
+        return cls(row, int(nodes), system)
+
+    @property
+    def group(self) -> tuple[str, int]:
+        return self.row, self.nodes
+
+    @property
+    def setup(self) -> Setup:
+        listeners = "-kafka-tls" if self.row == "tls" else "-all"
+        return Setup(self.system + listeners * (self.system != "kafka"), "default", self.nodes)
+
+    def partitions(self, shape: Shape) -> int:
+        return shape.partitions or ROWS[self.row].partitions
+
+
+def runs_of(row: str, nodes: int, systems: Sequence[str], *, has_baseline: bool) -> list[Run]:
+    """Those that take turns. Without a choice of `systems`, logd and what its goals name."""
+    wanted = set(systems) or {"logd", *(it.other for it in ROWS[row].goals if it.nodes == nodes)}
+    if not has_baseline:
+        wanted.discard("baseline")
+    if row in _ONLY_ON_LOGD:
+        wanted.discard("kafka")
+    return [Run(row, nodes, system) for system in SYSTEMS if system in wanted]

@@ -1,0 +1,165 @@
+"""The servers, topics and producers of one row, and one round on them."""
+
+from __future__ import annotations
+
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from typing import NamedTuple
+
+from logd_client import Admin
+
+from bench import install
+from bench.crowd.load import Crowd, Place, Values
+from bench.crowd.topics import Topics
+from bench.crowd.writers import add_writers
+from bench.figures import COMPILING_CORES
+from bench.fleet import Fleet
+from bench.runner import Figures, Say
+from bench.servers.securing import client_options
+from bench.small.generator import Generator, build
+from bench.small.plan import Run, Shape
+from bench.small.streams import Streams
+from bench.steady.rig import watch
+from bench.warm_up import WarmUp
+from tools.processes import ServerError
+
+#: Uncounted, before each round: the server has been idle during the other one's turn.
+_LEAD_IN_S = 0.5
+_WARM_ROUND_S = 2.0
+_QUIET_RATE = 50
+_LEADERS_S = 60
+
+
+class Producers(NamedTuple):
+    """The load on one server, and the leaders that it is connected to."""
+
+    load: Generator | Streams
+    places: list[Place]
+
+
+class Rig:
+    """Its methods raise NotToBeHadError, ServerError, RunError, LogdError or OSError."""
+
+    def __init__(self, fleet: Fleet, shape: Shape, seconds: float, warm_up_limit: float) -> None:
+        self._fleet, self._shape = fleet, shape
+        self._seconds, self._warm_up_limit = seconds, warm_up_limit
+        self._topics: dict[Run, Topics] = {}
+        self._producers: dict[Run, Producers] = {}
+        #: The runs whose warm-up reached its limit.
+        self._cold: set[Run] = set()
+
+    def prepare(self, run: Run, say: Say) -> None:
+        """Start the server, and run uncounted rounds until its rate is level.
+
+        logd gets them too, because a producer's first batch in a partition costs more.
+        """
+        self._topics[run] = Topics(self._fleet.get(run.setup))
+        self._connect(run)
+        end, warm_up = time.monotonic() + self._warm_up_limit, WarmUp()
+        while True:
+            found = self._trial(run, min(_WARM_ROUND_S, self._seconds))
+            # At a fixed rate, only the CPU time shows that a server gets faster.
+            speed = 1 / max(found["cpu"], 1) if self._shape.rate else found["rate"]
+            warm_up.add(speed, compiling=found["compiler"] > COMPILING_CORES)
+            say(
+                f"warming {run.name}: {found['rate']:.0f} a second, {found['failed']:.0f} failed"
+                + f", {found['compiler']:.2f} cores compiling" * (run.system == "kafka")
+            )
+            if warm_up.is_level if run.system == "kafka" else warm_up.is_over:
+                break
+            if time.monotonic() > end:
+                say(f"the warm-up of {run.name} reached its limit, {self._warm_up_limit:g} s")
+                self._cold.add(run)
+                break
+        self._rest(run)
+
+    def measure(self, run: Run) -> Figures:
+        """One round. Waits are in ms, `cpu` in µs for a request, and other use in cores."""
+        if self._shape.new_producers:
+            self._disconnect(run)
+        self._connect(run)
+        failed_before = self._trial(run, _LEAD_IN_S)["failed"]
+        figures = self._with_quiet(run) if run.row == "quiet" else self._trial(run, self._seconds)
+        figures["failed"] += failed_before
+        figures["mib"] = self._topics[run].server.processes.resident_bytes() / 2**20
+        figures["cold"] = run.system == "kafka" and run in self._cold
+        self._rest(run)
+        return figures
+
+    def _rest(self, run: Run) -> None:
+        if run.system == "kafka":
+            # What Kafka has left in the page cache must not be written during logd's syncs.
+            os.sync()
+        self._topics[run].server.processes.settle()
+
+    def _trial(self, run: Run, seconds: float) -> Figures:
+        if run not in self._producers:
+            self._connect(run)
+        used, begin = watch(self._topics[run].server.processes), time.monotonic()
+        found = self._producers[run].load.trial(seconds) | used()
+        found["cpu"] = 1e6 * found["server"] * (time.monotonic() - begin)
+        found["cpu"] /= max(found.pop("acknowledged"), 1)
+        found["others"] = max(found.pop("machine") - found["server"] - found["load"], 0)
+        if found["failed"]:
+            self._disconnect(run)
+        return found
+
+    def _with_quiet(self, run: Run) -> Figures:
+        """One more client, with a client id and a topic of its own, writes during the trial."""
+        places, size = self._topics[run].places("kafka", "aside", 1), self._shape.size
+        with closing(Crowd()) as crowd, ThreadPoolExecutor(1) as thread:
+            add_writers(crowd, "kafka", places, 1, Values(size, size))
+            offer = thread.submit(crowd.offer, _QUIET_RATE, self._seconds, evenly=True)
+            figures = self._trial(run, self._seconds)
+            acks = offer.result().acks
+        figures["failed"] += acks.failed
+        return figures | {f"quiet.{name}": ms for name, ms in acks.quantiles_ms(50, 95).items()}
+
+    def _connect(self, run: Run) -> None:
+        """The producers stay from round to round, unless a leader has moved."""
+        topics, partitions = self._topics[run], run.partitions(self._shape)
+        if run.row == "tls":
+            places = _secured_places(topics, partitions)
+        else:
+            places = topics.places("grpc" if run.row == "grpc" else "kafka", run.row, partitions)
+        if run in self._producers and self._producers[run].places == places:
+            return
+        self._disconnect(run)
+        load: Generator | Streams
+        if run.row == "grpc":
+            load = Streams(places, self._shape, topics.addresses["kafka"][0])
+        else:
+            secrets = topics.server.processes.folder if run.row == "tls" else None
+            load = Generator(
+                build(install.cache(), tls=bool(secrets)), places, self._shape, secrets
+            )
+        self._producers[run] = Producers(load, places)
+
+    def _disconnect(self, run: Run) -> None:
+        if producers := self._producers.pop(run, None):
+            producers.load.close()
+
+    def close(self) -> None:
+        """End the producers and the servers. No row inherits another's memory or producers."""
+        for run in list(self._producers):
+            self._disconnect(run)
+        self._fleet.keep_only(())
+
+
+def _secured_places(topics: Topics, partitions: int) -> list[Place]:
+    """As `Topics.places`, whose raw requests cannot log in."""
+    addresses, processes = topics.addresses["kafka"], topics.server.processes
+    deadline, name, nodes = time.monotonic() + _LEADERS_S, "secured", len(addresses)
+    with Admin(processes.grpc_address, **client_options(processes.folder)) as admin:  # type: ignore[arg-type]
+        admin.create_topic(name, partitions=partitions, replication_factor=nodes, exist_ok=True)
+        while time.monotonic() < deadline:
+            found = admin.describe_topic(name).partitions
+            if all(each.end_offset >= 0 and len(each.isr) == nodes for each in found):
+                return [
+                    Place(address, name, [each.partition for each in found if each.leader == node])
+                    for node, address in enumerate(addresses, 1)
+                ]
+            time.sleep(0.05)
+    raise ServerError(f"the partitions of {name} are not in sync after {_LEADERS_S} s")

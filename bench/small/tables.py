@@ -1,0 +1,107 @@
+"""The results of `python -m bench.small` as Markdown. Every figure is the median of the rounds."""
+
+from __future__ import annotations
+
+from itertools import product
+
+from bench.figures import Document, medians
+from bench.sheet import (
+    Comparison,
+    Sheet,
+    baseline_table,
+    goal_table,
+    judged,
+    mark,
+    rounded,
+    spaced,
+    table,
+)
+from bench.small.plan import ROWS, SYSTEMS, Run, Shape
+
+FILE = "small.json"
+_SERVERS = {"logd": "logd", "kafka": "Kafka", "baseline": "the baseline"}
+_FIGURES = {
+    "rate": "requests a second",
+    "cpu": "server CPU for a request, µs",
+    "p99": "p99, ms",
+    "quiet.p95": "a quiet client's p95, ms",
+    "mib": "memory, MiB",
+}
+
+_Figures = dict[str, float]
+
+
+def _runs(document: Document) -> dict[Run, _Figures]:
+    """In the order of the plan. Failures add up, so that a median hides none."""
+    found = medians(document)
+    return {
+        run: found[run.name] | {"failed": sum(it["failed"] for it in document["runs"][run.name])}
+        for nodes, row, system in product((1, 3), ROWS, SYSTEMS)
+        if (run := Run(row, nodes, system)).name in found
+    }
+
+
+def _label(run: Run, document: Document) -> str:
+    partitions = run.partitions(Shape(**document["shape"]))
+    label = f"{ROWS[run.row].label}, {spaced(partitions)} partition{'s' * (partitions > 1)}"
+    return label + f", {run.nodes} nodes" * (run.nodes > 1)
+
+
+def goals(document: Document) -> str:
+    """Those that were measured. A failed request of logd misses its row's goals."""
+    runs, rows = _runs(document), []
+    for run, ours in runs.items():
+        for goal in ROWS[run.row].goals:
+            theirs = runs.get(run._replace(system=goal.other), {})
+            if (run.system, run.nodes) != ("logd", goal.nodes) or not theirs.get(goal.figure):
+                continue
+            ratio = ours[goal.figure] / theirs[goal.figure]
+            cells = judged(ratio, goal.relation, goal.bound, mark(ours, theirs))
+            if ours["failed"]:
+                cells[-1] = f"MISSED, {spaced(ours['failed'])} failed"
+            elif Shape(**document["shape"]) != Shape():
+                cells[-1] = "no goal for this load"
+            figure = f"{_FIGURES[goal.figure]}, times {_SERVERS[goal.other]}"
+            rows.append([_label(run, document), figure, *cells])
+    return goal_table(["Goal", "figure"], rows)
+
+
+def _cells(found: _Figures) -> list[str]:
+    return [
+        f"**{spaced(found['rate'])}**{mark(found)}",
+        *(rounded(found[name]) if name in found else "" for name in ("p50", "p99", "quiet.p95")),
+        rounded(found["cpu"]),
+        f"{found['server']:.2f} + {found['load']:.2f}",
+        *(spaced(found[name]) for name in ("mib", "steal", "failed")),
+    ]
+
+
+def _about(document: Document) -> str:
+    shape = Shape(**document["shape"])
+    return (
+        f"{spaced(shape.connections)} idempotent producers with {shape.in_flight} in flight"
+        + f", {spaced(shape.rate)} requests a second" * bool(shape.rate)
+        + f", and values of {spaced(shape.size)} B. A round lasts {document['seconds']:g} s"
+        + ", and has new producers" * shape.new_producers
+        + "."
+    )
+
+
+def results(document: Document) -> Sheet:
+    runs = _runs(document)
+    heads = ["One record a request", "server", "a second", "median, ms", "p99, ms"]
+    heads += [_FIGURES["quiet.p95"], _FIGURES["cpu"], "server + load, cores", _FIGURES["mib"]]
+    heads += ["steal time, %", "failed"]
+    rows = [[_label(run, document), _SERVERS[run.system], *_cells(it)] for run, it in runs.items()]
+    # At a fixed rate, all servers answer about as many requests.
+    figure, unit = ("p50", "ms") if document["shape"]["rate"] else ("rate", "a second")
+    comparisons = [
+        Comparison(_label(run, document), unit, ours[figure], "Kafka", theirs[figure])
+        for run, ours in runs.items()
+        if run.system == "logd" and (theirs := runs.get(run._replace(system="kafka")))
+    ]
+    return Sheet(document, _about(document), [table(heads, rows, 2)], comparisons=comparisons)
+
+
+def beside_baseline(document: Document) -> str:
+    return baseline_table("Row and nodes", document, _FIGURES)
