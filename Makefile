@@ -53,7 +53,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 	$$name -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo $$name && break; done)
 
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
-INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/*) constraints.txt
+INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/* logd/native/*.[ch]) constraints.txt
 
 .PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full bench-compare proto kafka-messages sync-admin dist ci clean
 

@@ -23,12 +23,13 @@ class BuildWithoutNoise(build_ext):
         try:
             super().build_extension(ext)
         except Exception as error:
-            print(f"logd_wire stays without its compiled codec: {error}", file=sys.stderr)
+            print(f"{ext.name} is not compiled, and Python stands in: {error}", file=sys.stderr)
             # One that was built from older sources would be taken for the one of today.
             Path(self.get_ext_fullpath(ext.name)).unlink(missing_ok=True)
             if self.inplace or self.editable_mode:
-                name = Path(self.get_ext_filename(ext.name)).name
-                (Path(__file__).parent / "logd_wire" / name).unlink(missing_ok=True)
+                package, _, _ = ext.name.rpartition(".")
+                folder = self.get_finalized_command("build_py").get_package_dir(package)
+                Path(folder, Path(self.get_ext_filename(ext.name)).name).unlink(missing_ok=True)
 
 
 class WheelOfWhatWasBuilt(bdist_wheel):
@@ -43,21 +44,29 @@ class WheelOfWhatWasBuilt(bdist_wheel):
         super().run()
 
 
-def build(native: str) -> None:
-    """Run setuptools for the project in the working directory, whose C sources are in `native`."""
-    speed = Extension(
-        "logd_wire._speed",
-        sources=sorted(map(str, Path(native).glob("*.c"))),
-        depends=sorted(map(str, Path(native).glob("*.h"))),
-        extra_compile_args=["-O3", "-fvisibility=hidden"],
-        optional=True,
-    )
+def build(native: str, others: dict[str, str] | None = None) -> None:
+    """Run setuptools for the project in the working directory.
+
+    `native` is the folder of the codec's C sources. `others` has further extensions with their
+    folders, which may include the codec's headers.
+    """
+    extensions = [
+        Extension(
+            name,
+            sources=sorted(map(str, Path(folder).glob("*.c"))),
+            depends=sorted({*map(str, [*Path(native).glob("*.h"), *Path(folder).glob("*.h")])}),
+            include_dirs=[native],
+            extra_compile_args=["-O3", "-fvisibility=hidden"],
+            optional=True,
+        )
+        for name, folder in {"logd_wire._speed": native, **(others or {})}.items()
+    ]
     with tempfile.TemporaryDirectory(prefix="logd-build-") as scratch:
         # setuptools writes beside the sources, which a read-only checkout does not allow.
         elsewhere = {"egg_info": {"egg_base": scratch}, "build": {"build_base": scratch}}
         setup(
             # The sources need POSIX and the extensions of GCC or Clang, which MSVC lacks.
-            ext_modules=[] if sys.platform == "win32" else [speed],
+            ext_modules=[] if sys.platform == "win32" else extensions,
             cmdclass={"build_ext": BuildWithoutNoise, "bdist_wheel": WheelOfWhatWasBuilt},
             options={} if os.access(".", os.W_OK) else elsewhere,
         )

@@ -188,6 +188,10 @@ class FairQueue(Generic[A]):
         self._left_ns -= cost_ns
         self._cost_ns = cost_ns if cost_ns < _COST_NS_MAX else _COST_NS_MAX
 
+    def spend(self, cost_ns: int) -> None:
+        """Count work of this slice that no account is charged for."""
+        self._left_ns -= cost_ns
+
     def add(self, account: A) -> None:
         """Let the connection wait, unless it does already."""
         if account in self.waiting:

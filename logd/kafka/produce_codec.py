@@ -1,7 +1,7 @@
 """Reads Produce requests, and writes the responses in which every batch succeeded. No I/O.
 
-The functions here define the compiled ones of `logd_wire.produced`, which serve small requests.
-A test compares both with the tables.
+The functions here define the compiled ones of logd/native/kafka_codec.c, which serve small
+requests. Tests compare both with the tables.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from logd.kafka.framing import decode_request
 from logd.kafka.primitives import INT16, INT32, encoded_length
 from logd.kafka.schema import SCHEMAS
 from logd.model.transactions import Transactional
+from logd.native import IS_COMPILED, compiled
 from logd.runtime.records.outcomes import ProduceOutcome
 
 PRODUCE: Final = SCHEMAS["Produce"]
@@ -46,6 +47,15 @@ class Request(NamedTuple):
 
 def read_request(frame: Buffer) -> Request:
     """Decode a whole frame in a served version. Raises MalformedError."""
+    fields = (IS_COMPILED and compiled.read_kafka_produce(frame)) or read_fields(frame)
+    version, correlation_id, client_id, name, acks, timeout_ms, topics, batches = fields
+    transactional = Transactional(name, adds=version >= _FIRST_VERSION_OF_V2) if name else None
+    head = (version, correlation_id, client_id, transactional, acks, timeout_ms)
+    return tuple.__new__(Request, (*head, topics, batches))
+
+
+def read_fields(frame: Buffer) -> tuple[int, int, str, str, int, int, Topics, list[Buffer]]:
+    """The fields of a `Request`, with the transactional id as a text that may be empty."""
     (_, version, correlation_id, client_id), fields = decode_request(frame)
     topics: Topics = []
     batches: list[Buffer] = []
@@ -55,10 +65,8 @@ def read_request(frame: Buffer) -> Request:
         for each in topic["partition_data"]:
             partitions.append(each["index"])
             batches.append(each["records"] or b"")
-    name = fields["transactional_id"]
-    transactional = Transactional(name, adds=version >= _FIRST_VERSION_OF_V2) if name else None
-    head = (transactional, fields["acks"], fields["timeout_ms"])
-    return Request(version, correlation_id, client_id, *head, topics, batches)
+    head = (fields["transactional_id"] or "", fields["acks"], fields["timeout_ms"])
+    return version, correlation_id, client_id, *head, topics, batches
 
 
 @cache

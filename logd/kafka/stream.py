@@ -56,6 +56,12 @@ class Stream(asyncio.BufferedProtocol):
             await self.more()
         return bytes(self.received[:size])
 
+    async def fill(self, size: int) -> None:
+        """Wait until `received` has `size` bytes, SMALL_FRAME_BYTES at most."""
+        self._ahead_max = SMALL_FRAME_BYTES
+        while len(self.received) < size:
+            await self.more()
+
     async def read(self, size: int) -> bytes:
         """The next `size` bytes, SMALL_FRAME_BYTES at most."""
         while not (data := self.take(size)):

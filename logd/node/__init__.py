@@ -23,7 +23,7 @@ consumer_timeouts, quorum_queues   the consumer timeout and the type of a queue
 new_names, topic_checks            the name of a new topic; checks of requests about topics
 topology_rights, schema_rights     rights on queues and exchanges, and on subjects
 writer                             the write path of one stream, with its byte budget
-write_queue                        hands the small writes of all streams to the broker together
+gathering                          the compiled path of small requests, for all streams
 poller                             the read path of a client that asks for each response
 flows, large_batches               what a batch needs if it has schedules or flows, or is large
 batch_parts                        joins the parts of a large batch that is restored or mirrored

@@ -115,6 +115,8 @@ class Broker:
         self._partitions = partitions
         self.copies = partitions.copies
         self.local_partitions = partitions.all
+        self.partitions_by_id = partitions.by_id
+        self.open_runs = partitions.open_runs
         self.steady_ms = steady.wall_ms
         self.calendar_offset_ms = steady.calendar_offset_ms
         self._serving = serving
@@ -288,9 +290,14 @@ class Broker:
         self.check_writable()
         return _served(self._partitions.find(key, -1, self.image))
 
+    @property
+    def takes_writes(self) -> bool:
+        """It holds until the caller waits."""
+        return not self._stopping and self._serving()
+
     def check_writable(self) -> None:
-        """Raise LogdError unless this node takes writes. It holds until the caller waits."""
-        if self._stopping or not self._serving():
+        """Raise LogdError unless this node `takes_writes`."""
+        if not self.takes_writes:
             self.check_running()
             raise self._out_of_service()
 

@@ -24,6 +24,7 @@ from logd.metadata import (
 from logd.model.access import Mode, Operation, Resource
 from logd.model.clocks import date_of
 from logd.model.ids import NodeId, TopicPartitionId
+from logd.native import IS_COMPILED
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.broker import Broker
@@ -39,10 +40,10 @@ from logd.node.checks import (
     check_topic_id,
 )
 from logd.node.flows import MetadataLacksError, admit_roles
+from logd.node.gathering import Gathering
 from logd.node.large_batches import admit_batch, check_record_sizes
 from logd.node.poller import PositionReader
-from logd.node.write_queue import WriteQueue
-from logd.node.writer import Answer, Batch, Writer
+from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
 from logd.runtime.callbacks import ANSWERS, CallbackQueue
 from logd.runtime.ports import Clock
@@ -136,8 +137,8 @@ class RecordService:
         self._broker = broker
         self._access = access
         self._clock = clock
-        self.writes: WriteQueue[list[Batch]] = WriteQueue(broker.check_writable, clock.monotonic_ns)
         self.answers = CallbackQueue(ANSWERS)
+        self.gathering = Gathering(broker, clock, self.answers) if IS_COMPILED else None
 
     @cached_property
     def arrivals(self) -> ByteBudget:
@@ -152,7 +153,7 @@ class RecordService:
             broker=self._broker,
             access=self._access,
             clock=self._clock,
-            writes=self.writes,
+            gathering=self.gathering,
             meter=meter,
             where=where,
         )

@@ -48,8 +48,6 @@ class Services:
         self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
-        # The next round may begin before the queue's own pass, and these writes would miss it.
-        scheduler.on_crowded_slice = self.records.writes.flush
         self.topics = TopicService(broker, access, audit, clock)
         self.groups = GroupService(broker, access, audit, clock)
         self.classic_groups = ClassicGroupService(broker, access)

@@ -19,6 +19,8 @@ from logd.node.logins.origin import CertificateNames
 #: Gets a request in the socket's callback, and returns whether the reading task may sleep on. If
 #: not, the task gets the same request. It neither raises nor sends.
 Take = Callable[[Any], bool]
+#: The same for the bytes of a request. If it declines them, it has changed nothing.
+TakeBytes = Callable[[bytes], bool]
 
 
 class ClientGone(Exception):
@@ -94,12 +96,14 @@ class ServerStream(Protocol):
 
     caller: Caller
 
-    async def read(self, take: Take | None = None) -> Message | None:
+    async def read(
+        self, take: Take | None = None, take_bytes: TakeBytes | None = None
+    ) -> Message | None:
         """The next request; None when the client ended its side in good order.
 
         Raises InvalidRequestError for bytes that are no request, and ShuttingDownError once the
         node is about to stop: the handler finishes what it has begun and lets the error out.
-        While it waits, small requests may go to `take`.
+        While it waits, small requests may go to `take_bytes`, and otherwise to `take`.
         """
         ...
 

@@ -27,6 +27,7 @@ from logd.rpc.api import (
     ServerCall,
     StreamMethod,
     Take,
+    TakeBytes,
     UnaryMethod,
 )
 from logd.rpc.identity import Identity
@@ -207,17 +208,22 @@ class _MessageStream:
             # After this code, clients open a new stream, whose login may succeed.
             raise ShuttingDownError("the user or the cluster's mode changed", hint="try again")
 
-    def _pass_to(self, take: Take, data: bytes) -> bool:
+    def _pass_to(self, take: Take, take_bytes: TakeBytes | None, data: bytes) -> bool:
         if len(data) > _TAKEN_BYTES_MAX or self._login.provisional:
             return False
+        if take_bytes is not None and take_bytes(data):
+            return True
         try:
             request = parse_request(self._request_type, data)
         except InvalidRequestError:
             return False
         return take(request)
 
-    async def read(self, take: Take | None = None) -> Message | None:
-        data = await self._call.receive(None if take is None else partial(self._pass_to, take))
+    async def read(
+        self, take: Take | None = None, take_bytes: TakeBytes | None = None
+    ) -> Message | None:
+        passing = None if take is None else partial(self._pass_to, take, take_bytes)
+        data = await self._call.receive(passing)
         self._check_login()
         if data is None:
             return None

@@ -89,6 +89,14 @@ class HandleCache:
             self._lock.release()
         raise WouldWait
 
+    def pin_if_open(self, segment: Segment) -> Handle:
+        """As `acquire`, for the loop. Raises WouldWait unless file and index are at hand."""
+        handle = self._acquire_at_once(segment)
+        handle.pins += 1
+        self._pinned.add(id(handle))
+        self._lock.release()
+        return handle
+
     def pin(self, handle: Handle) -> None:
         """Pin an acquired handle once more."""
         with self._lock:

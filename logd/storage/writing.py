@@ -16,7 +16,7 @@ from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
 from logd.storage.log_context import LogContext, index_of
-from logd.storage.no_wait import THIS_THREAD, WouldWait
+from logd.storage.no_wait import THIS_THREAD
 from logd.storage.segment import HEAD_BYTES, RELATIVE_OFFSET_MAX, Segment
 from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
 from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
@@ -84,7 +84,8 @@ class BatchWriter:
         if self._handle is not None:
             return self._handle
         if not THIS_THREAD.may_wait:
-            raise WouldWait
+            self._handle = self._context.handles.pin_if_open(segment)
+            return self._handle
         handle = self._context.handles.acquire(segment)
         try:
             if segment.index is None:

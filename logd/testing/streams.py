@@ -6,6 +6,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context
+from functools import partial
 from typing import Any, Protocol
 
 from google.protobuf.message import Message
@@ -22,7 +23,7 @@ from logd_wire.joined import Outgoing
 
 from logd.node.admission import shutting_down
 from logd.node.caller import Caller
-from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, UnaryMethod
+from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, TakeBytes, UnaryMethod
 from logd.rpc.errors import to_proto
 from logd.rpc.parsing import parse_request
 
@@ -236,19 +237,16 @@ class _NodeStream:
         self._name = name
         self._method = method
 
-    async def read(self, take: Take | None = None) -> Message | None:
-        while True:
-            request = await self._next_request()
-            if request is None or take is None or not take(request):
-                return request
-
-    async def _next_request(self) -> Message | None:
-        data = await self.inbox.get()
-        if data is None:
-            return None
-        size = len(data)
-        self._side.connection.send_control(False, lambda: self._client.credit(size))
-        return parse_request(self._method.request_type, data)
+    async def read(
+        self, take: Take | None = None, take_bytes: TakeBytes | None = None
+    ) -> Message | None:
+        while (data := await self.inbox.get()) is not None:
+            self._side.connection.send_control(False, partial(self._client.credit, len(data)))
+            if take_bytes is None or not take_bytes(data):
+                request = parse_request(self._method.request_type, data)
+                if take is None or not take(request):
+                    return request
+        return None
 
     async def write(self, message: Outgoing) -> None:
         data = message.SerializeToString(deterministic=True)

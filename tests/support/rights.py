@@ -64,7 +64,7 @@ class _OneExchange:
     def offer(self, _message):
         return False
 
-    async def read(self, take=None):
+    async def read(self, take=None, take_bytes=None):
         if self._requests:
             return self._requests.pop()
         await self._done.wait()

@@ -18,7 +18,7 @@ from logd_wire import (
 )
 from logd_wire.batch import CODEC_MASK
 from logd_wire.compression import decompress
-from logd_wire.errors import InvalidRecordError, LogdError
+from logd_wire.errors import InvalidRecordError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
@@ -51,18 +51,9 @@ _OPTION: Final = re.compile(
 )
 _TASK: Final = re.compile(job_headers.NAME.encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
-_MARK: Final = re.compile(rb"logd-(?:dedup|keep-|%s)" % "|".join(_MARKS).encode())
 _PLACEMENTS: Final[dict[bytes | None, str]] = {each.encode(): each.value for each in Placement}
 #: Name, value, and the rule that the value breaks.
 _BadHeader = tuple[str, bytes | None, str]
-
-
-def may_be_marked(batch: Buffer) -> bool:
-    """False only if no record has a role or terms. The batch may be damaged, and stays packed."""
-    try:
-        return bool(read_header(batch).attributes & CODEC_MASK or _MARK.search(batch))
-    except LogdError:
-        return True
 
 
 def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = None) -> Options:

@@ -74,6 +74,8 @@ class DiskQueue:
         run = self.open_runs.get(target)
         if run is None or run.leader_epoch != leader_epoch or run.count >= RUN_BATCHES_MAX:
             return False
+        if run.gathered is not None:
+            run.split()
         size = run.size + len(entry[0])
         if size > RUN_BYTES_MAX or size > room or entry[1].attributes & CONTROL_BIT:
             return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
@@ -108,6 +108,8 @@ class Partitions:
         self.copies = LogCopies(driver, disk, clock, steady)
         self._partitions: dict[TopicPartitionId, Partition] = {}
         self.get: Callable[[TopicPartitionId], Partition | None] = self._partitions.get
+        self.by_id: Mapping[TopicPartitionId, Partition] = self._partitions
+        self.open_runs = driver.open_runs
         self.reclaimer = Reclaimer(
             self._partitions,
             has_full_replica=self._has_full_replica,
