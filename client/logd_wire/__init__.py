@@ -23,6 +23,7 @@ http2           the HTTP/2 of both ends
 joined          protobuf messages around batches, without further copies
 flat            compiled shortcuts for flat protobuf messages
 produced        compiled steps of a node for a small request; `runs` has those for many batches
+producer_table  the producers that a node's log has in memory
 wide            the inner loop of the node's `WideSet`: `pure_wide`, or its compiled twin
 sockets         reads and writes of a node's sockets
 pem             certificates and keys as people save them

@@ -31,6 +31,7 @@ from logd_wire.flat import unpack_flat as unpack_flat
 from logd_wire.partitioner import murmur2 as murmur2
 from logd_wire.partitioner import partition_for_key as partition_for_key
 from logd_wire.produced import produced_header as produced_header
+from logd_wire.producer_table import ProducerTable as ProducerTable
 from logd_wire.pure_wide import remove_wide as remove_wide
 from logd_wire.runs import copied_run as copied_run
 from logd_wire.runs import pwrite_each as pwrite_each

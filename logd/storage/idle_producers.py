@@ -4,16 +4,19 @@
 
 The file stands in for memory: it is never synced, snapshots include its entries, and a start
 removes it. Entries are appended, the longest idle first. One that leaves only loses its bit in
-memory, and the file is rewritten when its slots are used up.
+memory, and the file is rewritten when its slots are used up. A few ranges in memory cover its ids,
+so that a new producer rarely needs a search.
 """
 
 from __future__ import annotations
 
 import errno
 import struct
+from array import array
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from itertools import compress
+from itertools import accumulate, compress
 from typing import Final
 
 from logd_wire.checksum import crc32c
@@ -28,6 +31,41 @@ _PLACE: Final = struct.Struct(">QII")
 _SLOT_BYTES: Final = _ID.size + _PLACE.size
 #: Inverted ids do not begin with zeros, so a search rarely matches across two of them.
 _INVERTED: Final = bytes(range(255, -1, -1))
+_BITS: Final = bytes.maketrans(b"01", b"\0\1")
+#: Each node hands out ids from a block of its own, so a log sees about one gap for each node.
+RANGES_MAX: Final = 32
+
+#: What a write has added to the file: ids, places and entries.
+_Parts = tuple[bytes, bytes, bytes]
+
+
+class IdRanges:
+    """A set of ids in a fixed amount of memory. It closes its smallest gaps to stay within that."""
+
+    __slots__ = ("_firsts", "_lasts")
+
+    def __init__(self) -> None:
+        self._firsts, self._lasts = array("q"), array("q")
+
+    def may_have(self, producer_id: int) -> bool:
+        """False: the id was never added."""
+        at = bisect_left(self._lasts, producer_id)
+        return at < len(self._lasts) and self._firsts[at] <= producer_id
+
+    def add(self, producer_ids: Sequence[int]) -> None:
+        # The two ends are sorted apart. A gap is where as many ranges have ended as have begun.
+        firsts, lasts = (
+            sorted([*self._firsts, *producer_ids]),
+            sorted([*self._lasts, *producer_ids]),
+        )
+        gaps = [
+            (first - last, last, first)
+            for last, first in zip(lasts, firsts[1:], strict=False)
+            if first - last > 1
+        ]
+        widest = sorted(gaps, reverse=True)[: RANGES_MAX - 1]
+        self._firsts = array("q", sorted([*firsts[:1], *(first for _, _, first in widest)]))
+        self._lasts = array("q", sorted([*lasts[-1:], *(last for _, last, _ in widest)]))
 
 
 class ProducerBudget:
@@ -57,8 +95,10 @@ class IdleProducers:
 
     def clear(self) -> None:
         """Forget all entries. No I/O."""
-        self._slots = self._used = self._size = self._ids_crc = 0
-        self._highest_id = -1
+        self._slots = self._used = self._size = 0
+        self._ids_crc = self._places_crc = self._entries_crc = 0
+        #: Covers the ids of all entries.
+        self.ids = IdRanges()
         #: A bit for each slot whose entry counts.
         self._live = 0
         self.count = 0
@@ -70,19 +110,15 @@ class IdleProducers:
 
     def take(self, producer_ids: Iterable[int]) -> list[bytes]:
         """Remove and return the entries of these ids. Raises WouldWait on the loop."""
-        # Ids are handed out in rising order, so most new producers need no search.
-        wanted = [each for each in producer_ids if each <= self._highest_id]
-        if not wanted:
-            return []
         if not THIS_THREAD.may_wait:
             raise WouldWait
         entries = []
         with closing(self._files.open(self._path, read_only=True)) as file:
             ids = self._verified(file.pread(self._used * _ID.size, 0), self._ids_crc)
-            for producer_id in wanted:
+            for producer_id in producer_ids:
                 slot = _last_slot(ids, producer_id)
                 if slot >= 0 and self._live >> slot & 1:
-                    entries.append(self._entry(file.pread, slot))
+                    entries.append(self._entry(file, slot))
                     self._live ^= 1 << slot
                     self.count -= 1
         return entries
@@ -91,13 +127,11 @@ class IdleProducers:
         """Return all entries, the longest idle first."""
         if not self.count:
             return []
-        data = read_all(self._files, self._path)
-
-        def pread(size: int, position: int) -> bytes:
-            return data[position : position + size]
-
-        slots = compress(range(self._used), map(int, reversed(f"{self._live:b}")))
-        return [self._entry(pread, slot) for slot in slots]
+        data, start = read_all(self._files, self._path), self._slots * _ID.size
+        places = self._verified(data[start : start + self._used * _PLACE.size], self._places_crc)
+        self._verified(data[self._slots * _SLOT_BYTES : self._size], self._entries_crc)
+        live = f"{self._live:b}".encode().translate(_BITS)[::-1]
+        return [data[at : at + size] for at, size, _ in compress(_PLACE.iter_unpack(places), live)]
 
     def add(self, entries: Sequence[bytes]) -> bool:
         """Append at least one entry. False: the disk has no room, and nothing has changed."""
@@ -109,30 +143,33 @@ class IdleProducers:
         try:
             if fits:
                 with closing(self._files.open(self._path)) as file:
-                    ids = _write(file, entries, self._slots, self._used, self._size)
+                    parts = _write(file, entries, self._slots, self._used, self._size)
             else:
-                ids = self._rewrite(entries)
+                parts = self._rewrite(entries)
         except OSError as error:
             if not is_no_space(error):
                 raise
             self._unlink(self._path + TEMPORARY_SUFFIX)
             return False
+        ids, places, data = parts
         self._ids_crc = crc32c(ids, self._ids_crc)
-        self._highest_id = max(self._highest_id, _ID.unpack_from(max(entries))[0])
+        self._places_crc = crc32c(places, self._places_crc)
+        self._entries_crc = crc32c(data, self._entries_crc)
+        self.ids.add(struct.unpack(f">{len(entries)}q", ids.translate(_INVERTED)))
         self._live |= (1 << len(entries)) - 1 << self._used
         self._used += len(entries)
-        self._size += sum(map(len, entries))
+        self._size += len(data)
         self.count += len(entries)
         return True
 
-    def _rewrite(self, entries: Sequence[bytes]) -> bytes:
+    def _rewrite(self, entries: Sequence[bytes]) -> _Parts:
         slots, path = 2 * len(entries), self._path + TEMPORARY_SUFFIX
         with closing(self._files.open(path, create=True)) as file:
-            ids = _write(file, entries, slots, 0, slots * _SLOT_BYTES)
+            parts = _write(file, entries, slots, 0, slots * _SLOT_BYTES)
         self._files.rename(path, self._path)
         self.clear()
         self._slots, self._size = slots, slots * _SLOT_BYTES
-        return ids
+        return parts
 
     def remove(self) -> None:
         """Forget all entries, and unlink the file."""
@@ -144,10 +181,11 @@ class IdleProducers:
         if self._files.exists(path):
             self._files.unlink(path)
 
-    def _entry(self, pread: Callable[[int, int], bytes], slot: int) -> bytes:
-        place = pread(_PLACE.size, self._slots * _ID.size + slot * _PLACE.size)
+    def _entry(self, file: File, slot: int) -> bytes:
+        place = file.pread(_PLACE.size, self._slots * _ID.size + slot * _PLACE.size)
         position, size, crc = _PLACE.unpack(place.ljust(_PLACE.size, b"\0"))
-        return self._verified(pread(size, position) if position + size <= self._size else b"", crc)
+        entry = file.pread(size, position) if position + size <= self._size else b""
+        return self._verified(entry, crc)
 
     def _verified(self, data: bytes, crc: int) -> bytes:
         if not data or crc32c(data) != crc:
@@ -155,17 +193,16 @@ class IdleProducers:
         return data
 
 
-def _write(file: File, entries: Sequence[bytes], slots: int, first: int, position: int) -> bytes:
-    """Write entries at `position`, and their slots from `first` on; return the ids as written."""
-    pwrite_all(file, b"".join(entries), position)
-    places = []
-    for entry in entries:
-        places.append(_PLACE.pack(position, len(entry), crc32c(entry)))
-        position += len(entry)
-    pwrite_all(file, b"".join(places), slots * _ID.size + first * _PLACE.size)
+def _write(file: File, entries: Sequence[bytes], slots: int, first: int, position: int) -> _Parts:
+    """Write entries at `position`, and their slots from `first` on."""
+    data, sizes = b"".join(entries), [*map(len, entries)]
+    pwrite_all(file, data, position)
+    positions = accumulate(sizes, initial=position)
+    places = b"".join(map(_PLACE.pack, positions, sizes, map(crc32c, entries)))
+    pwrite_all(file, places, slots * _ID.size + first * _PLACE.size)
     ids = b"".join([entry[: _ID.size] for entry in entries]).translate(_INVERTED)
     pwrite_all(file, ids, first * _ID.size)
-    return ids
+    return ids, places, data
 
 
 def _last_slot(ids: bytes, producer_id: int) -> int:

@@ -10,8 +10,7 @@ opens the window for duplicates of that id again.
 The ids that are idle longest may be spilled to `idle_producers`. They count like the others, and
 come back when a batch names them.
 
-    <offset>.producers   sidecar frame · {producer id i64 · epoch i16 · last ms i64 · count u8
-                         · count x {first i32 · last i32 · base offset i64 · append ms i64}}
+    <offset>.producers   sidecar frame · the entries of `logd_wire.producer_table`
 
 In version 2, which only a log with transactions has, `open_transactions` puts its part first. A
 marker that raises the epoch empties the window. Ids with an open transaction are never forgotten,
@@ -23,10 +22,7 @@ last use. Without a usable one the state is rebuilt from batch headers.
 
 from __future__ import annotations
 
-import struct
-from collections import OrderedDict
-from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain, islice
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader
@@ -38,7 +34,7 @@ from logd_wire.errors import (
     OutOfOrderSequenceError,
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
-from logd_wire.runs import Sequenced
+from logd_wire.producer_table import BATCH, HEAD, ProducerTable, Sequenced, split_entries
 
 from logd.storage.files import Files, read_all
 from logd.storage.idle_producers import IdleProducers
@@ -52,10 +48,6 @@ from logd.storage.sidecar import (
 )
 
 SNAPSHOT_MAGIC = b"logd-pr\0"
-_ID = struct.Struct(">qhqB")
-_BATCH = struct.Struct(">iiqq")
-#: What stays of a full window when a batch is added.
-_KEPT_BYTES: Final = (PRODUCER_WINDOW_BATCHES - 1) * _BATCH.size
 _SEQUENCE_MASK = 0x7FFFFFFF
 
 
@@ -84,36 +76,26 @@ _NO_BATCH: Final = RememberedBatch(-1, -1, -1, -1)
 
 
 class _Producer:
-    """One id. Its window, oldest batch first, is kept as in a snapshot: a node may know many."""
+    """One id, read from its entry. Its window has the oldest batch first."""
 
-    __slots__ = ("epoch", "last_ms", "window")
+    __slots__ = ("epoch", "id", "last_ms", "window")
 
-    def __init__(self, epoch: int, last_ms: int, window: bytes) -> None:
-        self.epoch = epoch
-        self.last_ms = last_ms
-        self.window = window
+    def __init__(self, entry: bytes) -> None:
+        self.id, self.epoch, self.last_ms, _ = HEAD.unpack_from(entry)
+        self.window = entry[HEAD.size :]
 
     def __len__(self) -> int:
-        return len(self.window) // _BATCH.size
+        return len(self.window) // BATCH.size
 
     def __iter__(self) -> Iterator[RememberedBatch]:
-        return map(RememberedBatch._make, _BATCH.iter_unpack(self.window))
+        return map(RememberedBatch._make, BATCH.iter_unpack(self.window))
 
     def newest(self) -> RememberedBatch:
         window = self.window
-        return RememberedBatch(*_BATCH.unpack_from(window, -_BATCH.size)) if window else _NO_BATCH
+        return RememberedBatch(*BATCH.unpack_from(window, -BATCH.size)) if window else _NO_BATCH
 
-    def encode(self, producer_id: int) -> bytes:
-        return _ID.pack(producer_id, self.epoch, self.last_ms, len(self)) + self.window
-
-
-def _decode_entries(data: bytes, position: int = 0) -> Iterator[tuple[int, _Producer]]:
-    while position < len(data):
-        producer_id, epoch, last_ms, count = _ID.unpack_from(data, position)
-        position += _ID.size
-        end = position + count * _BATCH.size
-        yield producer_id, _Producer(epoch, last_ms, data[position:end])
-        position = end
+    def encode(self) -> bytes:
+        return HEAD.pack(self.id, self.epoch, self.last_ms, len(self)) + self.window
 
 
 class ProducerState:
@@ -121,9 +103,8 @@ class ProducerState:
 
     def __init__(self, ids_max: int) -> None:
         self.ids_max = ids_max
-        self._producers: OrderedDict[int, _Producer] = OrderedDict()
-        #: For `stamp_run`, which reads the `epoch` and `window` of each.
-        self.by_id: Mapping[int, _Producer] = self._producers
+        #: Those in memory. Others may only read it.
+        self.by_id = ProducerTable(PRODUCER_WINDOW_BATCHES)
         self.transactions = OpenTransactions()
         self._open = self.transactions.by_producer
         #: Whether it was replayed over damage, and may therefore lack batches.
@@ -132,12 +113,12 @@ class ProducerState:
         self.idle: IdleProducers | None = None
 
     def __len__(self) -> int:
-        return len(self._producers) + (self.idle.count if self.idle else 0)
+        return len(self.by_id) + (self.idle.count if self.idle else 0)
 
     @property
     def cached(self) -> int:
         """How many ids are in memory. Any thread."""
-        return len(self._producers)
+        return len(self.by_id)
 
     def spill_to(self, idle: IdleProducers | None) -> None:
         """Take a file over, and use it at once if the node's memory has no room. Raises OSError."""
@@ -155,14 +136,10 @@ class ProducerState:
 
     def spill(self, count: int) -> bool:
         """Move up to so many ids to the file; False: none could be moved. Raises OSError."""
-        ids = self._idlest(count)
-        entries = [self._producers[each].encode(each) for each in ids]
+        entries = self.by_id.idlest(count, self._open)
         if not (entries and self.idle and self.idle.add(entries)):
             return False
-        for producer_id in ids:
-            del self._producers[producer_id]
-        # A dictionary keeps its table when it loses keys.
-        self.by_id = self._producers = OrderedDict(self._producers)
+        self.by_id.remove(entries)
         return True
 
     def recall(self, producer_ids: Iterable[int]) -> bool:
@@ -170,27 +147,28 @@ class ProducerState:
 
         Returns whether any was spilled. Raises OSError, and WouldWait on the loop.
         """
-        idle, cached = self.idle, self._producers
+        idle, cached = self.idle, self.by_id
         if not (idle and idle.count):
             return False
-        entries = idle.take([each for each in producer_ids if each not in cached])
-        if entries:
-            cached.update(_decode_entries(b"".join(entries)))
-            idle.budget.room -= len(entries)
-        return bool(entries)
+        wanted = []
+        for each in producer_ids:
+            if each not in cached and idle.ids.may_have(each):
+                wanted.append(each)
+        if not (wanted and (entries := idle.take(wanted))):
+            return False
+        cached.load(b"".join(entries))
+        idle.budget.room -= len(entries)
+        return True
 
-    def _recalled(self, producer_id: int) -> _Producer | None:
-        self.recall([producer_id])
-        return self._producers.get(producer_id)
+    def _recalled(self, producer_id: int) -> bytes | None:
+        entry = self.by_id.get(producer_id)
+        return self.by_id.get(producer_id) if not entry and self.recall([producer_id]) else entry
 
-    def _spilled(self) -> bytes:
-        return b"".join(self.idle.entries()) if self.idle else b""
+    def _entries(self) -> bytes:
+        return b"".join([*(self.idle.entries() if self.idle else ()), self.by_id.encode()])
 
-    def _all(self) -> Iterator[tuple[int, _Producer]]:
-        return chain(_decode_entries(self._spilled()), self._producers.items())
-
-    def _idlest(self, count: int) -> list[int]:
-        return list(islice((each for each in self._producers if each not in self._open), count))
+    def _all(self) -> Iterator[_Producer]:
+        return map(_Producer, split_entries(self._entries()))
 
     def check(self, header: BatchHeader) -> RememberedBatch | None:
         """Return the batch that `header` repeats, None if it is a new one that may be appended.
@@ -207,18 +185,18 @@ class ProducerState:
             )
         if self._open:
             self.transactions.check(header)
-        producer = self._producers.get(header.producer_id)
-        if producer is None and (producer := self._recalled(header.producer_id)) is None:
+        if (entry := self._recalled(header.producer_id)) is None:
             return None
         first = header.base_sequence
-        if header.producer_epoch != producer.epoch or not producer.window:
-            _check_new_epoch(header, producer.epoch)
+        _, epoch, _, count = HEAD.unpack_from(entry)
+        if header.producer_epoch != epoch or not count:
+            _check_new_epoch(header, epoch)
             return None
-        expected = (_BATCH.unpack_from(producer.window, -_BATCH.size)[1] + 1) & _SEQUENCE_MASK
+        expected = (BATCH.unpack_from(entry, -BATCH.size)[1] + 1) & _SEQUENCE_MASK
         if first == expected:
             return None
         last = header.last_sequence
-        for batch in producer:
+        for batch in _Producer(entry):
             if batch.first_sequence == first and batch.last_sequence == last:
                 return batch
         raise OutOfOrderSequenceError(
@@ -230,41 +208,36 @@ class ProducerState:
         """Remember a batch that was appended."""
         # A copied or recovered batch may know its time better than the caller does.
         time_ms = header.max_timestamp if header.attributes & APPEND_TIME_BIT else append_time_ms
-        batch = _BATCH.pack(header.base_sequence, header.last_sequence, base_offset, time_ms)
+        batch = BATCH.pack(header.base_sequence, header.last_sequence, base_offset, time_ms)
         if header.attributes & TRANSACTIONAL_BIT:
             self.transactions.add_batch(header, base_offset, append_time_ms)
-        if self.idle and header.producer_id not in self._producers:
+        if self.idle and header.producer_id not in self.by_id:
             self.recall([header.producer_id])
-        self.remember(((header.producer_id, header.producer_epoch, batch),), append_time_ms)
+        self.remember([(header.producer_id, header.producer_epoch, batch)], append_time_ms)
 
-    def remember(self, batches: Iterable[Sequenced], append_time_ms: int) -> None:
+    def remember(self, batches: list[Sequenced], append_time_ms: int) -> None:
         """Put batches that were appended into the windows of their producers, after `recall`."""
-        producers = self._producers
-        for producer_id, epoch, batch in batches:
-            producer = producers.get(producer_id)
-            if producer is None:
-                producers[producer_id] = _Producer(epoch, append_time_ms, batch)
-                if self.idle:
-                    self.idle.budget.room -= 1
-                if len(self) > self.ids_max:
+        table, idle = self.by_id, self.idle
+        if len(table) + len(batches) + (idle.count if idle else 0) <= self.ids_max:
+            added = table.remember(batches, append_time_ms)
+        else:
+            # One at a time, so that what is forgotten does not depend on where runs end.
+            added = 0
+            for each in batches:
+                if table.remember([each], append_time_ms):
+                    added += 1
                     self._forget_idle(1)
-                continue
-            if producer.epoch == epoch:
-                producer.window = producer.window[-_KEPT_BYTES:] + batch
-            else:
-                producer.epoch = epoch
-                producer.window = batch
-            producer.last_ms = append_time_ms
-            producers.move_to_end(producer_id)
+        if added and idle:
+            idle.budget.room -= added
 
     def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
         """Remember a marker that was appended. An id without state stays without."""
-        producer = self._recalled(header.producer_id)
-        if producer is not None:
+        if (entry := self._recalled(header.producer_id)) is not None:
+            producer = _Producer(entry)
             if header.producer_epoch > producer.epoch:
                 producer.epoch, producer.window = header.producer_epoch, b""
             producer.last_ms = append_time_ms
-            self._producers.move_to_end(header.producer_id)
+            self.by_id.load(producer.encode())
         self.transactions.add_marker(header.producer_id, offset)
         self._forget_idle(1)
 
@@ -275,14 +248,13 @@ class ProducerState:
             self.idle.forget_oldest()
             excess -= 1
         if excess > 0:
-            for producer_id in self._idlest(excess):
-                del self._producers[producer_id]
+            self.by_id.remove(self.by_id.idlest(excess, self._open))
 
     def batch_offsets(self, end_offset: int) -> tuple[int, ...]:
         """Return the base offsets below `end_offset` of all remembered batches, ascending."""
         found = {
             batch.base_offset
-            for _, producer in self._all()
+            for producer in self._all()
             for batch in producer
             if batch.base_offset < end_offset
         }
@@ -294,35 +266,35 @@ class ProducerState:
         The result knows no transactions, like a replica that begins at `offset`.
         """
         state = ProducerState(self.ids_max)
-        for producer_id, producer in self._all():
-            count = sum(base < offset for _, _, base, _ in _BATCH.iter_unpack(producer.window))
+        for producer in self._all():
+            count = sum(base < offset for _, _, base, _ in BATCH.iter_unpack(producer.window))
             # An empty window still has the epoch, with which a marker has fenced older instances.
             if count or not producer.window:
-                window = producer.window[: count * _BATCH.size]
-                state._producers[producer_id] = _Producer(producer.epoch, producer.last_ms, window)
+                producer.window = producer.window[: count * BATCH.size]
+                state.by_id.load(producer.encode())
         return state
 
     def clear(self) -> None:
         """Forget all sequences. Open transactions stay open: their outcome is not known here."""
-        self._producers.clear()
+        self.by_id = ProducerTable(PRODUCER_WINDOW_BATCHES)
         if self.idle:
             self.idle.clear()
         self.is_incomplete = True
 
     def epoch_of(self, producer_id: int) -> int:
         """Return the newest epoch of an id; -1: it has no state in memory. Any thread."""
-        producer = self._producers.get(producer_id)
-        return -1 if producer is None else producer.epoch
+        entry = self.by_id.get(producer_id)
+        return -1 if entry is None else int(HEAD.unpack_from(entry)[1])
 
     def known(self) -> list[KnownProducer]:
         """Return all ids, the longest idle first. Raises OSError."""
         known = []
-        for producer_id, producer in self._all():
-            found = self._open.get(producer_id)
+        for producer in self._all():
+            found = self._open.get(producer.id)
             open_from = -1 if found is None else found.first_offset
             last = producer.newest().last_sequence
             known.append(
-                KnownProducer(producer_id, producer.epoch, last, producer.last_ms, open_from)
+                KnownProducer(producer.id, producer.epoch, last, producer.last_ms, open_from)
             )
         return known
 
@@ -330,14 +302,14 @@ class ProducerState:
         """Return what is known of each id, the longest idle first."""
         rows = [
             {
-                "producer_id": producer_id,
+                "producer_id": producer.id,
                 "producer_epoch": producer.epoch,
                 "last_sequence": producer.newest().last_sequence,
                 "last_base_offset": producer.newest().base_offset,
                 "batches": len(producer),
                 "last_ms": producer.last_ms,
             }
-            for producer_id, producer in self._all()
+            for producer in self._all()
         ]
         for row in rows:
             if (found := self._open.get(row["producer_id"])) is not None:
@@ -346,17 +318,15 @@ class ProducerState:
 
     def encode(self) -> bytes:
         """Return the payload of a snapshot."""
-        parts = [] if self.transactions.is_unused else [self.transactions.encode()]
-        parts.append(self._spilled())
-        parts += [producer.encode(each) for each, producer in self._producers.items()]
-        return b"".join(parts)
+        opened = b"" if self.transactions.is_unused else self.transactions.encode()
+        return opened + self._entries()
 
     def decode(self, payload: bytes, version: int = VERSION) -> None:
         """Take the state of a snapshot's payload; the cap applies."""
-        self._producers.clear()
+        self.by_id = ProducerTable(PRODUCER_WINDOW_BATCHES)
         position = 0 if version == VERSION else self.transactions.decode(payload)
-        self._producers.update(_decode_entries(payload, position))
-        self._forget_idle(len(self._producers))
+        self.by_id.load(payload[position:])
+        self._forget_idle(len(self.by_id))
 
 
 def _check_new_epoch(header: BatchHeader, current_epoch: int) -> None:

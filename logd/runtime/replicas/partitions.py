@@ -32,7 +32,7 @@ from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.records.refusals import not_led_here, not_open_yet
 from logd.runtime.replicas.log_copies import LogCopies
 from logd.runtime.replicas.partition_stats import PartitionStats, stats_of
-from logd.runtime.replicas.producer_cache import bound_cached_producers
+from logd.runtime.replicas.producer_cache import bound_cached_producers, cached_max_of
 from logd.runtime.replicas.queue_needs import FindNeeded, QueueNeeds
 from logd.runtime.replicas.reclaimer import Reclaimer
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
@@ -98,7 +98,7 @@ class Partitions:
         self._directory = directory
         self._ledger = ledger
         self._driver = driver
-        driver.producers.room = config.log.producer_ids_cached
+        driver.producers.room = cached_max_of(config.log.producer_ids_cached)
         self._disk = disk
         self._clock = clock
         self._steady = steady
@@ -532,7 +532,7 @@ class Partitions:
         """Begin what goes on in the background while the node serves."""
         self._spawn(self._ticks.run(self._fetcher), "replicas")
         self._spawn(self._high_watermarks.run(self.all), "high watermarks")
-        cached_max = self._config.log.producer_ids_cached
+        cached_max = cached_max_of(self._config.log.producer_ids_cached)
         self._spawn(bound_cached_producers(self.all, self._driver, cached_max), "idle producers")
 
     async def close_all(self) -> None:

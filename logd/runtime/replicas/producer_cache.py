@@ -1,21 +1,35 @@
 """Keeps the producers that a node has in memory within `producer.ids.cached`.
 
-Every log moves the idler half of its producers to the disk. A log that nobody writes to thus gives
-up all its memory in a few passes, and a busy one takes back what it needs.
+Beyond that bound, those that are idle longest in the whole node move to the disk, until three
+quarters of the bound are left. Active producers thus stay, as long as they fit into that part.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import repeat
 from typing import Final
+
+from logd_wire import CODEC
 
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import WrittenLog
 
-#: The appends of so many logs wait at a time.
-_STEP_LOGS: Final = 16
+#: So many logs spill in one round. A round with a call cannot be planned on the loop, so the calls
+#: share few rounds. They sync nothing.
+_STEP_LOGS: Final = 64
+#: The idlest producers are estimated from about so many.
+_SAMPLES: Final = 16_384
+#: The default bound. It takes about the same memory with either codec.
+_CACHED_DEFAULT: Final = 100_000 if CODEC == "pure" else 500_000
+
+
+def cached_max_of(configured: int) -> int:
+    """Return the bound for a value of `producer.ids.cached`."""
+    return configured or _CACHED_DEFAULT
 
 
 async def bound_cached_producers(
@@ -24,10 +38,13 @@ async def bound_cached_producers(
     """Runs until it is cancelled."""
     while True:
         await driver.has_many_producers.wait()
+        # Their disk is full, or all their producers have open transactions.
+        stuck: set[WrittenLog] = set()
         while (cached := _count(logs())) > cached_max * 7 // 8:
-            if not await _halve(logs(), driver):
-                # The disk is full, or they all have open transactions.
+            able = [each for each in logs() if each not in stuck and not each.log.closed]
+            if not (shares := _idlest(able, cached - cached_max * 3 // 4)):
                 break
+            stuck.update(await _spill_all(shares, driver))
         driver.producers.room = max(cached_max - cached, cached_max // 8)
         driver.has_many_producers.clear()
 
@@ -36,17 +53,32 @@ def _count(logs: Sequence[WrittenLog]) -> int:
     return sum(each.log.producer_state.cached for each in logs)
 
 
-async def _halve(logs: Sequence[WrittenLog], driver: DiskDriver) -> bool:
-    """Return whether any producer has left the memory."""
-    holding, has_moved = [each for each in logs if each.log.producer_state.cached], False
-    for first in range(0, len(holding), _STEP_LOGS):
-        step = [each for each in holding[first : first + _STEP_LOGS] if not each.log.closed]
-        calls = [driver.call_long(partial(_spill, each), each) for each in step]
+def _idlest(logs: Sequence[WrittenLog], count: int) -> list[tuple[WrittenLog, int]]:
+    """Return how many of the `count` idlest producers each log has, if it has any."""
+    step, first = _count(logs) // _SAMPLES + 1, 0
+    samples: list[tuple[int, int]] = []
+    for number, each in enumerate(logs):
+        table = each.log.producer_state.by_id
+        samples += zip(table.last_uses(first, step), repeat(number))
+        # The steps go on in the next log, or logs with few producers would count too much.
+        first = (first - len(table)) % step
+    samples.sort()
+    shares = Counter(number for _, number in samples[: -(-count // step)])
+    return [(logs[number], share * step) for number, share in shares.items()]
+
+
+async def _spill_all(shares: list[tuple[WrittenLog, int]], driver: DiskDriver) -> list[WrittenLog]:
+    """Return the logs that could move none of their share."""
+    stuck = []
+    for first in range(0, len(shares), _STEP_LOGS):
+        step = [each for each in shares[first : first + _STEP_LOGS] if not each[0].log.closed]
+        calls = [driver.call(partial(_spill, target, count), target) for target, count in step]
         # The writer reports its own failure.
-        has_moved |= True in await asyncio.gather(*calls, return_exceptions=True)
-    return has_moved
+        results = await asyncio.gather(*calls, return_exceptions=True)
+        stuck += [each for (each, _), moved in zip(step, results, strict=True) if moved is not True]
+    return stuck
 
 
-def _spill(target: WrittenLog) -> bool:
-    state = target.log.producer_state
-    return not target.log.failed and state.spill((state.cached + 1) // 2)
+def _spill(target: WrittenLog, count: int) -> bool:
+    log = target.log
+    return not (log.failed or log.closed) and log.producer_state.spill(count)

@@ -8,7 +8,13 @@ from logd_wire import read_header
 
 from logd.storage import Appended, MemoryFiles
 from logd.storage.copying import append_copied
-from logd.storage.idle_producers import FILE_NAME, IdleProducers, ProducerBudget
+from logd.storage.idle_producers import (
+    FILE_NAME,
+    RANGES_MAX,
+    IdleProducers,
+    IdRanges,
+    ProducerBudget,
+)
 from logd.storage.no_wait import WouldWait, without_waiting
 from tests.unit.storage.kit import (
     CONFIG,
@@ -113,6 +119,25 @@ def test_the_loop_never_reads_the_file():
     assert not without_waiting(state.recall, [5])
     with pytest.raises(WouldWait):
         without_waiting(state.recall, [4])
+
+
+def test_ranges_cover_every_id_and_keep_their_widest_gaps():
+    rng, ranges, added = random.Random(0), IdRanges(), set()
+    for _ in range(10):
+        ids = [1_000 * rng.randrange(RANGES_MAX) + rng.randrange(100) for _ in range(200)]
+        ranges.add(ids)
+        added.update(ids)
+        assert all(map(ranges.may_have, added))
+    assert not any(ranges.may_have(1_000 * at + 100) for at in range(-1, RANGES_MAX + 1))
+    assert all(ranges.may_have(each) for each in range(20, 80))
+
+
+@pytest.mark.parametrize("position", [16, 24, 48, 90])
+def test_damage_never_enters_a_snapshot(position):
+    log = spilling(with_producers(files := MemoryFiles(), [3]), files)
+    overwrite(files, PATH, flip(content_of(files, PATH), position))
+    with pytest.raises(OSError, match="damaged"):
+        log.producer_state.encode()
 
 
 @pytest.mark.parametrize("position", [7, 16, 23, 24, 27, 31, 48, 90])
