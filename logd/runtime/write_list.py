@@ -6,14 +6,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from logd.runtime.ports import AfterWrite
-from logd.storage import Frame, PlannedRun, write_runs
+from logd.storage import Frame, PlannedRun, PlannedWrite, write_runs
 
 
 @dataclass(slots=True)
 class WriteList:
     """A `WriteJob` that is only system calls, so that a disk may execute it without Python.
 
-    Each run is written to its segment. If all went in whole, the frame is written and synced.
+    Each run is written to its segment, and the journal grows if it must. If all that went in whole,
+    the frame is written and synced.
     """
 
     runs: Sequence[PlannedRun]
@@ -22,12 +23,17 @@ class WriteList:
     computes = False
 
     @property
+    def before_frame(self) -> Sequence[PlannedRun | PlannedWrite]:
+        growth = self.frame and self.frame.growth
+        return [*self.runs, growth] if growth else self.runs
+
+    @property
     def is_whole(self) -> bool:
-        return all(run.written == len(run.data) for run in self.runs)
+        return not [each for each in self.before_frame if each.written != len(each.data)]
 
     def write(self) -> AfterWrite:
-        if self.runs:
-            write_runs(self.runs)
+        if writes := self.before_frame:
+            write_runs(writes)
         return (self.frame.run if self.frame and self.is_whole else None), False
 
     def written(self) -> None:

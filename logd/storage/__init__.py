@@ -47,7 +47,7 @@ from logd.storage.handles import HandleBudget, HandleCache
 from logd.storage.high_watermarks import load_high_watermarks, store_high_watermarks
 from logd.storage.journal import Frame, Journal
 from logd.storage.journal_format import MARKER_BYTES
-from logd.storage.journaling import UnsyncedSpans
+from logd.storage.journaling import PlannedEntry, UnsyncedSpans, stage_planned
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.log_lifecycle import (
     create_log,
@@ -63,7 +63,7 @@ from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
 from logd.storage.replay import Replay
 from logd.storage.retention import DeletedSegment, Moment, RetentionStatus
-from logd.storage.runs import PlannedRun, write_runs
+from logd.storage.runs import PlannedRun, PlannedWrite, write_runs
 from logd.storage.segment_reader import ReadResult
 from logd.storage.sync import SyncPoint
 from logd.storage.writing import Appended, AppendedWithTime
@@ -94,7 +94,9 @@ __all__ = [
     "Moment",
     "PartitionLog",
     "PinnedOffsets",
+    "PlannedEntry",
     "PlannedRun",
+    "PlannedWrite",
     "ReadResult",
     "RealFiles",
     "RecoveryReport",
@@ -117,6 +119,7 @@ __all__ = [
     "read_all",
     "remove_tree",
     "set_aside_unknown",
+    "stage_planned",
     "store_clock",
     "store_high_watermarks",
     "write_atomic",

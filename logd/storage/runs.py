@@ -23,7 +23,7 @@ class PlannedRun:
     """A run, and the write that puts it into its segment."""
 
     data: bytes
-    #: Where each batch lies; empty for copied batches.
+    #: Where each batch lies. Empty for copied batches; for joined ones, the tail cache after them.
     places: Sequence[Appended]
     sequenced: list[Sequenced]
     append_ms: int
@@ -32,13 +32,25 @@ class PlannedRun:
     write: Write
     #: The bytes that `write_runs` has written, or its error. `add_run` writes the rest.
     written: int | OSError = 0
+    #: Whether it is written whole, and a frame that was planned with it makes it durable.
+    is_journaled: bool = False
 
     @property
     def next_offset(self) -> int:
         return self.counts[2]
 
 
-def write_runs(plans: Sequence[PlannedRun]) -> None:
+@dataclass(slots=True)
+class PlannedWrite:
+    """Bytes that are written with runs, and belong to no log."""
+
+    data: bytes
+    files: Files
+    write: Write
+    written: int | OSError = 0
+
+
+def write_runs(plans: Sequence[PlannedRun | PlannedWrite]) -> None:
     """Write the runs of different logs of one data directory, at least one."""
     results = plans[0].files.pwrite_each([plan.write for plan in plans])
     for plan, written in zip(plans, results, strict=True):

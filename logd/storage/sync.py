@@ -129,6 +129,11 @@ class SyncState:
                 self._sync_error = error
                 raise
 
+    @property
+    def is_clean(self) -> bool:
+        """Whether nothing waits for a sync, and nothing is staged."""
+        return not (self.dirty or self.staged) and self._names_synced == self._names_version
+
     def stage(self, active: Segment) -> None:
         """Keep what is appended from here on, unless a name waits for a sync."""
         if self._names_synced == self._names_version:

@@ -77,15 +77,15 @@ class BatchWriter:
     def __init__(self, context: LogContext, sync: SyncState) -> None:
         self._context = context
         self._sync = sync
-        self._handle: Handle | None = None
+        self.handle: Handle | None = None
 
     def open(self, segment: Segment) -> Handle:
         """Return the open file of the active segment, its index in memory. OSError."""
-        if self._handle is not None:
-            return self._handle
+        if self.handle is not None:
+            return self.handle
         if not THIS_THREAD.may_wait:
-            self._handle = self._context.handles.pin_if_open(segment)
-            return self._handle
+            self.handle = self._context.handles.pin_if_open(segment)
+            return self.handle
         handle = self._context.handles.acquire(segment)
         try:
             if segment.index is None:
@@ -93,7 +93,7 @@ class BatchWriter:
         except BaseException:
             self._context.handles.release(handle)
             raise
-        self._handle = handle
+        self.handle = handle
         return handle
 
     def add(
@@ -128,7 +128,7 @@ class BatchWriter:
 
         `begun`: how many of them are written already, or the error of that write.
         """
-        handle, position, sync = self._handle or self.open(segment), segment.size, self._sync
+        handle, position, sync = self.handle or self.open(segment), segment.size, self._sync
         try:
             if isinstance(begun, OSError):
                 raise begun
@@ -161,17 +161,17 @@ class BatchWriter:
 
     def release(self, handle: Handle) -> None:
         """Give back the pin of a file that has become clean, unless the next write may use it."""
-        if handle is self._handle:
+        if handle is self.handle:
             if self._context.handles.may_keep_pin():
                 return
-            self._handle = None
+            self.handle = None
         self._context.handles.release(handle)
 
     def drop(self) -> None:
         """Give the pin back, unless unsynced bytes still hold it."""
-        if self._handle is not None and self._handle.segment not in self._sync.dirty:
-            self._context.handles.release(self._handle)
-        self._handle = None
+        if self.handle is not None and self.handle.segment not in self._sync.dirty:
+            self._context.handles.release(self.handle)
+        self.handle = None
 
 
 def _write_rest(

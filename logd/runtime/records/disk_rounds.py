@@ -128,6 +128,7 @@ class Round:
             self._write_on_thread()
 
     def _write_on_thread(self) -> None:
+        self._writing.give_up_plans(self._written)
         if self._context.ledger_writer.is_busy:
             self._after_ledger(self._write_on_thread)
         else:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from logd_wire.errors import LogdError, StorageFullError
@@ -15,9 +15,11 @@ from logd.storage import (
     Journal,
     Ledger,
     LogKey,
+    PlannedEntry,
     PlannedRun,
     SyncPoint,
     is_no_space,
+    stage_planned,
     write_runs,
 )
 from logd.storage.no_wait import WouldWait, without_waiting
@@ -47,6 +49,8 @@ class Written:
         self.due = due
         #: All logs that are about to be durable; the loop adds the operations that wait for each.
         self.logs: dict[WrittenLog, list[Operation]] = {}
+        #: Those of them with one planned run and nothing else. They are spared the staging.
+        self.planned: dict[WrittenLog, PlannedEntry] = {}
         self.refused: list[tuple[Operation, LogdError]] = []
 
 
@@ -77,13 +81,13 @@ class Writing:
         self, written: Written, operations: Sequence[Operation]
     ) -> dict[LogKey, PlannedRun] | None:
         written.room = room = self.free_bytes() - self.free_bytes_min
-        appends = {}
+        logs, planned, appends = written.logs, written.planned, {}
         for each in operations:
             room -= each.size
             if isinstance(each, QueuedCall) or each.size > STAGED_BYTES_MAX or room < 0:
                 return None
             appends[each.target.key] = each
-        if len(appends) < len(operations):
+        if len(appends) < len(operations) or (planned and _share_a_log(planned, operations)):
             # A log's second run can be planned only after its first is appended.
             return None
         now_ms, runs = self.wall_ms(), {}
@@ -91,25 +95,45 @@ class Writing:
             if (run := each.plan(now_ms)) is None or len(run.data) != each.size:
                 return None
             runs[key] = run
-        for each in operations:
-            self._enlist(written, each, is_tight=False)
+        for each, run in zip(appends.values(), runs.values(), strict=True):
+            target = each.target
+            is_alone = target.decider is None and each.waits_for_sync and target not in logs
+            if is_alone and (entry := target.log.journal_entry(run)) is not None:
+                logs[target], planned[target] = [], entry
+                if target.has_followers:
+                    written.is_awaited = True
+            else:
+                self._enlist(written, each, is_tight=False)
         return runs
+
+    def give_up_plans(self, written: Written) -> None:
+        """On the loop: leave the logs as the writer's thread expects them, which goes on."""
+        for target, entry in written.planned.items():
+            if entry[3].is_journaled:
+                stage_planned(entry)
+            else:
+                del written.logs[target]
+        written.planned = {}
 
     def plan_frame(self, written: Written, runs: dict[LogKey, PlannedRun]) -> Frame | None:
         """On the loop: return the frame that makes all logs of the round durable, if one can."""
         assert self.journal is not None, "no runs are planned without it"
-        entries = []
-        for target in written.logs:
+        entries, planned = [], [(target.key, entry) for target, entry in written.planned.items()]
+        for target in written.logs if len(planned) < len(written.logs) else ():
+            if target in written.planned:
+                continue
             journaling, run = target.log.journaling, runs.get(target.key)
             staged, more = journaling.sync.staged, len(run.data) if run else 0
             if staged is None or not 0 < staged.size + more <= STAGED_BYTES_MAX:
                 return None
             entries.append((target.key, journaling, staged))
-        return self.journal.plan(entries, runs, written.room) if entries else None
+        return self.journal.plan(entries, runs, planned, written.room) if written.logs else None
 
     def apply(self, written: Written, operations: Sequence[Operation]) -> None:
         """On the loop: add the runs of `plan` to their logs, once all are written whole."""
         now_ms, room = self.wall_ms(), written.room
+        for entry in written.planned.values():
+            entry[3].is_journaled = True
         for operation in operations:
             operation.perform(now_ms)
             room -= operation.size
@@ -200,6 +224,10 @@ class Writing:
             else:
                 self.shortage.no_space_ms = now_ms
         return error
+
+
+def _share_a_log(planned: Container[WrittenLog], operations: Sequence[Operation]) -> bool:
+    return any(each.target in planned for each in operations)
 
 
 def _write_first_runs(operations: Sequence[Operation], now_ms: int, room: int) -> None:
