@@ -47,7 +47,7 @@ from logd.storage.handles import HandleBudget, HandleCache
 from logd.storage.high_watermarks import load_high_watermarks, store_high_watermarks
 from logd.storage.journal import Frame, Journal
 from logd.storage.journal_format import MARKER_BYTES
-from logd.storage.journaling import PlannedEntry, UnsyncedSpans, stage_planned
+from logd.storage.journaling import UnsyncedSpans
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.log_lifecycle import (
     create_log,
@@ -94,7 +94,6 @@ __all__ = [
     "Moment",
     "PartitionLog",
     "PinnedOffsets",
-    "PlannedEntry",
     "PlannedRun",
     "PlannedWrite",
     "ReadResult",
@@ -119,7 +118,6 @@ __all__ = [
     "read_all",
     "remove_tree",
     "set_aside_unknown",
-    "stage_planned",
     "store_clock",
     "store_high_watermarks",
     "write_atomic",

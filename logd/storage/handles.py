@@ -200,9 +200,9 @@ class HandleCache:
 class HandleBudget:
     """Keeps the segment files of many caches within `open_max`. Any thread may call.
 
-    Idle files are closed here, the oldest first. Pinned ones are the writer's to bound: unsynced
-    logs may hold half of the budget, and one round a quarter. Within the first eighth, logs keep
-    their pins between rounds.
+    Idle files are closed here, the oldest first. Pinned ones are the writer's to bound: logs
+    may hold three quarters of the budget between rounds, and one round the rest. Within the first
+    half, logs that are synced keep their pins.
 
     Indexes of sealed segments are dropped beyond `index_bytes_max`, the longest unused first.
     """
@@ -215,7 +215,7 @@ class HandleBudget:
         self._open_max = open_max
         #: Logs that may be written to before they are synced.
         self.round_max = max(open_max // 4, 1)
-        self.idle_pins_max = open_max // 8
+        self.idle_pins_max = open_max // 2
         #: The ids of the handles that are pinned; the caches keep it.
         self.pinned: set[int] = set()
         self._lock = threading.Lock()
@@ -261,4 +261,4 @@ class HandleBudget:
 
     def is_tight(self) -> bool:
         """Whether every log that is written to has to be synced, whatever its `flush`."""
-        return len(self.pinned) > self._open_max // 2
+        return len(self.pinned) > self._open_max - self.round_max

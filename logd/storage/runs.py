@@ -11,11 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from logd_wire.runs import RunCounts, Sequenced
 
 from logd.storage.files import Files, Write
-from logd.storage.writing import Appended
+from logd.storage.handles import Handle
+from logd.storage.journaling import Journaling
+from logd.storage.segment import Segment
+from logd.storage.sync import Staged
 
 
 @dataclass(slots=True)
@@ -23,8 +27,8 @@ class PlannedRun:
     """A run, and the write that puts it into its segment."""
 
     data: bytes
-    #: Where each batch lies. Empty for copied batches; for joined ones, the tail cache after them.
-    places: Sequence[Appended]
+    #: An `Appended` for each batch. Empty for copied batches; for joined ones, the tail cache.
+    places: Any
     sequenced: list[Sequenced]
     append_ms: int
     counts: RunCounts
@@ -32,12 +36,22 @@ class PlannedRun:
     write: Write
     #: The bytes that `write_runs` has written, or its error. `add_run` writes the rest.
     written: int | OSError = 0
-    #: Whether it is written whole, and a frame that was planned with it makes it durable.
+    #: Set if all before the run is durable, so that it can be its log's entry in a frame: the log,
+    #: the active segment, the run's base offset, and the segment's open file.
+    entry: tuple[Journaling, Segment, int, Handle] | None = None
+    #: Whether it is written whole, and is that entry. It is then added without being staged.
     is_journaled: bool = False
 
     @property
     def next_offset(self) -> int:
         return self.counts[2]
+
+    def stage(self) -> None:
+        """Make a journaled run that is added an ordinary staged one: its frame is given up."""
+        assert self.entry is not None, "it is journaled"
+        log, segment, offset, handle = self.entry
+        log.sync.staged = Staged(segment, self.write.position, offset, [self.data], len(self.data))
+        log.sync.dirty[segment] = handle
 
 
 @dataclass(slots=True)

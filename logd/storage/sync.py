@@ -81,6 +81,8 @@ class SyncState:
         self._sync_error: OSError | None = None
         self._names_version = 0
         self._names_synced = 0
+        #: Whether those two are equal: no new file's name waits for a sync of the directory.
+        self.has_synced_names = True
 
     def check_usable(self) -> None:
         """Raise StorageFailedError once a write or sync has failed."""
@@ -129,25 +131,21 @@ class SyncState:
                 self._sync_error = error
                 raise
 
-    @property
-    def is_clean(self) -> bool:
-        """Whether nothing waits for a sync, and nothing is staged."""
-        return not (self.dirty or self.staged) and self._names_synced == self._names_version
-
     def stage(self, active: Segment) -> None:
         """Keep what is appended from here on, unless a name waits for a sync."""
-        if self._names_synced == self._names_version:
+        if self.has_synced_names:
             self.staged = Staged(active, active.size, active.next_offset, [])
 
     def names_changed(self) -> None:
         """A file was made: its name counts only after a sync of the directory."""
         self._names_version += 1
+        self.has_synced_names = False
         self.staged = None
 
     def prepare(self, end_offset: int) -> SyncPoint | None:
         """Take down what a sync must cover now; None: nothing."""
         self.staged = None
-        stale = self._names_synced != self._names_version
+        stale = not self.has_synced_names
         if not self.dirty and not stale:
             return None
         names = self._names_version if stale else None
@@ -169,6 +167,7 @@ class SyncState:
             return []
         if point.names_version is not None:
             self._names_synced = max(self._names_synced, point.names_version)
+            self.has_synced_names = self._names_synced == self._names_version
         return [
             self.dirty.pop(segment)
             for segment, size in point.sizes
@@ -193,7 +192,7 @@ class SyncState:
         self.generation += 1
         self.staged = None
         self.forget(list(self.dirty))
-        self._names_synced = self._names_version
+        self._names_synced, self.has_synced_names = self._names_version, True
 
     def bound(self) -> None:
         """Sync the oldest files while too many wait for it. OSError as in `SyncPoint.run`."""

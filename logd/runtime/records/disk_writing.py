@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from logd_wire.errors import LogdError, StorageFullError
@@ -15,11 +15,9 @@ from logd.storage import (
     Journal,
     Ledger,
     LogKey,
-    PlannedEntry,
     PlannedRun,
     SyncPoint,
     is_no_space,
-    stage_planned,
     write_runs,
 )
 from logd.storage.no_wait import WouldWait, without_waiting
@@ -50,7 +48,7 @@ class Written:
         #: All logs that are about to be durable; the loop adds the operations that wait for each.
         self.logs: dict[WrittenLog, list[Operation]] = {}
         #: Those of them with one planned run and nothing else. They are spared the staging.
-        self.planned: dict[WrittenLog, PlannedEntry] = {}
+        self.planned: dict[LogKey, PlannedRun] = {}
         self.refused: list[tuple[Operation, LogdError]] = []
 
 
@@ -83,23 +81,23 @@ class Writing:
         written.room = room = self.free_bytes() - self.free_bytes_min
         logs, planned, appends = written.logs, written.planned, {}
         for each in operations:
-            room -= each.size
-            if isinstance(each, QueuedCall) or each.size > STAGED_BYTES_MAX or room < 0:
+            room -= (size := each.size)
+            if isinstance(each, QueuedCall) or size > STAGED_BYTES_MAX or room < 0:
                 return None
             appends[each.target.key] = each
-        if len(appends) < len(operations) or (planned and _share_a_log(planned, operations)):
-            # A log's second run can be planned only after its first is appended.
+        if len(appends) < len(operations) or not planned.keys().isdisjoint(appends):
+            # A log's second run can be planned only after its first is appended and staged.
             return None
         now_ms, runs = self.wall_ms(), {}
         for key, each in appends.items():
             if (run := each.plan(now_ms)) is None or len(run.data) != each.size:
                 return None
             runs[key] = run
-        for each, run in zip(appends.values(), runs.values(), strict=True):
+        for (key, run), each in zip(runs.items(), appends.values(), strict=True):
             target = each.target
-            is_alone = target.decider is None and each.waits_for_sync and target not in logs
-            if is_alone and (entry := target.log.journal_entry(run)) is not None:
-                logs[target], planned[target] = [], entry
+            # A queue's decision may follow, and belongs into the same entry.
+            if run.entry is not None and target.decider is None and each.waits_for_sync:
+                logs[target], planned[key] = [], run
                 if target.has_followers:
                     written.is_awaited = True
             else:
@@ -108,19 +106,19 @@ class Writing:
 
     def give_up_plans(self, written: Written) -> None:
         """On the loop: leave the logs as the writer's thread expects them, which goes on."""
-        for target, entry in written.planned.items():
-            if entry[3].is_journaled:
-                stage_planned(entry)
-            else:
-                del written.logs[target]
-        written.planned = {}
+        for target in [*written.logs]:
+            if (run := written.planned.pop(target.key, None)) is not None:
+                if run.is_journaled:
+                    run.stage()
+                else:
+                    del written.logs[target]
 
     def plan_frame(self, written: Written, runs: dict[LogKey, PlannedRun]) -> Frame | None:
         """On the loop: return the frame that makes all logs of the round durable, if one can."""
         assert self.journal is not None, "no runs are planned without it"
-        entries, planned = [], [(target.key, entry) for target, entry in written.planned.items()]
+        entries, planned = [], written.planned
         for target in written.logs if len(planned) < len(written.logs) else ():
-            if target in written.planned:
+            if target.key in planned:
                 continue
             journaling, run = target.log.journaling, runs.get(target.key)
             staged, more = journaling.sync.staged, len(run.data) if run else 0
@@ -132,8 +130,8 @@ class Writing:
     def apply(self, written: Written, operations: Sequence[Operation]) -> None:
         """On the loop: add the runs of `plan` to their logs, once all are written whole."""
         now_ms, room = self.wall_ms(), written.room
-        for entry in written.planned.values():
-            entry[3].is_journaled = True
+        for run in written.planned.values():
+            run.is_journaled = True
         for operation in operations:
             operation.perform(now_ms)
             room -= operation.size
@@ -224,10 +222,6 @@ class Writing:
             else:
                 self.shortage.no_space_ms = now_ms
         return error
-
-
-def _share_a_log(planned: Container[WrittenLog], operations: Sequence[Operation]) -> bool:
-    return any(each.target in planned for each in operations)
 
 
 def _write_first_runs(operations: Sequence[Operation], now_ms: int, room: int) -> None:
