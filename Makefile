@@ -179,7 +179,7 @@ clean: ## remove everything that make made, the environments included
 	rm -rf $(VENV) $(GENERATOR) build dist client/build bench/results
 	rm -rf bullmq-logd/node_modules bullmq-logd/dist
 	rm -rf .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache
-	rm -rf logd.egg-info client/logd_client.egg-info client/logd_wire/*.so
+	rm -rf logd.egg-info client/logd_client.egg-info client/logd_wire/*.so logd/native/*.so
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # --- environments -------------------------------------------------------------------------------

@@ -55,16 +55,24 @@ def driving_checkout(folder: Path) -> Interpreter:
     return Interpreter(of_checkout(folder).executable, (ROOT, folder / "client"))
 
 
+def missing_extensions(folder: Path) -> list[Path]:
+    """The extensions that a checkout has sources for, and that are not built for this Python."""
+    names = ["client/logd_wire/_speed"]
+    if (folder / "logd" / "native").is_dir():
+        names.append("logd/native/_compiled")
+    paths = (folder / (name + EXTENSION_SUFFIXES[0]) for name in names)
+    return [path for path in paths if not path.exists()]
+
+
 def checkout_argument(text: str) -> Path:
     """The value of `--baseline`."""
     folder = Path(text).resolve()
     if not (client := folder / "client" / "logd_client").exists():
         raise argparse.ArgumentTypeError(f"{client} is missing: name a checkout of this project")
-    # With the pure Python codec, the baseline would lose for that reason alone.
-    codec = folder / "client" / "logd_wire" / f"_speed{EXTENSION_SUFFIXES[0]}"
-    if not ((folder / _VENV_PYTHON).exists() or codec.exists()):
+    # In pure Python, the baseline would lose for that reason alone.
+    if not (folder / _VENV_PYTHON).exists() and (missing := missing_extensions(folder)):
         raise argparse.ArgumentTypeError(
-            f"{codec} is missing: run `{sys.executable} setup.py build_ext --inplace` "
+            f"{missing[0]} is missing: run `{sys.executable} setup.py build_ext --inplace` "
             f"in {folder}, or `make demo` to give it an environment of its own"
         )
     return folder

@@ -17,7 +17,7 @@ from setuptools.command.build_ext import build_ext
 
 
 class BuildWithoutNoise(build_ext):
-    """A failed build of the optional extension is one line, not a page of a compiler's words."""
+    """A failed build of an optional extension is one line, not a page of a compiler's words."""
 
     def build_extension(self, ext: Extension) -> None:
         try:
@@ -48,13 +48,14 @@ def build(native: str, others: dict[str, str] | None = None) -> None:
     """Run setuptools for the project in the working directory.
 
     `native` is the folder of the codec's C sources. `others` has further extensions with their
-    folders, which may include the codec's headers.
+    folders. They may include any file of the codec.
     """
+    shared = list(Path(native).glob("*.[ch]"))
     extensions = [
         Extension(
             name,
             sources=sorted(map(str, Path(folder).glob("*.c"))),
-            depends=sorted({*map(str, [*Path(native).glob("*.h"), *Path(folder).glob("*.h")])}),
+            depends=sorted({*map(str, [*shared, *Path(folder).glob("*.h")])}),
             include_dirs=[native],
             extra_compile_args=["-O3", "-fvisibility=hidden"],
             optional=True,

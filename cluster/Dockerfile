@@ -5,7 +5,7 @@
 ARG BASE=python:3.14-slim
 
 FROM ${BASE} AS build
-# Debian packages for compiling the batch codec; empty: it stays pure Python.
+# Debian packages for compiling the batch codec and the produce path; empty: pure Python.
 ARG COMPILER="gcc libc6-dev"
 # For pip; `--no-index -f cluster/wheels` installs what lies there and asks no registry.
 ARG PIP_OPTIONS=""

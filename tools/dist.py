@@ -86,8 +86,8 @@ def main() -> None:
         wheels = build(out, python)
         _say(*wheels)
         if wheels.node.name.endswith("-none-any.whl"):
-            _say("These have the slower pure codec: compiling needs gcc and Python's headers")
-        _say("Building for every Python from 3.11 on, with the slower pure codec")
+            _say("These are slower pure Python: compiling needs gcc and Python's headers")
+        _say("Building for every Python from 3.11 on, in slower pure Python")
         _say(*build(out / "pure", python, pure=True))
     constraints = shutil.copy(CONSTRAINTS, out)
     _say(f"To install node, CLI and client: pip install -c {constraints} {wheels.node}")

@@ -108,8 +108,9 @@ jobs:
           python -c "from logd_client import Admin, App, Consumer, Producer, aio, sql"
           python -m pip install -c ../constraints.txt ./logd-*.whl
           logd version -v
+          python -c "import sys, logd.native as n; sys.exit(n.WHY_NOT_COMPILED if sys.platform == 'darwin' and not n.IS_COMPILED else 0)"
         env:
-          # A wheel for macOS that lacks the compiled codec fails here.
+          # A wheel for macOS that lacks one of its two extensions fails here.
           LOGD_CODEC: ${{ runner.os == 'macOS' && 'compiled' || '' }}
       - uses: actions/upload-artifact@v4
         with:

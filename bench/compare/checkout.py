@@ -1,16 +1,13 @@
-"""A commit's files with their own compiled codec, kept in a cache."""
+"""A commit's files with their own compiled extensions, kept in a cache."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 import tempfile
-from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
-from bench.interpreters import ROOT
-
-CODEC = Path("client", "logd_wire", f"_speed{EXTENSION_SUFFIXES[0]}")
+from bench.interpreters import ROOT, missing_extensions
 
 
 class CheckoutError(Exception):
@@ -31,18 +28,19 @@ def resolve(revision: str) -> str:
 def build(commit: str, cache: Path) -> Path:
     """The folder of a resolved commit. Only a complete build gets that name."""
     folder = cache.absolute() / f"{commit}-{sys.implementation.cache_tag}"
-    if (folder / CODEC).exists():
+    if not missing_extensions(folder):
         return folder
     cache.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
         archive, tree = f"{scratch}/tree.tar", Path(scratch, "tree")
         _run(ROOT, "git", "archive", "--prefix=tree/", "--output", archive, commit)
         _run(tree.parent, "tar", "-xf", archive)
-        built = _run(tree / "client", sys.executable, "setup.py", "build_ext", "--inplace")
-        # The extension is optional, so its build also succeeds without a compiler.
-        if not (tree / CODEC).exists():
+        project = tree if (tree / "logd" / "native").is_dir() else tree / "client"
+        built = _run(project, sys.executable, "setup.py", "build_ext", "--inplace")
+        # The extensions are optional, so their build also succeeds without a compiler.
+        if missing := missing_extensions(tree):
             raise CheckoutError(
-                f"the codec of {commit[:12]} was not built; it needs a C compiler and "
+                f"{missing[0].name} of {commit[:12]} was not built; it needs a C compiler and "
                 f"Python's headers: {built.stderr.strip()[-400:]}"
             )
         tree.rename(folder)

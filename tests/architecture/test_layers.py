@@ -39,6 +39,7 @@ PACKAGES = [
     "logd/runtime/records",
     "logd/runtime/quorum",
     "logd/storage",
+    "logd/native",
     "logd/consensus",
     "logd/metadata",
     "logd/replication",

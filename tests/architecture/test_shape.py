@@ -108,7 +108,8 @@ def test_a_long_line_is_seen() -> None:
 
 def test_c_files_are_short_and_narrow() -> None:
     found = [source for source in text_files() if source.path.endswith((".c", ".h"))]
-    assert {"client/native/decode.c", "client/native/speed.h"} <= {one.path for one in found}
+    known = {"client/native/decode.c", "client/native/speed.h", "logd/native/hub.c"}
+    assert known <= {one.path for one in found}
     assert [one.path for one in found if len(one.lines) > C_FILE_LINES_MAX] == []
     wide = [violation for source in found for violation in shape.long_lines(source)]
     assert not wide, report(wide)

@@ -11,21 +11,28 @@ from logd_wire.installing import install_command
 
 from logd.model.node_config import NodeConfig
 from logd.model.units import rough_size
+from logd.native import IS_COMPILED, WHY_NOT_COMPILED
 from logd.platform.system import IS_LINUX
 
 _logger = logging.getLogger("logd.serve")
 
 
 def note_codec(environ: Mapping[str, str]) -> None:
-    """Name the pure codec; it is a warning unless the user chose it."""
-    if CODEC != "pure":
-        return
-    if environ.get("LOGD_CODEC"):
-        _logger.info("using the slower pure Python codec, as LOGD_CODEC asks")
+    """Say what is compiled. A missing extension is a warning unless the user chose that."""
+    if IS_COMPILED:
+        _logger.info("using the compiled codec and produce path")
+    elif CODEC != "pure":
+        _logger.warning(
+            "using the slower Python produce path: the compiled one does not load (%s); install "
+            "logd again with a C compiler and Python's headers present",
+            WHY_NOT_COMPILED,
+        )
+    elif environ.get("LOGD_CODEC"):
+        _logger.info("using the slower pure Python codec and produce path, as LOGD_CODEC asks")
     else:
         _logger.warning(
-            "using the slower pure Python codec: the compiled one is missing; install logd again "
-            "with a C compiler and Python's headers present"
+            "using the slower pure Python codec: the compiled one is missing, and the compiled "
+            "produce path needs it; install logd again with a C compiler and Python's headers present"
         )
 
 

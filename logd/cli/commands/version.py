@@ -14,7 +14,7 @@ HELP = """Print the version of logd. With -v, also list its dependencies.
 \b
 Examples:
   logd version
-  logd version -v                        the batch codec in use, too
+  logd version -v                        the batch codec and produce path in use, too
 """
 
 

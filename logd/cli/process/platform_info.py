@@ -10,13 +10,20 @@ _PACKAGES = ("grpcio", "protobuf", "crc32c", "zstandard", "uvloop")
 
 
 def versions() -> dict[str, str]:
-    """Python, the batch codec in use, and the installed packages that the data path stands on."""
+    """Python, the codec and produce path in use, and the packages that the data path stands on."""
     from importlib import metadata
 
     from logd_client.version import __version__
     from logd_wire import CODEC
 
-    found = {"python": platform.python_version(), "codec": CODEC, "logd-client": __version__}
+    from logd.native import IS_COMPILED
+
+    found = {
+        "python": platform.python_version(),
+        "codec": CODEC,
+        "produce-path": "compiled" if IS_COMPILED else "pure",
+        "logd-client": __version__,
+    }
     for name in _PACKAGES:
         with suppress(metadata.PackageNotFoundError):
             found[name] = metadata.version(name)

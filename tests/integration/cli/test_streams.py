@@ -17,7 +17,7 @@ import pytest
 from logd_client import Admin
 
 from tests.integration.cli.conftest import Shell
-from tests.support.needs import need_linux
+from tests.support.needs import compiled_only, need_linux
 
 COUNT = 3_000
 #: Several times what a pipe holds.
@@ -187,3 +187,27 @@ def test_a_node_warns_of_the_slow_codec_and_a_small_disk(shell: Shell) -> None:
         _, said = process.communicate(timeout=30)
     assert b"pure Python codec: the compiled one is missing" in said
     assert b"less than disk.free_bytes_min" in said
+
+
+STALE = "m = sys.modules[NAME] = type(sys)(NAME); m.__file__ = 'old.so'"
+BROKEN = (
+    "from importlib.machinery import ExtensionFileLoader as L;"
+    "load = L.create_module; L.create_module = lambda s, it: 1 / (it.name != NAME) and load(s, it)"
+)
+
+
+@compiled_only
+@pytest.mark.parametrize(
+    ("flaw", "reason"),
+    [(STALE, b"old.so was built from older sources"), (BROKEN, b"division by zero")],
+    ids=["stale", "broken"],
+)
+def test_a_node_serves_and_warns_without_its_compiled_produce_path(shell, flaw, reason) -> None:
+    first = f"import sys; NAME = 'logd.native._compiled'; {flaw}"
+    env = {f"LOGD__LISTENERS__{name}": "" for name in ("ADMIN", "KAFKA", "AMQP")}
+    with running(shell, "serve --dev --port 0 -q", first=first, env=env) as process:
+        wait_for_output(process.stdout)
+        process.terminate()
+        _, said = process.communicate(timeout=30)
+    assert process.returncode == 0
+    assert b"Python produce path: the compiled one does not load (" + reason in said

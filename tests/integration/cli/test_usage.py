@@ -290,7 +290,7 @@ def test_version() -> None:
     assert logd("--version").stdout == plain
     found = json.loads(logd("version", "-F", "json").stdout)
     assert set(found) > {"logd", "python", "codec", "grpcio"}
-    assert found["codec"] == CODEC
+    assert found["codec"] == found["produce-path"] == CODEC
     assert CODEC in logd("version", "-v").stdout
 
 

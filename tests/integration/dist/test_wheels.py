@@ -9,6 +9,7 @@ import sys
 import tarfile
 import zipfile
 from collections.abc import Iterator
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 import pytest
@@ -82,8 +83,8 @@ def test_every_module_of_the_sources_is_in_the_wheels(wheels: dist.Wheels) -> No
     assert client | modules(ROOT, {"logd"}) <= set(names_in(wheels.node))
 
 
-def speed_in(wheel: Path) -> list[str]:
-    return [name for name in names_in(wheel) if name.startswith("logd_wire/_speed.cpython")]
+def extensions_in(wheel: Path) -> list[str]:
+    return sorted(name for name in names_in(wheel) if name.endswith(".so"))
 
 
 WHICH = "import logd_wire as w; print(w.CODEC)"
@@ -97,13 +98,16 @@ print(w.CODEC, w.decode_batch(builder.build()))
 
 def test_the_wheels_hold_the_compiled_codec(wheels: dist.Wheels, installed: Environment) -> None:
     need(codec_build.compiler(), "without a C compiler the wheels are pure: install gcc")
+    held = [[name.partition(".")[0] for name in extensions_in(wheel)] for wheel in wheels]
+    assert held == [["logd_wire/_speed"], ["logd/native/_compiled", "logd_wire/_speed"]]
     for wheel in wheels:
-        assert len(speed_in(wheel)) == 1
         assert not wheel.name.endswith("-none-any.whl")
         assert not [name for name in names_in(wheel) if name.endswith((".c", ".h"))]
     assert installed.run("python", "-W", "error", "-c", WHICH) == "compiled\n"
     assert installed.run("python", "-c", WHICH, LOGD_CODEC="pure") == "pure\n"
-    assert {"codec", "logd-client"} <= set(installed.run("logd", "version", "-v").split())
+    said = installed.run("logd", "version", "-v")
+    assert {"codec", "logd-client"} <= set(said.split())
+    assert re.search(r"produce-path\s+compiled", said)
 
 
 @pytest.mark.proof
@@ -113,7 +117,7 @@ def test_without_a_compiler_the_wheel_is_a_working_pure_one(
     pure = dist.build(tmp_path / "wheels", pure=True)
     for wheel, compiled in zip(pure, wheels, strict=True):
         assert wheel.name.endswith("-py3-none-any.whl")
-        assert set(names_in(wheel)) == set(names_in(compiled)) - set(speed_in(compiled))
+        assert set(names_in(wheel)) == set(names_in(compiled)) - set(extensions_in(compiled))
     target = tmp_path / "target"
     installed.install("--no-deps", "--target", target, pure.node)
     said = installed.run("python", "-W", "error", "-c", ROUND_TRIP, PYTHONPATH=str(target))
@@ -130,11 +134,15 @@ def test_a_read_only_checkout_is_built(wheels: dist.Wheels, tmp_path: Path) -> N
     subprocess.run([*command, tmp_path, sources], env={**os.environ, "CC": "false"}, check=True)
     assert {path.name for path in sources.iterdir()} == set(dist.PARTS)
     (wheel,) = tmp_path.glob("*.whl")
-    assert set(names_in(wheel)) == set(names_in(wheels.node)) - set(speed_in(wheels.node))
+    assert set(names_in(wheel)) == set(names_in(wheels.node)) - set(extensions_in(wheels.node))
 
 
 def test_a_build_without_a_compiler_says_one_line(tmp_path: Path) -> None:
-    copy = codec_build.copy_client(tmp_path / "client")
+    copy = dist.copy_sources(tmp_path / "sources")
+    names = ("client/logd_wire/_speed", "logd/native/_compiled")
+    stale = [copy / (name + EXTENSION_SUFFIXES[0]) for name in names]
+    for path in stale:
+        path.touch()
     done = subprocess.run(
         [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
         cwd=copy,
@@ -146,8 +154,9 @@ def test_a_build_without_a_compiler_says_one_line(tmp_path: Path) -> None:
     )
     assert done.returncode == 0
     said = (done.stdout + done.stderr).splitlines()
-    assert [line for line in said if "without its compiled codec" in line] == said
-    assert len(said) == 1
+    subjects = [line.partition(" is not compiled, and Python stands in")[0] for line in said]
+    assert subjects == ["logd_wire._speed", "logd.native._compiled"]
+    assert not any(path.exists() for path in stale)
 
 
 @pytest.mark.parametrize(("project", "client"), [("client", ""), (".", "client/")])
@@ -169,6 +178,8 @@ def test_the_sdist_carries_the_codec(project: str, client: str, tmp_path: Path) 
     assert {"native/speed.h", "native/decode.c"} <= native
     needed = {*native, "setup.py", "logd_wire/_codec.py", "logd_wire/_speed.pyi"}
     assert held >= {"setup.py", *(client + name for name in needed)}
+    of_node = {str(path.relative_to(ROOT)) for path in ROOT.glob("logd/native/*.[ch]")}
+    assert held & of_node == (of_node if client else set())
 
 
 def test_the_readme_has_the_ten_lines_of_the_demo() -> None:

@@ -90,3 +90,16 @@ def test_a_baseline_needs_its_own_python_or_a_codec_for_this_one(tmp_path, capsy
     python = of_checkout(parser.parse_args(words).baseline)
     assert str(python.executable) == (str(added) if has_venv else sys.executable)
     assert python.path == (tmp_path, tmp_path / "client")
+
+
+def test_a_baseline_with_a_compiled_produce_path_needs_that_too(tmp_path, capsys):
+    parser = parser_of("bench", "", rounds=1, baseline="another revision")
+    words = ["--baseline", str(tmp_path)]
+    for folder in ("client/logd_client", "client/logd_wire", "logd/native"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / f"client/logd_wire/_speed{EXTENSION_SUFFIXES[0]}").touch()
+    with pytest.raises(SystemExit, match="2"):
+        parser.parse_args(words)
+    assert "logd/native/_compiled" in capsys.readouterr().err
+    (tmp_path / f"logd/native/_compiled{EXTENSION_SUFFIXES[0]}").touch()
+    assert parser.parse_args(words).baseline == tmp_path
