@@ -56,6 +56,7 @@ class Snapshot:
     connection_limit_used: float = 0
     calls: int = 0
     loop_busy_ns: int = 0
+    compiled_batches: int = 0
     kafka_clients: tuple[tuple[str, int], ...] = ()
     amqp_connections: int = 0
     amqp_channels: int = 0

@@ -160,6 +160,7 @@ class NodeWatch:
         )
         if self._node is None:
             return base
+        gathering = self._node.services.records.gathering
         return replace(
             base,
             start_duration_ns=self._start_duration_ns,
@@ -168,6 +169,7 @@ class NodeWatch:
             connection_limit_used=self._node.services.connections.used_share,
             calls=sum(port.under_way for port in self._calls),
             loop_busy_ns=self._node.scheduler.busy_ns,
+            compiled_batches=0 if gathering is None else gathering.hub.batches,
             kafka_clients=self._software.count(port.clients() for port in self._kafka),
             amqp_connections=sum(port.connections for port in self._amqp),
             amqp_channels=sum(port.channels for port in self._amqp),

@@ -99,6 +99,11 @@ _NODE: Final = (
     ),
     _gauge("logd_budget_limit_bytes", "Size of the budget.", "budget"),
     _gauge("logd_writer_queue", "Batches and other operations queued for the writer."),
+    _counter(
+        "logd_compiled_path_batches_total",
+        "Batches that the compiled produce path has taken; Python has read the others. "
+        "It stays at 0 without the extension.",
+    ),
     _gauge(
         "logd_calendar_offset_seconds",
         "How far the cluster's calendar is ahead of the steady clock that measures ages. It is 0 "
