@@ -32,7 +32,8 @@ def note_codec(environ: Mapping[str, str]) -> None:
     else:
         _logger.warning(
             "using the slower pure Python codec: the compiled one is missing, and the compiled "
-            "produce path needs it; install logd again with a C compiler and Python's headers present"
+            "produce path needs it; install logd again with a C compiler and Python's headers "
+            "present"
         )
 
 

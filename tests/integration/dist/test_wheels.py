@@ -16,8 +16,8 @@ import pytest
 
 from tests.integration.dist.environments import Environment
 from tests.support import codec_build
-from tools import demo, dist
 from tests.support.needs import need
+from tools import demo, dist
 
 pytestmark = [pytest.mark.dist, pytest.mark.timeout(400)]
 
