@@ -155,7 +155,7 @@ if TYPE_CHECKING:
     )
     from logd_client.admin import Admin
     from logd_client.app import Added, App, Queue, Task
-    from logd_client.connection_values import ClientListing, ConnectionInfo, NodeLoad
+    from logd_client.connection_values import ClientListing, ClientTotal, ConnectionInfo, NodeLoad
     from logd_client.consumer import Consumer
     from logd_client.event_stream import EventStream
     from logd_client.exchange_values import (
@@ -226,7 +226,7 @@ else:
         "admin": "Admin",
         "app": "Added App Queue Task",
         "consumer": "Consumer",
-        "connection_values": "ClientListing ConnectionInfo NodeLoad",
+        "connection_values": "ClientListing ClientTotal ConnectionInfo NodeLoad",
         "event_stream": "EventStream",
         "exchange_values": "BindingInfo ExchangeDescription ExchangeInfo MemoryQueueInfo"
         " MessageRoute PolicyInfo",
@@ -278,6 +278,7 @@ __all__ = [
     "BulkDelivery",
     "Child",
     "ClientListing",
+    "ClientTotal",
     "ClosedError",
     "ClusterInfo",
     "CompactedPartition",

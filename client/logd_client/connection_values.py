@@ -29,6 +29,19 @@ class ConnectionInfo:
 
 
 @dataclass(frozen=True, slots=True)
+class ClientTotal:
+    """The bytes of one user and client id since a node started, closed connections included."""
+
+    node_id: int
+    #: Empty without a login.
+    user: str
+    #: Any text that the client has chosen, control characters included.
+    client_id: str
+    bytes_in: int
+    bytes_out: int
+
+
+@dataclass(frozen=True, slots=True)
 class NodeLoad:
     """How busy one node is. The figures are None if `problem` says why it has not answered."""
 
@@ -46,3 +59,5 @@ class ClientListing:
 
     nodes: tuple[NodeLoad, ...]
     connections: tuple[ConnectionInfo, ...]
+    #: The most bytes first, up to the same limit. Nodes of 0.4.0 and before report none.
+    totals: tuple[ClientTotal, ...] = ()

@@ -35,6 +35,7 @@ topic_commands, log_maintenance    its parts for topics, and for trimming and co
 metered_scheduler                  the scheduler, with the rates of client connections
 tls_transport, socket_transport    their sockets, with and without TLS
 scheduler                          gives each connection its share of the loop
+client_totals                      the bytes of each user and client id
 accepting                          takes the TCP connections of a listener
 admission, sockets                 for listeners: calls under way, ports
 client_warnings                    warnings about what clients send, at a bounded rate

@@ -37,6 +37,7 @@ from logd.node.checks import (
     check_range,
     check_text,
 )
+from logd.node.client_totals import Total
 from logd.node.connections import Connections
 from logd.node.metered_scheduler import MeteredScheduler, Usage
 from logd.node.transaction_gauges import oldest_transaction_ms
@@ -94,6 +95,8 @@ class Clients:
     loudest: Sequence[Usage]
     total: int
     busy_share: float
+    #: The users and client ids with the most bytes, closed connections included.
+    totals: Sequence[Total]
 
 
 class ClusterService:
@@ -157,7 +160,9 @@ class ClusterService:
         check_range("limit", limit, 0, INT32_MAX)
         found = await paced(self._clock, self._scheduler.usage())
         found.sort(key=attrgetter("loop_share"), reverse=True)
-        return Clients(found[: limit or None], len(found), self._scheduler.busy_share)
+        totals = await paced(self._clock, self._scheduler.client_totals())
+        end = limit or None
+        return Clients(found[:end], len(found), self._scheduler.busy_share, totals[:end])
 
     def settings(self, caller: Caller) -> list[NodeConfigEntry]:
         """This node's configuration, by name."""

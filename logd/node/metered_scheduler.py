@@ -6,6 +6,7 @@ import asyncio
 from time import monotonic_ns
 from typing import Final, NamedTuple
 
+from logd.node.client_totals import Total
 from logd.node.scheduler import Scheduler, Share
 from logd.runtime.pacing import Pausing, slices
 
@@ -96,6 +97,14 @@ class MeteredScheduler(Scheduler):
             yield
         return scaled
 
+    def client_totals(self) -> Pausing[list[Total]]:
+        """The bytes of each user and client id up to now, the largest first."""
+        for some in slices(list(self._histories), _USAGES_PER_STEP):
+            for share in some:
+                share.add_to_totals()
+            yield
+        return self.totals.largest_first()
+
     def byte_rates(self, share: Share) -> tuple[int, int]:
         """What a connection receives and sends in a second; nothing once its socket is closed."""
         if (history := self._histories.get(share)) is None:
@@ -118,6 +127,8 @@ class MeteredScheduler(Scheduler):
             self._of_loop.add(_Sample(monotonic_ns(), self.busy_ns))
             for count, (share, history) in enumerate(self._histories.copy().items(), 1):
                 history.add(_sample(share, monotonic_ns()))
+                # A client with one lasting connection would otherwise seem idle to the table.
+                share.add_to_totals()
                 if count % _SAMPLES_PER_STEP == 0:
                     await asyncio.sleep(0)
 

@@ -27,4 +27,5 @@ def clients_document(found: ClientListing) -> dict[str, Any]:
     return {
         "nodes": [asdict(each) for each in found.nodes],
         "connections": [asdict(each) for each in found.connections],
+        "totals": [asdict(each) for each in found.totals],
     }

@@ -113,15 +113,21 @@ class QuorumHandlers:
             response.connections.add(
                 address=each.peer.removeprefix("ipv4:").removeprefix("ipv6:"),
                 port=each.port,
-                user="" if each.user == ANONYMOUS else each.user.removeprefix(USER_PREFIX),
-                # One id that is not UTF-8 must not fail the whole list.
-                client_id=each.client_id.encode(errors="replace").decode(),
+                user=_shown_user(each.user),
+                client_id=_shown_id(each.client_id),
                 age_ms=each.age_ms,
                 requests_per_second=each.requests_per_second,
                 bytes_in_per_second=each.bytes_in_per_second,
                 bytes_out_per_second=each.bytes_out_per_second,
                 loop_share=each.loop_share,
                 slowed=each.is_slowed,
+            )
+        async for total in Pacer(self._edge.clock).each(found.totals):
+            response.totals.add(
+                user=_shown_user(total.user),
+                client_id=_shown_id(total.client_id),
+                bytes_in=total.bytes_in,
+                bytes_out=total.bytes_out,
             )
         return response
 
@@ -224,3 +230,12 @@ def _entry(stored: StoredEntry, commit_index: LogIndex) -> admin_pb2.RaftLogEntr
         committed=entry.next_index <= commit_index,
         records=[admin_pb2.RaftLogRecord(type=word.kind, text=word.text) for word in words],
     )
+
+
+def _shown_user(principal: str) -> str:
+    return "" if principal == ANONYMOUS else principal.removeprefix(USER_PREFIX)
+
+
+def _shown_id(client_id: str) -> str:
+    """One id that is not UTF-8 must not fail the whole list."""
+    return client_id.encode(errors="replace").decode()

@@ -840,14 +840,28 @@ class ListClientsRequest(_message.Message):
     def __init__(self, limit: _Optional[int] = ...) -> None: ...
 
 class ListClientsResponse(_message.Message):
-    __slots__ = ("connections", "total", "busy_share")
+    __slots__ = ("connections", "total", "busy_share", "totals")
     CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     BUSY_SHARE_FIELD_NUMBER: _ClassVar[int]
+    TOTALS_FIELD_NUMBER: _ClassVar[int]
     connections: _containers.RepeatedCompositeFieldContainer[ClientConnection]
     total: int
     busy_share: float
-    def __init__(self, connections: _Optional[_Iterable[_Union[ClientConnection, _Mapping]]] = ..., total: _Optional[int] = ..., busy_share: _Optional[float] = ...) -> None: ...
+    totals: _containers.RepeatedCompositeFieldContainer[ClientTotal]
+    def __init__(self, connections: _Optional[_Iterable[_Union[ClientConnection, _Mapping]]] = ..., total: _Optional[int] = ..., busy_share: _Optional[float] = ..., totals: _Optional[_Iterable[_Union[ClientTotal, _Mapping]]] = ...) -> None: ...
+
+class ClientTotal(_message.Message):
+    __slots__ = ("user", "client_id", "bytes_in", "bytes_out")
+    USER_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    BYTES_IN_FIELD_NUMBER: _ClassVar[int]
+    BYTES_OUT_FIELD_NUMBER: _ClassVar[int]
+    user: str
+    client_id: str
+    bytes_in: int
+    bytes_out: int
+    def __init__(self, user: _Optional[str] = ..., client_id: _Optional[str] = ..., bytes_in: _Optional[int] = ..., bytes_out: _Optional[int] = ...) -> None: ...
 
 class ClientConnection(_message.Message):
     __slots__ = ("address", "port", "user", "client_id", "age_ms", "requests_per_second", "bytes_in_per_second", "bytes_out_per_second", "loop_share", "slowed")

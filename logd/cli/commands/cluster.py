@@ -77,10 +77,14 @@ CLIENTS_HELP = """List the client connections of all ports, the busiest first.
 LOOP% is the share of the node's event loop time that a connection used in the last few seconds.
 SLOWED means that the connection exceeded its fair share and was throttled.
 
+--totals lists the bytes of each user and client id since its node started, over all its
+connections.
+
 \b
 Examples:
   logd cluster clients                    the 20 busiest of all nodes
   logd cluster clients --node 2 -n 5
+  logd cluster clients --totals           who has sent and received the most
   logd cluster clients --limit 0 -F json  every connection
 """
 
@@ -97,14 +101,17 @@ def clients(
     limit: Annotated[
         int, typer.Option("--limit", "-n", metavar="N", min=0, help="Maximum rows; 0 for all.")
     ] = 20,
+    totals: Annotated[
+        bool, typer.Option("--totals", help="List the bytes of each user and client id.")
+    ] = False,
     local: Local = None,
 ) -> None:
-    from logd.cli.views.client_view import emit_clients
+    from logd.cli.views.client_view import emit_clients, emit_totals
 
     invocation = invocation_of(ctx)
     with admin_for(invocation, local) as admin:
         found = admin.list_clients(node, limit=limit)
-    emit_clients(invocation, found)
+    (emit_totals if totals else emit_clients)(invocation, found)
 
 
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.

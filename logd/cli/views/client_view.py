@@ -43,6 +43,26 @@ def emit_clients(invocation: Invocation, found: ClientListing) -> None:
         invocation.say(f"{counted(hidden, 'quieter connection')} not shown; --limit 0 lists all")
 
 
+def emit_totals(invocation: Invocation, found: ClientListing) -> None:
+    """`logd cluster clients --totals`."""
+    size = format_bytes if sys.stdout.isatty() else int
+    rows = [
+        [it.node_id, it.user or None, size(it.bytes_in), size(it.bytes_out), it.client_id or None]
+        for it in found.totals
+    ]
+    emit(
+        invocation,
+        document=clients_document(found),
+        tables=[("totals", ("NODE", "USER", "IN", "OUT", "CLIENT"), rows)],
+        names=[each.client_id for each in found.totals],
+    )
+    for node in found.nodes:
+        if node.connections is None:
+            invocation.say(printable(node.problem))
+    if found.connections and not found.totals:
+        invocation.say("nodes of 0.4.0 and before keep no totals; upgrade them")
+
+
 def _row(each: ConnectionInfo, is_terminal: bool) -> list[object]:
     rates = round(each.bytes_in_per_second), round(each.bytes_out_per_second)
     return [

@@ -12,10 +12,11 @@ import pytest
 from logd_client import Acl
 from logd_client.aio import Admin
 
+from logd.node.client_totals import CLIENTS_MAX, ClientTotals
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.integration.http.test_node import scrape, value
 from tests.support.console import HOSTILE, assert_inert, text_of
-from tests.support.kafka import RawClient
+from tests.support.kafka import RawClient, batch, frame, producing
 from tests.support.logins import node_at, sasl, set_mode, set_user
 
 
@@ -41,6 +42,44 @@ async def test_each_port_tells_user_and_client_id(tmp_path):
     }
 
 
+async def test_totals_have_every_byte_of_open_and_closed_connections(console):
+    """Most of these requests are read and answered by compiled code, where that is built."""
+    await console.admin.create_topic("counted")
+    request = frame("Produce", 7, **producing("counted", batch(b"x" * 100)))
+    host, _, port = console.node.config.listeners.kafka.rpartition(":")
+    sent = received = 0
+
+    async def totals():
+        found = await console.admin.list_clients(limit=0)
+        return [(it.bytes_in, it.bytes_out) for it in found.totals if it.client_id == "test"]
+
+    before_in, before_out = (await totals() or [(0, 0)])[0]
+    for _ in range(2):
+        reader, writer = await asyncio.open_connection(host, port)
+        with closing(writer):
+            for _ in range(20):
+                writer.write(request)
+                size = int.from_bytes(await reader.readexactly(4))
+                sent += len(request)
+                received += 4 + len(await reader.readexactly(size))
+            assert await totals() == [(before_in + sent, before_out + received)]
+            # Only the end of the connection adds this request to the totals.
+            writer.write(request)
+            writer.write_eof()
+            sent, received = sent + len(request), received + len(await reader.read())
+    assert await totals() == [(before_in + sent, before_out + received)]
+
+
+def test_a_full_table_of_totals_forgets_the_idlest_client():
+    table = ClientTotals()
+    for number in range(2 * CLIENTS_MAX):
+        table.add("ann", "lasting", 1, 2)
+        table.add("ann", str(number), 1, 0)
+    first, *others = table.largest_first()
+    assert first == ("ann", "lasting", 2 * CLIENTS_MAX, 4 * CLIENTS_MAX)
+    assert [int(each.client_id) for each in others] == [*range(CLIENTS_MAX + 1, 2 * CLIENTS_MAX)]
+
+
 @pytest.mark.parametrize("client_id", [" 100%41 ", "\N{LLAMA}" * 255], ids=len)
 async def test_a_client_id_arrives_unchanged(console, client_id):
     async with Admin(console.address, client_id=client_id) as admin:
@@ -63,10 +102,12 @@ async def test_a_client_id_stays_text_in_page_and_terminal(console, tmp_path):
         page = await console.get("/cluster/clients", node=1)
         (_, table, _), (_, document, _) = await command(), await command("-F", "json")
         code, one, notes = await command("-n", "1")
+        _, totals, _ = await command("--totals", "-n", "0")
+    assert "<script>" in totals and {line.count("\t") for line in totals.splitlines()} == {4}
     assert_inert(page)
     assert "<script>alert(1)" in text_of(page) and "% busy" in text_of(page)
     assert "<script>" in table and {line.count("\t") for line in table.splitlines()} == {10}
-    assert all(word.isprintable() for word in (table + document).split())
+    assert all(word.isprintable() for word in (table + totals + document).split())
     assert HOSTILE in [each["client_id"] for each in json.loads(document)["connections"]]
     assert (code, len(one.splitlines())) == (0, 2) and "not shown; --limit 0 lists all" in notes
 

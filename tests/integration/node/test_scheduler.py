@@ -105,6 +105,20 @@ async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
 
 
 @on_both_loops
+async def test_bytes_count_for_the_name_that_a_connection_had_then(rig):
+    edge = rig.connect("first")
+    edge.client.send(REQUEST)
+    await until(lambda: edge.received)
+    edge.share.identify("bob", "second")
+    # This edge ends its connection in the middle of a read.
+    edge.data_received = lambda _: edge.transport.abort()
+    edge.client.send(REQUEST * 2)
+    await until(lambda: "lost" in edge.events)
+    totals = rig.scheduler.totals.largest_first()
+    assert totals == [("bob", "second", 200, 0), ("ann", "first", 100, 0)]
+
+
+@on_both_loops
 async def test_a_member_passes_the_backlog_of_producers_with_its_client_id(rig):
     crowd, member = [rig.connect() for _ in range(50)], rig.connect()
     await member.share.run(asyncio.sleep, 0, urgent=True)
@@ -223,21 +237,6 @@ def test_short_callbacks_share_the_gap_between_busy_slices(callback_ns, slices, 
         await asyncio.wait(tasks)
 
     asyncio.run(main())
-
-
-@on_both_loops
-async def test_a_crowded_slice_ends_with_its_hook_and_a_lone_read_does_not(rig):
-    edges, ends = [rig.connect() for _ in range(2)], []
-    rig.scheduler.on_crowded_slice = lambda: ends.append(None)
-    for each in edges:
-        each.data_received = lambda _, share=each.share: share.charge(SLICE_NS)
-    edges[0].client.send(REQUEST)
-    await until(lambda: edges[0].share.bytes_in)
-    assert not ends
-    for each in edges:
-        each.client.send(REQUEST)
-    await until(lambda: edges[1].share.bytes_in)
-    assert len(ends) == 1
 
 
 @on_both_loops

@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, ErrorCode, LogdError, NetworkError, Time
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._transport import methods
 from logd_client._transport.security import is_socket_file
-from logd_client.connection_values import ClientListing, ConnectionInfo, NodeLoad
+from logd_client.connection_values import ClientListing, ClientTotal, ConnectionInfo, NodeLoad
 
 _Answer = admin_pb2.ListClientsResponse | LogdError
 
@@ -33,6 +33,7 @@ async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> Cli
         raise errors[0]
     nodes: list[NodeLoad] = []
     found: list[ConnectionInfo] = []
+    totals: list[ClientTotal] = []
     for asked, answer in zip(node_ids, answers, strict=True):
         if isinstance(answer, LogdError):
             is_named = answer.message.startswith(f"node {asked} ")
@@ -41,8 +42,15 @@ async def list_clients(cluster: Cluster, node_id: int | None, limit: int) -> Cli
         else:
             nodes.append(NodeLoad(asked, answer.total, answer.busy_share))
             found += _connections(asked, answer)
+            totals += (
+                ClientTotal(asked, each.user, each.client_id, each.bytes_in, each.bytes_out)
+                for each in answer.totals
+            )
     found.sort(key=lambda each: each.loop_share, reverse=True)
-    return ClientListing(tuple(nodes), tuple(found[: limit or None]))
+    totals.sort(key=lambda each: each.bytes_in + each.bytes_out, reverse=True)
+    return ClientListing(
+        tuple(nodes), tuple(found[: limit or None]), tuple(totals[: limit or None])
+    )
 
 
 async def _node_of_socket_file(cluster: Cluster) -> int | None:
