@@ -95,7 +95,10 @@ class Inlet:
         """Take the ordinary requests at the start. Returns their bytes and their number."""
 
     def take_responses(self, answered_max: int, /) -> bytes:
-        """Return the oldest responses while they have succeeded, up to that `answered`."""
+        """Return the oldest responses while they have succeeded, up to that `answered`.
+
+        During a loan, this and `take_failed` return nothing: the next `flush` answers.
+        """
 
     def take_failed(self) -> tuple[int, int, int, list[tuple[str | None, int, Any]]] | None:
         """Return the oldest response if it is due, and has an error or lacks a result.

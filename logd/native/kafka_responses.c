@@ -1,6 +1,6 @@
 /* The responses that an inlet owes on Kafka's port. They leave in the order of their requests.
  *
- * `ResponseQueue` is the definition. Python writes a response that has an error or has timed out. */
+ * `ResponseQueue` is the definition. Python writes a response with an error or a timeout. */
 
 #include "native.h"
 
@@ -56,7 +56,9 @@ PyObject *inlet_take_responses(inlet *self, PyObject *answered_max)
 {
     const int64_t limit = PyLong_AsLongLong(answered_max);
     buffer frames = {0};
-    const int failed = PyErr_Occurred() || take_kafka_responses(self, &frames, limit) < 0;
+    /* A lent socket has one writer, or its bytes could pass those that the transport has queued. */
+    const int failed =
+        PyErr_Occurred() || (self->socket < 0 && take_kafka_responses(self, &frames, limit) < 0);
     PyObject *joined =
         failed ? NULL : PyBytes_FromStringAndSize((char *)frames.at, (Py_ssize_t)frames.size);
     release(&frames);
@@ -75,7 +77,7 @@ static PyObject *row_of(const slot *it)
 PyObject *inlet_take_failed(inlet *self, PyObject *Py_UNUSED(none))
 {
     const int64_t now_ns = hub_now_ns(self->hub);
-    if (PyErr_Occurred() || !needs_python(self, now_ns))
+    if (PyErr_Occurred() || self->socket >= 0 || !needs_python(self, now_ns))
         return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
     /* An allocation may run a finalizer that closes the inlet, so the request leaves it first. */
     request *it = self->oldest;

@@ -1,7 +1,8 @@
 /* Takes a request of logd's own Produce stream: a ProduceRequest of proto/logd/v1/log.proto.
  *
- * `ProduceStream._start` in logd/rpc/produce.py is the definition. Only what logd's clients write is
- * read here. A message with any other field, or a number beyond its type, is left to protobuf. */
+ * `ProduceStream._start` in logd/rpc/produce.py is the definition. Only what logd's clients write
+ * is read here. A message with any other field, or a number beyond its type, is left to protobuf.
+ */
 
 #include "native.h"
 

@@ -183,6 +183,9 @@ class FakeBroker:
         self._topics_made = 0
         limits = self.config.limits
         self.budget = ByteBudget(produce_bytes or limits.produce_bytes)
+        self.budgets = {"produce": self.budget}
+        # Without partitions, the compiled produce path leaves every batch to `append`.
+        self.partitions_by_id, self.open_runs, self.takes_writes = {}, {}, True
         self.budget_peak = 0
         self._connections: dict[str, ConnectionBudget] = {}
         self.hold = False

@@ -45,7 +45,7 @@ def test_an_answer_that_raises_is_an_incident_and_stops_nothing(caplog):
 
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.GZIP])
 @pytest.mark.founded_at(6)
-def test_jobs_join_the_pass_and_a_schedule_waits_for_its_level_behind_them(compression):
+def test_jobs_start_at_once_and_a_schedule_waits_for_its_level_behind_them(compression):
     async def scenario(cluster):
         await Queues(cluster).create("q")
         results = asyncio.Queue()
@@ -54,7 +54,7 @@ def test_jobs_join_the_pass_and_a_schedule_waits_for_its_level_behind_them(compr
         timed = encode_batch([schedule(value=bytes(999), every=60_000)], compression=compression)
         sent = [Batch(0, writer.topic_id("q"), 0, -1, -1, each) for each in (job, job, timed)]
         assert [writer.start([each]) for each in sent[:2]] == [None, None]
-        assert [each.records for each in sent[:2]] == [b"", job]
+        assert [each.records for each in sent[:2]] == [b"", b""]
         await writer.start(sent[2:])
         offsets = dict([await results.get() for _ in sent])
         assert sorted(sent, key=lambda each: offsets[each].base_offset) == sent

@@ -5,30 +5,21 @@ from __future__ import annotations
 import random
 
 import pytest
-from logd_wire import CODEC
-from logd_wire.produced import read_kafka_produce, write_kafka_produced
 
 from logd.kafka import produce_codec
 from logd.kafka.framing import decode_request, encode_response
 from logd.kafka.primitives import MalformedError
-from logd.kafka.produce_codec import PRODUCE, Request
-from logd.model.transactions import Transactional
+from logd.kafka.produce_codec import PRODUCE, read_fields, write_success
+from logd.native import IS_COMPILED, compiled
 from logd.runtime.records.outcomes import ProduceOutcome
 from tests.support.kafka import frame, producing
 from tests.support.needs import compiled_only
 
 
 def read_request(data):
-    compiled = read_kafka_produce(bytes(data), Request, Transactional)
-    assert compiled in (None, outcome_of(produce_codec.read_request, data))
+    if IS_COMPILED:
+        assert compiled.read_kafka_produce(bytes(data)) in (None, outcome_of(read_fields, data))
     return produce_codec.read_request(data)
-
-
-def write_success(request, outcomes):
-    data = produce_codec.write_success(request, outcomes)
-    compiled = write_kafka_produced(request, outcomes)
-    assert compiled == (data if CODEC == "compiled" and len(data) < 16_000 else None)
-    return data
 
 
 def random_frame(rng, version):
@@ -138,11 +129,12 @@ def test_small_requests_are_read_by_compiled_code(version):
             fields = producing(name, *map(bytes, sizes))
             fields["topic_data"] += producing("other", b"x")["topic_data"]
             data = frame("Produce", version, transactional_id=name[1:] or None, **fields)
-            assert read_kafka_produce(data, Request, Transactional) == by_tables(data)
-    assert not any(read_kafka_produce(data[:n], Request, Transactional) for n in range(len(data)))
+            assert compiled.read_kafka_produce(data) == read_fields(data)
+            assert read_request(data) == by_tables(data)
+    assert not any(compiled.read_kafka_produce(data[:size]) for size in range(len(data)))
 
 
-def test_a_response_beyond_the_compiled_buffer():
+def test_a_response_of_many_batches():
     request = read_request(frame("Produce", 9, **producing("t", *[b""] * 1_000)))
     assert len(write_success(request, [ProduceOutcome(7, 1, 2, True, 1, 3, False)] * 1_000)) > 2**15
 
