@@ -80,6 +80,23 @@ class _Proposal:
 class PartitionLeader:
     """One object for each partition and leadership."""
 
+    __slots__ = (
+        "_assignment",
+        "_end_offset",
+        "_followers",
+        "_lag_ms_max",
+        "_log_start",
+        "_needed",
+        "_own_id",
+        "_pause_ms",
+        "_proposal",
+        "_settled_ms",
+        "_start_offset",
+        "high_watermark",
+        "may_acknowledge",
+        "trimmed_end",
+    )
+
     def __init__(
         self,
         own_id: NodeId,

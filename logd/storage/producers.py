@@ -101,6 +101,8 @@ class _Producer:
 class ProducerState:
     """All producer ids of a partition, the longest idle first; at most `ids_max`."""
 
+    __slots__ = ("_open", "by_id", "idle", "ids_max", "is_incomplete", "transactions")
+
     def __init__(self, ids_max: int) -> None:
         self.ids_max = ids_max
         #: Those in memory. Others may only read it.

@@ -69,6 +69,19 @@ class SyncState:
     point speaks of may be gone.
     """
 
+    __slots__ = (
+        "_context",
+        "_names_synced",
+        "_names_version",
+        "_one_at_a_time",
+        "_sync_error",
+        "dirty",
+        "failed",
+        "generation",
+        "has_synced_names",
+        "staged",
+    )
+
     def __init__(self, context: LogContext) -> None:
         self.failed = False
         self.generation = 0

@@ -74,6 +74,8 @@ class AppendedMarker(Appended):
 class BatchWriter:
     """Holds the open file of the active segment, pinned, between one batch and the next."""
 
+    __slots__ = ("_context", "_sync", "handle")
+
     def __init__(self, context: LogContext, sync: SyncState) -> None:
         self._context = context
         self._sync = sync

@@ -16,6 +16,8 @@ _Waiting = tuple[int, int, Any, Reply[Any]]
 class Acknowledgements:
     """The waiting batches of one partition, in the order of their offsets."""
 
+    __slots__ = ("_heap", "_number")
+
     def __init__(self) -> None:
         self._heap: list[_Waiting] = []
         self._number = 0
