@@ -6,7 +6,7 @@
 If followers or a queue's decision need the batches before the sync, the runs and the frame are two
 such steps. What the loop cannot plan, such as a roll or a large batch, runs as Python on the
 writer's thread, up to the first sync: that of the journal, of the first group of logs, or of the
-ledger. Other syncs run beside it. docs/internals/invariants.md lists what a round guarantees.
+ledger. Other syncs run beside it. docs/internals/write-path.md lists what a round guarantees.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Writes durable ends to the ledger while planned rounds go on. See decision 163."""
+"""Writes durable ends to the ledger beside planned rounds. See docs/internals/write-path.md."""
 
 from __future__ import annotations
 
