@@ -160,6 +160,7 @@ nav:
       - internals/contributing.md
       - internals/architecture.md
       - internals/loop.md
+      - internals/write-path.md
       - internals/invariants.md
       - internals/kafka.md
       - internals/queues.md
