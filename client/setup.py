@@ -19,6 +19,11 @@ from setuptools.command.build_ext import build_ext
 class BuildWithoutNoise(build_ext):
     """A failed build of an optional extension is one line, not a page of a compiler's words."""
 
+    def run(self) -> None:
+        # setuptools clears `inplace` while it builds.
+        self._is_in_place = self.inplace or self.editable_mode
+        super().run()
+
     def build_extension(self, ext: Extension) -> None:
         try:
             super().build_extension(ext)
@@ -26,7 +31,7 @@ class BuildWithoutNoise(build_ext):
             print(f"{ext.name} is not compiled, and Python stands in: {error}", file=sys.stderr)
             # One that was built from older sources would be taken for the one of today.
             Path(self.get_ext_fullpath(ext.name)).unlink(missing_ok=True)
-            if self.inplace or self.editable_mode:
+            if self._is_in_place:
                 package, _, _ = ext.name.rpartition(".")
                 folder = self.get_finalized_command("build_py").get_package_dir(package)
                 Path(folder, Path(self.get_ext_filename(ext.name)).name).unlink(missing_ok=True)
