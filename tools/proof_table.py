@@ -214,8 +214,11 @@ PROOFS: tuple[Proof, ...] = (
     Proof(
         "torn-tail",
         "a log whose last 64 KiB are cut, zeroed or garbled from any byte on recovers to a prefix, "
-        "never below the ledger's end",
-        tests("tests/unit/storage"),
+        "never below the ledger's end; a real node's journal mends 30 torn tails of small requests",
+        tests(
+            "tests/unit/storage",
+            "tests/acceptance/test_nothing_lost.py::test_the_journal_mends_a_torn_tail",
+        ),
     ),
     Proof(
         "checkers",

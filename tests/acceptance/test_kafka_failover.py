@@ -14,6 +14,7 @@ from logd_client import Consumer, TopicPartition
 from tests.acceptance.kafka_load import GROUP, LANES, PARTITIONS, PRODUCERS, TOPIC, KafkaLoad
 from tests.compat.kafka_clients import scenario
 from tests.compat.kafka_clients.programs import HEAVY, LIGHT, running
+from tests.support.path_counter import FIGURE, compiled_batches
 from tests.support.quorum import RealCluster, wait_for
 
 pytestmark = pytest.mark.acceptance
@@ -23,7 +24,7 @@ pytestmark = pytest.mark.acceptance
 def cluster(tmp_path):
     nodes = RealCluster(tmp_path)
     for node in nodes.nodes.values():
-        node.with_kafka()
+        node.with_kafka().with_metrics()
     with nodes:
         yield nodes
     assert not any("Traceback" in node.log_path.read_text() for node in nodes.nodes.values())
@@ -79,7 +80,7 @@ def whole_log(cluster):
 @pytest.mark.parametrize("kills", [1, pytest.param(20, marks=pytest.mark.proof)])
 def test_nothing_is_lost_or_doubled_and_the_generation_stays(cluster, kills, record_figure):
     cluster.ask(lambda admin: admin.create_topic(TOPIC, partitions=len(PARTITIONS)))
-    pauses = defaultdict(list)
+    pauses, compiled = defaultdict(list), 0
     with closing(KafkaLoad(bootstrap(cluster))) as load:
         load.wait("each member has a partition", lambda: list(load.assigned.values()) == [1, 1, 1])
         before = generation(cluster, GROUP)
@@ -89,6 +90,8 @@ def test_nothing_is_lost_or_doubled_and_the_generation_stays(cluster, kills, rec
             heal(cluster)
             victim = leading_coordinator(cluster, GROUP, TOPIC)
             progress(load)
+            progress(load)
+            compiled += compiled_batches(victim)
             load.waits.begin()
             victim.kill()
             progress(load)
@@ -104,6 +107,7 @@ def test_nothing_is_lost_or_doubled_and_the_generation_stays(cluster, kills, rec
     for partition, _, value in log:
         written[value.split()[0].decode(), partition].append(value)
     assert written == load.sent
+    record_figure(FIGURE, compiled)
     record_figure("kafka_records_acknowledged", len(log))
     for name, each in pauses.items():
         record_figure(f"{name}_write_pause_median_s", round(statistics.median(each), 2))

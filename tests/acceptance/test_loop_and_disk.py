@@ -8,7 +8,7 @@ import pytest
 
 from tests.acceptance.sick.cluster import SickCluster
 from tests.acceptance.sick.mixed import mixed_load
-from tests.support.nodes import environment, free_port
+from tests.support.nodes import environment
 from tests.support.quorum import LONG_SESSIONS
 
 pytestmark = pytest.mark.acceptance
@@ -23,8 +23,8 @@ SETTINGS = LONG_SESSIONS | {
 
 @pytest.mark.timeout(300)
 def test_the_loop_never_touches_the_disk(tmp_path):
-    cluster, admin_address = SickCluster(tmp_path, settings=SETTINGS), f"127.0.0.1:{free_port()}"
-    cluster.nodes[1].set("LOGD__LISTENERS__ADMIN", admin_address)
+    cluster = SickCluster(tmp_path, settings=SETTINGS)
+    admin_address = cluster.nodes[1].admin_address
 
     def logd(command):
         words = [sys.executable, "-m", "logd", *command.split()]

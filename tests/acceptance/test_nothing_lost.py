@@ -5,19 +5,28 @@ CI runs a few rounds of each; `make proof` runs them all.
 
 from __future__ import annotations
 
+import random
 import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator
-from itertools import takewhile
+from itertools import cycle, islice, takewhile
 from pathlib import Path
 
 import pytest
 from logd_client import Admin, OutcomeUnknownError, Producer, TimeoutError
 
 from logd.storage.inspect import verify_directory
-from tests.support.load import Load, find_losses, read_all, without_collections
+from tests.support.load import (
+    BUFFER_BYTES,
+    Load,
+    find_losses,
+    read_all,
+    value_of,
+    without_collections,
+)
 from tests.support.needs import lacking
 from tests.support.nodes import RealNode
+from tests.support.path_counter import FIGURE, compiled_batches
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
 from tests.support.quorum import wait_for
 from tests.support.samples import in_proof
@@ -50,10 +59,12 @@ def _rounds(
     node: RealNode,
     rounds: Iterable[int],
     interrupt: Callable[[], None],
+    record_figure: RecordFigure,
     partitions: int = PARTITIONS,
 ) -> int:
     """Load the node, interrupt it again and again, and look for everything acknowledged."""
-    with node:
+    compiled = 0
+    with node.with_metrics():
         _create_topic(node.address, partitions)
         loads = [
             Load(
@@ -62,6 +73,7 @@ def _rounds(
                 number,
                 partitions=partitions,
                 delivery_timeout_ms=DELIVERY_TIMEOUT_MS,
+                is_small=number == 1,
             )
             for number in range(2)
         ]
@@ -70,6 +82,9 @@ def _rounds(
             load.start().wait_for(1)
         for _ in rounds:
             loads[0].wait_for(200)
+            # A stream's first request is Python's. These records need several more.
+            loads[1].wait_for(200)
+            compiled += compiled_batches(node)
             interrupt()
             node.start()
         loads[0].wait_for(200)
@@ -78,23 +93,25 @@ def _rounds(
         assert [error for load in loads for error in load.failed] == []
         assert find_losses(loads, read_all(node.address, TOPIC, partitions)) == []
         assert node.stop() == 0
+        record_figure(FIGURE, compiled)
         return sum(load.count for load in loads)
 
 
-def _kill_rounds(tmp_path: Path, rounds: int) -> int:
+def _kill_rounds(tmp_path: Path, rounds: int, record_figure: RecordFigure) -> int:
     node = RealNode(tmp_path / "data")
-    return _rounds(node, range(rounds), node.kill)
+    return _rounds(node, range(rounds), node.kill, record_figure)
 
 
-def test_killed_under_load(tmp_path: Path) -> None:
-    assert _kill_rounds(tmp_path, rounds=3) > 800
+def test_killed_under_load(tmp_path: Path, record_figure: RecordFigure) -> None:
+    assert _kill_rounds(tmp_path, 3, record_figure) > 800
 
 
 @pytest.mark.proof
 @pytest.mark.timeout(3_600)
 def test_killed_fifty_times_under_load(tmp_path: Path, record_figure: RecordFigure) -> None:
     record_figure("kill -9: rounds", 50)
-    record_figure("kill -9: records acknowledged, all found", _kill_rounds(tmp_path, rounds=50))
+    found = _kill_rounds(tmp_path, 50, record_figure)
+    record_figure("kill -9: records acknowledged, all found", found)
 
 
 def _lose_power(disk: LoopDisk, node: RealNode) -> None:
@@ -110,7 +127,7 @@ def _lose_power(disk: LoopDisk, node: RealNode) -> None:
     assert node.wait(30) != 0
 
 
-def _power_rounds(disk: LoopDisk, rounds: int) -> int:
+def _power_rounds(disk: LoopDisk, rounds: int, record_figure: RecordFigure) -> int:
     node = RealNode(disk.path / "data", log_folder=disk.path.parent)
 
     def interrupt() -> None:
@@ -118,18 +135,19 @@ def _power_rounds(disk: LoopDisk, rounds: int) -> int:
         disk.unmount()
         disk.mount()
 
-    return _rounds(node, range(rounds), interrupt)
+    return _rounds(node, range(rounds), interrupt, record_figure)
 
 
-def test_power_lost_under_load(disk: LoopDisk) -> None:
-    assert _power_rounds(disk, rounds=2) > 600
+def test_power_lost_under_load(disk: LoopDisk, record_figure: RecordFigure) -> None:
+    assert _power_rounds(disk, 2, record_figure) > 600
 
 
 @pytest.mark.proof
 @pytest.mark.timeout(3_600)
 def test_power_lost_twenty_times_under_load(disk: LoopDisk, record_figure: RecordFigure) -> None:
     record_figure("power loss: rounds", 20)
-    record_figure("power loss: records acknowledged, all found", _power_rounds(disk, rounds=20))
+    found = _power_rounds(disk, 20, record_figure)
+    record_figure("power loss: records acknowledged, all found", found)
 
 
 def _freeze_in_a_checkpoint(node: RealNode) -> None:
@@ -146,7 +164,9 @@ def _freeze_in_a_checkpoint(node: RealNode) -> None:
 
 @pytest.mark.timeout(3_600)
 @pytest.mark.parametrize("rounds", [1, in_proof(20)])
-def test_power_lost_in_a_checkpoint_of_many_partitions(disk: LoopDisk, rounds: int) -> None:
+def test_power_lost_in_a_checkpoint_of_many_partitions(
+    disk: LoopDisk, rounds: int, record_figure: RecordFigure
+) -> None:
     settings = {"LOGD__DISK__JOURNAL_BYTES": "4MiB", "LOGD__DISK__FREE_BYTES_MIN": "0"}
     node = RealNode(disk.path / "data", log_folder=disk.path.parent, settings=settings)
     restored = []
@@ -162,8 +182,35 @@ def test_power_lost_in_a_checkpoint_of_many_partitions(disk: LoopDisk, rounds: i
 
     # Near the end of a checkpoint all partitions are synced, and such a round shows too little.
     needed = takewhile(lambda done: done < rounds or max(restored) < 10, range(rounds + 8))
-    _rounds(node, needed, interrupt, partitions=60)
+    _rounds(node, needed, interrupt, record_figure, partitions=60)
     assert max(restored) >= 10, "only the journal had the newest records of many partitions"
+
+
+TEARS = {"cut": lambda _: b"", "zeroed": bytes, "garbled": random.Random(1).randbytes}
+
+
+@pytest.mark.parametrize("rounds", [1, in_proof(30)])
+def test_the_journal_mends_a_torn_tail(tmp_path: Path, rounds: int, record_figure) -> None:
+    """The tail is cut, zeroed and garbled in turn, from any byte of the last ten batches on."""
+    chance, sent, compiled = random.Random(rounds), [], 0
+    with RealNode(tmp_path / "data").with_metrics() as node:
+        with Admin(node.address) as admin:
+            admin.create_topic(TOPIC)
+        for tear in islice(cycle(TEARS.values()), rounds):
+            with Producer(node.address) as producer:
+                for _ in range(40):
+                    sent.append(value_of(0, len(sent)))
+                    producer.send_and_wait(TOPIC, sent[-1])
+            compiled += compiled_batches(node)
+            node.kill()
+            segment = max(node.data_dir.glob("partitions/*-0/*.log"))
+            whole, lost = segment.read_bytes(), chance.randrange(1, 2_000)
+            assert sent[-1] in whole[-300:]
+            segment.write_bytes(whole[:-lost] + tear(lost))
+            node.start()
+            (records,) = read_all(node.address, TOPIC, 1).values()
+            assert [(each.offset, each.value) for each in records] == list(enumerate(sent))
+    record_figure(FIGURE, compiled)
 
 
 def test_a_sync_fails_and_then_the_power(tmp_path: Path) -> None:

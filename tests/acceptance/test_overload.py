@@ -23,6 +23,7 @@ from bench.crowd.writers import PORTS, add_writers
 from bench.runs import Running
 from tests.acceptance.bystanders import standing_by
 from tests.support.needs import need_linux
+from tests.support.path_counter import FIGURE, compiled_batches
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
 from tools.processes import Processes
 
@@ -118,6 +119,7 @@ class Overload:
         changes = sum(after.partition_epoch - before.partition_epoch for after, before in pairs)
         self._record("records acknowledged", crowd.acknowledged)
         self._record("records stored", stored := self._stored())
+        self._record(FIGURE, compiled_batches(*nodes))
         self._record("changes of leaders or in-sync sets", changes)
         self._record("evictions", logs.count("is evicted"))
         self._record("largest growth of a node's memory, MiB", growth // MIB)
@@ -133,7 +135,7 @@ class Overload:
 def three_nodes(folder, settings):
     cluster = RealCluster(folder, settings=settings)
     for node in cluster.nodes.values():
-        node.with_kafka().with_amqp()
+        node.with_kafka().with_amqp().with_metrics()
     with cluster:
         yield cluster
     # pytest keeps the folders of its last runs, and these hold gigabytes.

@@ -16,6 +16,7 @@ from tests.acceptance.sick.cluster import FAULTS, cluster_for
 from tests.acceptance.sick.mixed import mixed_load
 from tests.acceptance.sick.writes import steady_writes
 from tests.support.load import without_collections
+from tests.support.path_counter import FIGURE, compiled_batches
 from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.acceptance
@@ -48,6 +49,7 @@ def test_trial(tmp_path, fault, trial, record_figure):
             cluster.wait_in_sync()
             record_figure(f"{fault}: in sync again after, s", round(time.monotonic() - healed))
             writes.wait_answered()
+        record_figure(f"{fault}, trial {trial}: {FIGURE}", compiled_batches(cluster.nodes[sick]))
     longest, late = writes.waits(began)[-1], writes.waits(began + SETTLED_S, began + FAULT_S)
     quick = sum(wait < QUICK_S for wait in late) / len(late)
     record_figure(
@@ -71,6 +73,7 @@ def test_mixed_load(tmp_path, fault, record_figure):
             shown = ", ".join(f"{name} {pause:.1f}" for name, pause in pauses.items())
             record_figure(f"{fault} of node {sick}: longest pauses, s", shown)
             load.check()
+        record_figure(f"{fault}: {FIGURE}", compiled_batches(cluster.nodes[sick]))
     assert max(pauses.values()) <= SETTLED_S
     assert set(cluster.logged("evicted")) <= {sick}
 
@@ -108,7 +111,7 @@ def test_an_alternating_disk_does_not_flap(tmp_path, record_figure):
 
 
 @pytest.mark.timeout(300)
-def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path):
+def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path, record_figure):
     fault = "controller-hung-io"
     with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster, sick) as load:
         load.lead_from(sick)
@@ -118,3 +121,4 @@ def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path):
             load.check()
         cluster.wait_in_sync()
         assert sick in cluster.logged("readmitted")
+        record_figure(FIGURE, compiled_batches(cluster.nodes[sick]))

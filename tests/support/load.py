@@ -58,7 +58,10 @@ class Load:
         delivery_timeout_ms: float = DELIVERY_TIMEOUT_MS,
         linger_ms: float = 1,
         size: int = 200,
+        is_small: bool = False,
     ) -> None:
+        """With `is_small`, at most 50 records are unanswered, so no request is large."""
+        self._is_small = is_small
         self.acknowledged: dict[TopicPartition, dict[int, bytes]] = {}
         self.failed: list[Exception] = []
         self._topic = topic
@@ -123,6 +126,8 @@ class Load:
                 if number % 50 == 49:
                     # Bounded load: a pause that lets acknowledgements come in small rounds.
                     self._stop.wait(0.002)
+                    if self._is_small:
+                        producer.flush()
 
     def _numbers(self) -> Iterator[int]:
         number = 0

@@ -137,6 +137,12 @@ class RealNode:
         self.set("LOGD__LISTENERS__AMQP", self.amqp)
         return self
 
+    def with_metrics(self) -> Self:
+        """Serve metrics at `self.admin_address` from the next start on."""
+        self.admin_address = f"{self.host}:{free_port()}"
+        self.set("LOGD__LISTENERS__ADMIN", self.admin_address)
+        return self
+
     def traced(self, *command: str) -> Self:
         """Run the node under another command, such as strace."""
         self._prefix = command

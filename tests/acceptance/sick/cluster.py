@@ -29,6 +29,8 @@ class SickCluster(RealCluster):
             settings = {"LOGD__SECURITY__INSECURE": "true", **(settings or {})}
         super().__init__(folder, switch=switch, settings=settings)
         self.switch = switch
+        for node in self.nodes.values():
+            node.with_metrics()
         self.disks = {
             number: FaultyDisk(node.with_kafka().with_amqp()) for number, node in self.nodes.items()
         }
