@@ -16,14 +16,7 @@ import pytest
 from logd_client import Admin, OutcomeUnknownError, Producer, TimeoutError
 
 from logd.storage.inspect import verify_directory
-from tests.support.load import (
-    BUFFER_BYTES,
-    Load,
-    find_losses,
-    read_all,
-    value_of,
-    without_collections,
-)
+from tests.support.load import Load, find_losses, read_all, value_of, without_collections
 from tests.support.needs import lacking
 from tests.support.nodes import RealNode
 from tests.support.path_counter import FIGURE, compiled_batches
