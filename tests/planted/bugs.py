@@ -36,6 +36,14 @@ BUGS = (
         "duplicate:",
     ),
     Bug(
+        "compiled-code-acknowledges-before-the-sync",
+        "logd/native/kafka_requests.c",
+        "return note_deadline(self->hub, owed->deadline_ns);",
+        "owed->missing = 0; return note_answered(self) < 0 ? -1 : ask_for_flush(self->hub);",
+        tests("integration/gathering/test_lent_sockets.py", "precedes_the_sync"),
+        "AssertionError: acknowledged before the sync",
+    ),
+    Bug(
         "a-new-batch-counts-as-a-retry",
         "logd/storage/producers.py",
         "batch.first_sequence == first and batch.last_sequence == last",

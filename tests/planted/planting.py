@@ -9,6 +9,8 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.support.codec_build import build_node
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -48,6 +50,8 @@ class Bug:
         path.write_text(self.source())
         for bytecode in path.parent.glob(f"__pycache__/{path.stem}.*"):
             bytecode.unlink()
+        if self.file.startswith("logd/native/") and path.suffix == ".c":
+            build_node(copy)
 
 
 def run(command: str, root: Path) -> subprocess.CompletedProcess[str]:

@@ -15,7 +15,9 @@ from tests.support.samples import sampled
 def test_every_bug_applies_to_the_source():
     for bug in BUGS:
         assert bug.planted != bug.original
-        ast.parse(bug.source(), bug.name)
+        source = bug.source()
+        if bug.file.endswith(".py"):
+            ast.parse(source, bug.name)
 
 
 @pytest.mark.parametrize("original", ["no such text", "import"])

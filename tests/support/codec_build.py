@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -48,6 +49,17 @@ def build(client: Path, *, flags: str = "") -> Path:
     if done.returncode != 0 or len(made) != 1:
         raise RuntimeError(f"the extension was not built:\n{done.stdout}{done.stderr}")
     return made[0]
+
+
+def build_node(root: Path, *, flags: str = "") -> Path:
+    """Build the node's extension in a copy of `logd` that lies in `root`; return it."""
+    folder = root / "logd" / "native"
+    made = folder / f"_compiled{sysconfig.get_config_var('EXT_SUFFIX')}"
+    includes = (f"-I{CLIENT / 'native'}", f"-I{sysconfig.get_path('include')}")
+    linking = ("-undefined", "dynamic_lookup") if sys.platform == "darwin" else ()
+    command = [str(compiler()), "-shared", "-fPIC", *linking, *flags.split(), *includes]
+    subprocess.run([*command, *folder.glob("*.c"), "-o", made], timeout=300, check=True)
+    return made
 
 
 def sanitized(client: Path) -> dict[str, str]:

@@ -1,0 +1,1 @@
+"""The compiled produce path against its definition in Python."""
