@@ -234,6 +234,9 @@ class TlsTransport(asyncio.Transport, asyncio.Protocol):
                 if not count:
                     return size, ssl.SSLZeroReturnError
                 size += count
+                # Asking costs less than the exception that the next read would raise.
+                if not (self._incoming.pending or self._tls.pending()):
+                    return size, ssl.SSLWantReadError
         except ssl.SSLError as error:
             return size, type(error)
         return size, None
