@@ -106,7 +106,9 @@ async def test_a_quiet_client_passes_the_backlog_of_many_connections(rig):
 
 @on_both_loops
 async def test_bytes_count_for_the_name_that_a_connection_had_then(rig):
-    edge = rig.connect("first")
+    edge, other = rig.connect("first"), rig.connect("other")
+    other.transport.write(b"bye")
+    other.transport.abort()
     edge.client.send(REQUEST)
     await until(lambda: edge.received)
     edge.share.identify("bob", "second")
@@ -115,7 +117,7 @@ async def test_bytes_count_for_the_name_that_a_connection_had_then(rig):
     edge.client.send(REQUEST * 2)
     await until(lambda: "lost" in edge.events)
     totals = rig.scheduler.totals.largest_first()
-    assert totals == [("bob", "second", 200, 0), ("ann", "first", 100, 0)]
+    assert totals == [("bob", "second", 200, 0), ("ann", "first", 100, 0), ("ann", "other", 0, 3)]
 
 
 @on_both_loops
