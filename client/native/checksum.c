@@ -1,4 +1,4 @@
-/* CRC-32C without a call of Python, for the codec and for the node's extension, which includes it. */
+/* CRC-32C without a call of Python. The node's extension includes this file too. */
 
 #include "speed.h"
 

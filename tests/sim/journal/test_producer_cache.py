@@ -14,6 +14,7 @@ from logd.runtime.replicas.producer_cache import bound_cached_producers, cached_
 from logd.storage.idle_producers import IdleProducers
 from tests.sim.journal.rig import on_virtual_time, warm
 from tests.support.driver_bench import append
+from tests.support.loops import until
 from tests.support.needs import compiled_only
 from tests.unit.storage.kit import make_batch
 
@@ -103,6 +104,6 @@ async def test_the_idlest_of_the_node_leave_unless_they_must_stay(has_open_trans
                 )
             else:
                 await send(driver, target, each, 0)
-    await asyncio.sleep(1)
+    await until(lambda: sum(cached(targets)) < 18)
     assert cached(targets[:3]) == ([6, 0, 6] if has_open_transactions else [0, 6, 6])
     task.cancel()
