@@ -42,6 +42,9 @@ class Done:
 class InlineDriver:
     """Does what a `DiskDriver` is called for at once; nothing is appended through it."""
 
+    def __init__(self) -> None:
+        self.open_runs: dict[Any, Any] = {}
+
     def call(
         self,
         work: Callable[[], Any],

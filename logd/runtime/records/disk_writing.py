@@ -125,7 +125,9 @@ class Writing:
             if staged is None or not 0 < staged.size + more <= STAGED_BYTES_MAX:
                 return None
             entries.append((target.key, journaling, staged))
-        return self.journal.plan(entries, runs, planned, written.room) if written.logs else None
+        frame = self.journal.plan(entries, runs, planned, written.room) if written.logs else None
+        # A step without runs is announced as it begins, so it must not fail for want of space.
+        return None if frame is not None and frame.growth and not runs else frame
 
     def apply(self, written: Written, operations: Sequence[Operation]) -> None:
         """On the loop: add the runs of `plan` to their logs, once all are written whole."""

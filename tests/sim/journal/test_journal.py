@@ -178,7 +178,8 @@ async def test_more_logs_than_open_files():
 async def test_a_write_error_that_was_forgotten_with_a_closed_file_is_a_failed_sync():
     rig = await warm(keys=keys(30), open_max=8, journal_bytes=1 << 20)
     await rig.append(*rig.keys)
-    path = rig.segment(rig.keys[0])
+    # The first logs keep their files open.
+    path = rig.segment(rig.keys[10])
     corrupt(rig.files, path, rig.files.size(path) - 1)
     with pytest.raises(StorageFailedError, match="journaled batches did not reach it"):
         await rig.driver.empty_journal()

@@ -103,6 +103,38 @@ async def test_the_loop_plans_small_appends_and_touches_no_file(has_followers, s
 
 
 @on_virtual_time
+async def test_the_journal_grows_in_planned_rounds():
+    rig, _ = await watched()
+    steps, before = note_steps(rig), rig.files.free_bytes()
+    for _ in range(10):
+        await asyncio.gather(rig.send(A, 3_000), rig.send(B, 3_000))
+    assert "thread" not in steps
+    assert before - rig.files.free_bytes() > 2 * 60_000, "the segments and the journal have them"
+    await rig.survive_power_loss()
+    assert (len(rig.read(A)), len(rig.read(B))) == (11, 11)
+
+
+@pytest.mark.parametrize("has_followers", [False, True])
+@on_virtual_time
+async def test_runs_are_synced_directly_if_the_journal_cannot_grow(has_followers):
+    rig, _ = await watched()
+    rig.targets[A].has_followers = has_followers
+    steps = note_steps(rig)
+
+    def fill(operation, path):
+        if operation == "pwrite" and path.startswith("journal"):
+            rig.files.capacity -= rig.files.free_bytes()
+            rig.files.before = None
+
+    rig.files.before = fill
+    await asyncio.gather(rig.send(A, 9_000), rig.send(B, 9_000))
+    assert (steps[0], steps[-1]) == ((2, not has_followers), "thread")
+    rig.files.capacity += 1 << 30
+    await rig.survive_power_loss()
+    assert (len(rig.read(A)), len(rig.read(B))) == (2, 2)
+
+
+@on_virtual_time
 async def test_a_planned_run_that_finds_the_disk_full_is_refused_alone_and_stays_away():
     rig, _ = await watched()
     steps = note_steps(rig)

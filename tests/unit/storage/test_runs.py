@@ -18,6 +18,7 @@ from logd_wire.runs import pure_pwrite_each, pwrite_each
 from logd.storage import MemoryFiles, RealFiles, append_copied, create_log, write_runs
 from logd.storage.files import read_all
 from logd.storage.handles import HandleBudget, HandleCache
+from logd.storage.no_wait import WouldWait, without_waiting
 from tests.support.needs import compiled_only
 from tests.unit.storage.kit import (
     CONFIG,
@@ -182,7 +183,7 @@ def test_each_write_has_its_own_result(write, tmp_path):
 
 
 def test_clean_logs_keep_few_pins_and_give_them_back():
-    files, budget = MemoryFiles(), HandleBudget(16)
+    files, budget = MemoryFiles(), HandleBudget(4)
     logs = [
         create_log(files, name, CONFIG, handles=HandleCache(files, 8, budget)) for name in "abc"
     ]
@@ -193,3 +194,19 @@ def test_clean_logs_keep_few_pins_and_give_them_back():
     logs[0].roll()
     logs[1].close(clean=True)
     assert not budget.pinned
+
+
+@compiled_only
+def test_the_loop_plans_for_an_open_file_without_a_pin_and_not_for_a_closed_one():
+    files, budget = MemoryFiles(), HandleBudget(4)
+    logs = [
+        create_log(files, name, CONFIG, handles=HandleCache(files, 8, budget)) for name in "abcdef"
+    ]
+    for log in logs:
+        append(log, make_batch())
+        sync(log)
+    assert len(budget.pinned) == 2
+    assert without_waiting(logs[-1].plan_run, [make_batch()], 0, 0, NOW_MS)
+    assert len(budget.pinned) == 3
+    with pytest.raises(WouldWait):
+        without_waiting(logs[2].plan_run, [make_batch()], 0, 0, NOW_MS)
