@@ -124,6 +124,7 @@ class Inlet:
     bytes_out: int
     writes: int
     cost_ns: int
+    times_slowed: int
     has_input: bool
 
 @final

@@ -234,6 +234,19 @@ async def test_a_bad_frame_closes_only_its_own_connection(kafka, bad):
     assert produced(await other.receive()) == [(0, 7)]
 
 
+async def test_every_request_is_answered_while_its_topic_is_deleted(kafka):
+    client, sent = await lent(kafka), 0
+    deleting = asyncio.create_task(kafka.node.broker.topics.delete_topic("t"))
+    while not deleting.done():
+        client.send("Produce", 9, **ONE)
+        sent += 1
+        await asyncio.sleep(0.001)
+    client.send("Produce", 9, **ONE)
+    codes = [produced(await client.receive())[0][0] for _ in range(sent + 1)]
+    assert codes[-1] == Code.UNKNOWN_TOPIC_OR_PARTITION
+    assert Code.REQUEST_TIMED_OUT not in codes and codes == sorted(codes, key=bool)
+
+
 async def test_a_right_ends_at_once(kafka):
     await secure(kafka, "ann")
     client = await lent(kafka, "ann")
@@ -308,6 +321,12 @@ async def test_a_client_with_many_connections_gets_no_more_turns(kafka):
         gathering.read(1)
     served = [each.requests > count for each, count in zip(inlets, before, strict=True)]
     assert any(served[len(crowd) :]) and any(served[: len(crowd)])
+    # A connection with a backlog counts as slowed when it has to wait for others.
+    while gathering.has_input:
+        gathering.read(1)
+    before = inlets[1].times_slowed
+    gathering.sort_out([(fileno_of[each], 1) for each in inlets[:2]])
+    assert inlets[1].times_slowed == before + 1
 
 
 async def test_the_figures_of_a_client_count_its_lent_socket(kafka, monkeypatch):
