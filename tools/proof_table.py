@@ -56,6 +56,18 @@ PROOFS: tuple[Proof, ...] = (
         tests("tests/integration/codec"),
     ),
     Proof(
+        "produce-twin",
+        "the same requests get the same responses and segments with and without the compiled "
+        "produce path, on Kafka's port and on the Produce stream",
+        tests("tests/integration/gathering/test_twin.py"),
+    ),
+    Proof(
+        "produce-fuzz",
+        "in 30 minutes of fuzzing under gcc's sanitizers, the parsers of the compiled produce path "
+        "accept only what Python accepts, and read it alike",
+        tests("tests/integration/gathering/test_fuzz.py"),
+    ),
+    Proof(
         "machines",
         "long random histories of the machines against their models",
         tests(

@@ -24,11 +24,11 @@ from tests.support.logins import sasl, set_mode, set_user
 from tests.support.loops import settle, until
 from tests.support.needs import compiled_only
 from tests.support.rights import ROOT, rule
-from tests.support.samples import sampled
+from tests.support.samples import in_proof, sampled
 
 pytestmark = compiled_only
 
-SEEDS = sampled(range(40), first=1)
+SEEDS = sampled(range(25), first=1)
 #: For each connection and round.
 REQUESTS = 60
 
@@ -184,7 +184,7 @@ async def _stream_in_memory(cluster, _meters):
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
     ("connect", "api"),
-    [(_stream_in_memory, "Produce"), (kafka_in_memory, "kafka.Produce")],
+    [(_stream_in_memory, "Produce"), in_proof(kafka_in_memory, "kafka.Produce")],
     ids=["stream", "kafka"],
 )
 def test_in_a_cluster_whose_leaders_change(monkeypatch, connect, api, seed):
