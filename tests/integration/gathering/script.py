@@ -21,7 +21,12 @@ TOPICS = {
     "rolled": {"segment.bytes": "4096"},
     "brief": {"max.message.bytes": "3000"},
     "moved": {},
-    "compacted": {"cleanup.policy": "compact"},
+    # The cleaner would roll and rewrite segments at times of its own.
+    "compacted": {
+        "cleanup.policy": "compact",
+        "min.compaction.lag.ms": str(2**50),
+        "max.compaction.lag.ms": str(2**50),
+    },
     "stamped": {"message.timestamp.type": "LogAppendTime"},
 }
 #: Each lasts for one round, at whose end the connections break off in the middle of a request.

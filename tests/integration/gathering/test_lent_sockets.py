@@ -244,7 +244,10 @@ async def test_every_request_is_answered_while_its_topic_is_deleted(kafka):
     client.send("Produce", 9, **ONE)
     codes = [produced(await client.receive())[0][0] for _ in range(sent + 1)]
     assert codes[-1] == Code.UNKNOWN_TOPIC_OR_PARTITION
-    assert Code.REQUEST_TIMED_OUT not in codes and codes == sorted(codes, key=bool)
+    assert codes == sorted(codes, key=bool)
+    # An unknown outcome has the code of a timeout too, but only a result is counted.
+    meter = kafka.node.meters.requests.of("kafka.Produce")
+    assert meter.ok + sum(meter.failures.values()) == 3 + len(codes)
 
 
 async def test_a_right_ends_at_once(kafka):
