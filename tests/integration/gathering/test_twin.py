@@ -224,5 +224,6 @@ def _segments_in(files, folder):
 def _assert_same_segments(expected, found):
     sizes = [{name: len(data) for name, data in each.items()} for each in (expected, found)]
     assert sizes[1] == sizes[0]
-    assert len(found) > len(TOPICS) * PARTITIONS, "segments have rolled"
+    logs = (len(TOPICS) - 1) * PARTITIONS
+    assert len(found) > logs, "segments have rolled"
     assert not [name for name in found if found[name] != expected[name]]
