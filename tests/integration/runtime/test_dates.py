@@ -5,7 +5,8 @@ import asyncio
 import pytest
 from logd_client import TopicPartition
 from logd_client._transport import methods
-from logd_proto.v1 import group_pb2
+from logd_proto.v1 import group_pb2, log_pb2
+from logd_wire import WireRecord, encode_batch
 from logd_wire.errors import InvalidRecordError
 
 from logd.http.exposition import render
@@ -13,14 +14,16 @@ from logd.http.snapshot import Snapshot
 from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.node.logins.origin import Origin
 from logd.reports.health import CLOCK_WAS_SET, cluster_health, node_problems
+from logd.rpc.produce import METHOD as PRODUCE
 from logd.runtime.pacing import unpaced
 from logd.testing import run
 from tests.integration.kafka.test_groups import column
 from tests.support.flows import Queues
 from tests.support.group_calls import GroupCaller
 from tests.support.kafka import call_in
+from tests.support.needs import compiled_only
 from tests.support.open_transactions import left_open
-from tests.support.rights import services_of
+from tests.support.rights import ROOT, services_of
 
 MINUTE_MS = 60_000
 HALF_HOUR_MS = 30 * MINUTE_MS
@@ -171,5 +174,30 @@ def test_health_and_a_metric_name_the_difference_while_it_lasts(set_ms, words):
         assert float(sample.split()[1]) == pytest.approx(set_ms / 1000, abs=1)
         await set_clocks(cluster, -set_ms)
         assert not (await look(cluster))[0]
+
+    run(scenario)
+
+
+@compiled_only
+@both_ways
+def test_the_compiled_path_tells_dates_and_bounds_timestamps_by_them(set_ms):
+    async def scenario(cluster):
+        await cluster.create_topic("t", config={"message.timestamp.after.max.ms": "1m"})
+        await set_clocks(cluster, set_ms)
+        services = services_of(cluster, 1)
+        stream = cluster.transport().connect(cluster.address).stream(PRODUCE)
+        topic_id = services.topics.describe(ROOT, "t").topic_id
+
+        async def send(ahead_ms):
+            records = encode_batch([WireRecord(0, cluster.clock.wall_ms() + ahead_ms, None, b"v")])
+            request = log_pb2.ProduceRequest()
+            request.batches.add(topic_id=topic_id, leader_epoch=-1, acks=-1, records=records)
+            await stream.write(request)
+            return (await stream.read()).results[0]
+
+        assert [(await send(0)).append_time_ms for _ in range(3)] == [now(cluster)] * 3
+        assert "in the future" in (await send(2 * MINUTE_MS)).error.message
+        assert services.records.gathering.hub.batches == 3
+        stream.cancel()
 
     run(scenario)
