@@ -15,7 +15,6 @@ from logd_client._config import stop_timeout_seconds
 from logd_client._core.job_policy import Duration
 from logd_client._engine.jobs.app import AppEngine
 from logd_client._jobs import own_loop
-from logd_client._jobs.blocks import Blocks
 from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
@@ -78,7 +77,6 @@ class BaseApp(Generic[Q]):
         #: Whether the names of its tasks are paths, which no other app has.
         self._has_paths = False
         self._connection = AppConnection(self._environment, {**options, **security})
-        self._blocks = Blocks()
         #: An application may name a queue for each customer, so only those with options or
         #: handlers are kept beyond their use.
         self._queues: WeakValueDictionary[str, Q] = WeakValueDictionary()
@@ -144,18 +142,14 @@ class BaseApp(Generic[Q]):
             runner.stop()
 
     def _enter(self) -> None:
-        with self._blocks.lock:
-            self._blocks.enter()
-            if self._connection.life.closed:
-                self._connection = self._connection.reopened()
+        if self._connection.life.closed:
+            self._connection = self._connection.reopened()
 
     def _begin_close(self) -> Lifecycle[AppEngine]:
         """Returns what to wait for."""
-        with self._blocks.lock:
-            life = self._connection.life
-            if self._blocks.may_close():
-                life.close_later()
-            return life
+        life = self._connection.life
+        life.close_later()
+        return life
 
     def _works_on_this_loop(self) -> bool:
         """A virtual loop does not count: it keeps turning during a blocking call."""

@@ -210,7 +210,7 @@ class App(BaseApp[Queue]):
     """The queues and tasks of a program, for sending jobs and for working them off.
 
     It connects at its first use, so it can be made at import. It need not be closed. Entering a
-    closed App opens it again, and of blocks that overlap, the last one to end closes it.
+    closed App opens it again, and the end of any `with` block closes it.
     """
 
     _queue_type = Queue
@@ -251,5 +251,4 @@ class App(BaseApp[Queue]):
         return self
 
     async def __aexit__(self, *_exception: object) -> None:
-        if self._blocks.leave():
-            await self.close()
+        await self.close()

@@ -50,38 +50,16 @@ async def test_tasks_hooks_and_schedules_work_in_each_block(cluster):
 
 
 @in_memory
-async def test_the_last_block_closes_and_so_does_close(cluster):
+async def test_an_inner_block_closes_and_ends_the_worker(cluster):
     app = cluster.app()
-    queue = app.queue("q")
+    task = app.queue("q").task(name="t")(lambda: None)
     async with app:
+        running = asyncio.create_task(app.run())
         async with app:
-            await queue.add("t")
-        await queue.add("t")
-        await app.close()
+            await (await task.send()).result()
+        await running
         with pytest.raises(ClosedError):
-            await queue.add("t")
-    async with app:
-        assert (await queue.counts()).waiting == 2
-
-
-@in_memory
-async def test_a_block_that_begins_just_before_the_last_one_closes_stays_open(cluster):
-    class Slow(aio.App):
-        async def close(self):
-            await asyncio.sleep(1)
-            await super().close()
-
-    cluster.connect(app := Slow(cluster.address))
-
-    async def use(start_s, length_s):
-        await asyncio.sleep(start_s)
-        async with app:
-            await asyncio.sleep(length_s)
-            await app.queue("q").add("t")
-
-    await asyncio.gather(use(0, 0), use(0.9, 5))
-    with pytest.raises(ClosedError):
-        await app.queue("q").add("t")
+            await task.send()
 
 
 @in_memory
@@ -110,7 +88,7 @@ def test_an_app_is_entered_on_one_loop_after_another(node):
     assert [asyncio.run(lifespan(word)) for word in "ab"] == ["a", "b"]
 
 
-def test_a_blocking_app_keeps_its_cluster_and_is_entered_by_threads(node, elsewhere, monkeypatch):
+def test_a_blocking_app_keeps_its_cluster_and_is_shared_by_threads(node, elsewhere, monkeypatch):
     monkeypatch.setenv("LOGD_BOOTSTRAP", node.grpc)
     app, done = App(), threading.Semaphore(0)
     monkeypatch.setenv("LOGD_BOOTSTRAP", elsewhere)
@@ -122,12 +100,8 @@ def test_a_blocking_app_keeps_its_cluster_and_is_entered_by_threads(node, elsewh
             app.run()
         assert done.acquire(blocking=False)
 
-    def send(_):
-        with app:
-            return task.send().id
-
-    with ThreadPoolExecutor(4) as pool:
-        assert len(set(pool.map(send, range(20)))) == 20
+    with app, ThreadPoolExecutor(4) as pool:
+        assert len(set(pool.map(lambda _: task.send().id, range(20)))) == 20
     with pytest.raises(ClosedError):
         task.send()
 
