@@ -111,7 +111,7 @@ class FakeLog:
             start_offset=0, durable_end_offset=self.durable_end, written_end_offset=self.written
         )
 
-    def append_run(self, batches, _headers, _leader_epoch, _now_ms, plan=None) -> list[Offset]:
+    def append_run(self, batches, _headers, _leader_epoch, _now_ms, plan=None, date_ms=None):
         if self.fail_append is not None:
             raise self.fail_append
         self.runs.append(len(batches))

@@ -206,6 +206,9 @@ class FakeBroker:
     def steady_ms(self) -> int:
         return 0
 
+    def calendar_offset_ms(self) -> int:
+        return 0
+
     def local_partitions(self) -> list[Any]:
         return []
 

@@ -247,7 +247,9 @@ class FakeAdmin:
     def describe_quorum(self) -> SimpleNamespace:
         if self._address == "b:1":
             raise NetworkError("gone")
-        return SimpleNamespace(node_id=1, problems=(), oldest_transaction_ms=0, clock_ahead_ms=0)
+        return SimpleNamespace(
+            node_id=1, problems=(), oldest_transaction_ms=0, clock_ahead_ms=0, calendar_offset_ms=0
+        )
 
     def describe_cluster(self) -> ClusterInfo:
         own = type(self)
@@ -266,7 +268,11 @@ def test_each_node_is_asked_for_its_own_problems(monkeypatch: pytest.MonkeyPatch
         def describe_quorum(self) -> SimpleNamespace:
             problems = (("disk_full", "no\x1broom"),)
             return SimpleNamespace(
-                node_id=2, problems=problems, oldest_transaction_ms=0, clock_ahead_ms=0
+                node_id=2,
+                problems=problems,
+                oldest_transaction_ms=0,
+                clock_ahead_ms=0,
+                calendar_offset_ms=0,
             )
 
     monkeypatch.setattr(health_check, "open_admin", lambda _invocation, **_chosen: FakeAdmin())
