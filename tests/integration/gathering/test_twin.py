@@ -14,6 +14,7 @@ import pytest
 
 from logd.observe import RequestMeters
 from logd.rpc.edge import Edge
+from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_writing import Writing
 from logd.testing import run
 from tests.integration.gathering.script import CONNECTIONS, NOW_MS, PARTITIONS, TOPICS, rounds
@@ -54,6 +55,10 @@ class Twin:
             monkeypatch.setattr(f"{module}.IS_COMPILED", is_compiled)
         monkeypatch.setattr("logd.kafka.produce._GAP_MS", 10**9)
         monkeypatch.setattr("logd.runtime.records.disk_driver.Writing", self._writing)
+        monkeypatch.setattr("logd.node.node.DiskDriver", self._driver)
+
+    def _driver(self, **named):
+        return DiskDriver(**named | {"calendar_ms": lambda: NOW_MS})
 
     def _writing(self, *parts, **named):
         real = Writing(*parts, **named)
