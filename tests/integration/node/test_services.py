@@ -63,6 +63,7 @@ DETAILS = {
     "new_owner",
     "release",
     "shared_budget",
+    "calendar_offset_ms",
 }
 #: These authorize each batch, message and subscription, as the test above and
 #: tests/integration/amqp/test_connections.py show.
