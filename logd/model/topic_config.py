@@ -130,7 +130,7 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "message.timestamp.after.max.ms",
         Kind.DURATION,
         "1h",
-        "A batch with a record time further in the future is refused.",
+        "A batch whose header has a time further in the future is refused.",
         level=BASE_LEVEL,
         dynamic=True,
     ),

@@ -101,7 +101,7 @@ _NODE: Final = (
     _gauge("logd_writer_queue", "Batches and other operations queued for the writer."),
     _counter(
         "logd_compiled_path_batches_total",
-        "Batches that the compiled produce path has taken; Python has read the others. "
+        "Batches that the compiled produce path has taken, also duplicates and refused ones. "
         "It stays at 0 without the extension.",
     ),
     _gauge(
