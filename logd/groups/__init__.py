@@ -34,7 +34,8 @@ offsets or forgets them. Of the commits of a partition that take effect, the las
 `classic` describes members of Kafka's classic protocol, alone and in a *mixed* group with these.
 
 state       `group`, `offset_table`
-decisions   `heartbeat_handler`, `membership`, `mirrored`, `offsets`, `rewinds`, `upkeep`
+decisions   `heartbeat_handler`, `membership`, `mirrored`, `offsets`, `recreations`, `rewinds`,
+            `upkeep`
 checks      `heartbeats`, `refusals`
 assignment  `subscriptions`, `assignors`, `levelling`
 values      `requests`, `descriptions`, `settings`
