@@ -248,3 +248,12 @@ def test_rules_for_groups(cluster):
     cluster.do("acl remove Group:shop --all")
     cluster.do("acl remove Group:interns --deny --all")
     assert "Group:" not in cluster.do("acl list")
+
+
+def test_a_user_whose_name_looks_like_a_group_gets_its_rules(cluster):
+    cluster.do("user add Group:x --certificate")
+    cluster.do("acl allow Group:x --producer sales")
+    assert "User:Group:x" in cluster.do("acl check Group:x WRITE topic sales")
+    assert "User:Group:x" in cluster.do("acl list Group:x")
+    cluster.do("acl remove Group:x --producer sales")
+    assert "Group:x" not in cluster.do("acl list")

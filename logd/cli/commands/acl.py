@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated
 
 import typer
@@ -110,7 +110,7 @@ def add(
     vhost: Vhost = None,
     local: Local = None,
 ) -> None:
-    from logd.cli.commands.acl_rules import rules_of
+    from logd.cli.commands.acl_rules import principal_of, rules_of
     from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
@@ -119,6 +119,8 @@ def add(
     name = user.removeprefix("User:")
     with admin_for(invocation, local) as admin, watch_level(invocation, admin):
         known = {"*", *(each.name for each in admin.list_users())}
+        principal = principal_of(admin, user)
+        rules = [replace(rule, principal=principal) for rule in rules]
         admin.create_acls(rules)
     emit_rules(invocation, rules)
     if name not in known and not user.startswith("Group:"):
@@ -151,9 +153,10 @@ def list_rules(
     with admin_for(invocation, local) as admin:
         rules = admin.list_acls()
         permitted = [each for each in admin.list_users() if each.permissions]
-    if user is not None:
-        permitted = [each for each in permitted if each.name == user.removeprefix("User:")]
-        rules = [rule for rule in rules if rule.principal in (principal_of(user), "User:*")]
+        if user is not None:
+            permitted = [each for each in permitted if each.name == user.removeprefix("User:")]
+            principals = principal_of(admin, user), "User:*"
+            rules = [rule for rule in rules if rule.principal in principals]
     emit_rules(invocation, rules, *([permission_table(permitted)] if permitted else []))
 
 
@@ -194,10 +197,12 @@ def remove(
     naming = (producer, consumer, group, operation, topic, cluster, transactional_id, vhost)
     if every and any(naming):
         raise UsageProblem("--all cannot be combined with flags that name rules")
-    principal, permission = principal_of(user), "DENY" if deny else "ALLOW"
+    permission = "DENY" if deny else "ALLOW"
     named = [] if every else rules_of(ctx.params, permission)
     with admin_for(invocation, local) as admin:
         acl_permissions.catch_up(admin)
+        principal = principal_of(admin, user)
+        named = [replace(rule, principal=principal) for rule in named]
         rules = [
             rule
             for rule in admin.list_acls()
@@ -261,7 +266,8 @@ def check(
         name = in_vhost(vhost, name)
     with admin_for(invocation, local) as admin:
         groups = [each.removeprefix("Group:") for each in member_of or ()]
-        found = admin.check_access(principal_of(user), operation, resource, name, groups=groups)
+        principal = principal_of(admin, user)
+        found = admin.check_access(principal, operation, resource, name, groups=groups)
         if not found and resource == "TOPIC" and acl_permissions.of_user(admin, user):
             command = f"logd acl permissions {shlex.quote(user)}"
             invocation.say(f"over AMQP, its permissions count too: see `{command}`")

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from logd_client import Acl
+from logd_client import Acl, Admin
+from logd_wire.errors import InvalidRequestError
 
 from logd.cli.connection.node_socket import BARE
 from logd.cli.exits import UsageProblem
@@ -22,9 +23,14 @@ from logd.model.vhosts import DEFAULT_VHOST, check_vhost, full_name
 _ROLES = {"producer": ("WRITE", "DESCRIBE", "CREATE"), "consumer": ("READ", "DESCRIBE")}
 
 
-def principal_of(user: str) -> str:
-    """`ann` and `User:ann` are `User:ann`; `Group:shop` stays."""
-    return user if user.startswith(GROUP_PREFIX) else USER_PREFIX + user.removeprefix(USER_PREFIX)
+def principal_of(admin: Admin, user: str) -> str:
+    """`ann` and `User:ann` are `User:ann`. `Group:shop` stays, unless a user has that name."""
+    if user.startswith(GROUP_PREFIX):
+        try:
+            admin.describe_user(user)
+        except InvalidRequestError:
+            return user
+    return USER_PREFIX + user.removeprefix(USER_PREFIX)
 
 
 def one_of(what: str, text: str, known: Iterable[str]) -> str:
@@ -37,8 +43,8 @@ def one_of(what: str, text: str, known: Iterable[str]) -> str:
 
 
 def rules_of(flags: Mapping[str, Any], permission: str) -> list[Acl]:
-    """`flags`: the parsed parameters of the command. Raises UsageProblem."""
-    principal = principal_of(flags["user"])
+    """The rules of a command's parsed parameters, with USER as it is typed. Raises UsageProblem."""
+    principal = flags["user"]
     if flags["vhost"] is not None:
         flags = _with_whole_vhost(flags)
     rules = [
