@@ -14,7 +14,7 @@ from logd.mirror.choosing import REMEDY, Action, Plan, Selection
 from logd.mirror.copied_topic import CopiedTopic
 from logd.mirror.positions import GroupState, Positions, omissions, unfit
 from logd.mirror.readers import Deletion, Readers, ReadersBehindError
-from logd.mirror.skips import Skips
+from logd.mirror.skips import SEPARATE, Skips
 from logd.mirror.source_errors import SourceError
 from logd.mirror.source_types import Offsets, Partition
 from logd.mirror.target import Lease, Target
@@ -99,6 +99,7 @@ async def status(
             tried = await carry_out(target, plan, validate_only=True)
             found.append(_without_copy(tried, topics.get(plan.name)))
     uncopied = {it.name for it in found if it.state.state == STOPPED or not it.has_copy}
+    uncopied |= {plan.name for plan in skipped if plan.reason is SEPARATE}
     return Status(found, await _groups(source, target, plans, uncopied, warn), skipped)
 
 

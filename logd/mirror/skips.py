@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 _HINT: Final = "leave it out of --topic, or delete it here and restart the mirror"
 _FINISHED: Final = TopicExistsError("it is finished")
+SEPARATE: Final = TopicExistsError("it has its own records here, and is not a copy", hint=_HINT)
 _UNRELATED: Final = TopicExistsError("it is writable here, and is not a copy", hint=_HINT)
 _LEFT_BEHIND: Final = TopicExistsError(
     "it is writable here, and the source has records beyond its end", hint=_HINT
@@ -29,8 +30,9 @@ _LEFT_BEHIND: Final = TopicExistsError(
 class Skips:
     """The judge of skipped topics.
 
-    A skip is harmless for a finished topic, for a queue that only a pattern selects, and for a
-    topic that this source lacks and another mirror copies.
+    A skip is harmless for a finished topic, and for one that this source lacks and another mirror
+    copies. If only a pattern selects it, so is that of a queue, and of a topic that each cluster
+    writes for itself, such as `heartbeats`.
     """
 
     def __init__(self, source: Source, target: Target, selection: Selection) -> None:
@@ -58,7 +60,9 @@ class Skips:
                 found = ((at, offsets[name, at]) for at in range(plan.partitions))
                 highs = {at: it.high for at, it in found if isinstance(it, Offsets)}
                 reason = await self._why_writable(here, plan.source_id, highs)
-                skips[name] = plan._replace(reason=reason, is_harmless=reason is _FINISHED)
+                is_meant = reason is SEPARATE and name not in self._selection.names
+                is_harmless = is_meant or reason is _FINISHED
+                skips[name] = plan._replace(reason=reason, is_harmless=is_harmless)
         return [skips.get(it.name, it) for it in plans]
 
     async def _why_writable(
@@ -68,9 +72,19 @@ class Skips:
             ends = self._ends.get(here.topic_id, {})
             return any(high > ends.get(at, 0) for at, high in highs.items())
 
+        def has_records() -> bool:
+            return any(self._ends.get(here.topic_id, {}).values())
+
         if source_id and origin(source_id.hex()) != origin(here.topic_id.hex()):
-            return _UNRELATED
-        # A read without a leader would hold up the other topics.
-        if is_short() and all(each.leader_id >= 0 for each in here.partitions):
-            self._ends[here.topic_id] = dict(enumerate(await ends_of(self._target, here)))
+            if not has_records():
+                await self._read_ends(here)
+            # An empty one is what a client leaves that has asked for the topic too early.
+            return SEPARATE if has_records() else _UNRELATED
+        if is_short():
+            await self._read_ends(here)
         return _LEFT_BEHIND if here.topic_id in self._ends and is_short() else _FINISHED
+
+    async def _read_ends(self, here: TopicImage) -> None:
+        # A read without a leader would hold up the other topics.
+        if all(each.leader_id >= 0 for each in here.partitions):
+            self._ends[here.topic_id] = dict(enumerate(await ends_of(self._target, here)))

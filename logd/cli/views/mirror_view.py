@@ -52,8 +52,10 @@ def show_status(invocation: Invocation, found: Status, patterns: list[str]) -> N
     if invocation.format is Format.WIDE:
         rows = [(topic.name, *each) for topic in found.topics for each in topic.partitions]
         tables.append(("partitions", ["TOPIC", "PARTITION", "END", "SOURCE END", "LAG"], rows))
-    if skipped := [{"topic": plan.name, "reason": str(plan.reason)} for plan in found.skipped]:
-        tables.append(_table("skipped", skipped, "topic reason"))
+    skipped = [{"topic": plan.name, "reason": str(plan.reason)} for plan in found.skipped]
+    # Not a table, because scripts take each row of stdout for a copy or a group.
+    for plan in found.skipped:
+        invocation.say(f"{plan.name} is skipped: {plan.reason}")
     if groups:
         tables.append(_table("groups", groups, "group topic state problem"))
     if not topics:

@@ -180,7 +180,7 @@ def test_a_stopped_topic_stays_so_while_the_target_is_down(tmp_path):
         assert "gone is waiting" not in mirror.log.read_text()
 
 
-def test_only_queues_and_finished_topics_are_skipped_without_an_alarm(both):
+def test_queues_and_finished_topics_are_skipped_without_an_alarm(both):
     old, new = both.old, both.new
     both.copied(s_done="a", s_going="a")
     new.run("mirror finish --topic s_done --force")
@@ -194,7 +194,7 @@ def test_only_queues_and_finished_topics_are_skipped_without_an_alarm(both):
         mirror.wait_ready()
         assert [it["topic"] for it in new.json(status)["skipped"]] == ["s_done", "s_queue"]
         assert mirror.metric("topic_skipped", "s_queue") == 1
-        new.create("s_taken", "xy")
+        new.create("s_taken")
         old.create("s_taken", "a")
         old.create("unselected", "a")
         old.write("s_done", "b")
@@ -211,3 +211,21 @@ def test_only_queues_and_finished_topics_are_skipped_without_an_alarm(both):
     table, warnings = new.run(status, 10)
     assert "skippers\ts_taken\tfailed" in table
     assert "'skippers' also reads topics that have no copy: unselected" in warnings
+
+
+def test_a_topic_that_each_cluster_writes_is_an_alarm_only_if_it_is_named(both):
+    both.copied(e_orders="a")
+    both.old.create("e_beats", "abc")
+    both.new.create("e_beats", "x")
+    status = f"mirror status {both.source} --topic e_.*"
+    with both.mirror("e_.*") as mirror:
+        mirror.wait_ready()
+        assert mirror.metric("topic_skipped", "e_beats") == 1
+        table, said = both.new.run(status)
+    assert [line.split()[0] for line in table.splitlines()] == ["TOPIC", "e_orders"]
+    assert "e_beats is skipped: it has its own records" in said
+    both.old.commit("listeners", "e_beats", 1)
+    assert "listeners\te_beats\tfailed" in both.new.run(status)[0]
+    with both.mirror("e_orders", "e_beats") as mirror:
+        mirror.wait_logged("e_beats")
+        wait_for("it is stopped", lambda: mirror.metric("topic_stopped", "e_beats"))
