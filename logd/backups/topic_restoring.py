@@ -34,7 +34,6 @@ from logd.backups.restoring import (
 )
 from logd.groups.mirrored import COPIED
 from logd.metadata import ClusterImage, TopicImage
-from logd.metadata.levels import can_reach
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
 from logd.metadata.restore import RestoreStep
@@ -244,7 +243,7 @@ class _TopicRestoration:
         config[RESTORE_SOURCE.name] = str(self._source)
         config.pop(QUEUE_NAME, None)
         sets_codec = names_codec(request.config) and not is_queue(config)
-        if sets_codec and can_reach(target, COMPRESSION_LEVEL):
+        if sets_codec and target.level >= COMPRESSION_LEVEL:
             # The controller cannot tell the value of `-c` from one of the backup.
             config.setdefault(COMPRESSION_ENFORCED.name, "true")
         if name != saved.name:

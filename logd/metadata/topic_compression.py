@@ -1,6 +1,7 @@
 """Decides when a topic's `compression.type` begins to take effect.
 
-Naming a codec never fails for the cluster's level, because earlier releases accept it.
+Naming a codec neither needs level 20 nor raises the cluster to it. Earlier releases accept the
+setting, and an application that repeats it at each start must not rule out a rollback.
 """
 
 from __future__ import annotations
@@ -9,11 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from logd.metadata.commands import AlterTopic, CreateTopic
 from logd.metadata.image import ClusterImage
-from logd.metadata.levels import can_reach
 from logd.metadata.records import Overrides
 from logd.model.compression import COMPRESSION_ENFORCED, COMPRESSION_TYPE, is_enforced, names_codec
 from logd.model.levels import COMPRESSION_LEVEL
-from logd.model.mirror_source import MIRROR_SOURCE
 from logd.model.queue_config import is_queue
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.topic_config import canonical_topic_config
@@ -63,11 +62,8 @@ def altered_compression(
 def _can_enforce(
     image: ClusterImage, defaults: Mapping[str, str], config: Mapping[str, str]
 ) -> bool:
-    if is_queue(config) or not names_codec({**defaults, **config}):
-        return False
-    # A node's default and a running mirror act unasked, so they must not rule out a rollback.
-    may_raise = names_codec(config) and not config.get(MIRROR_SOURCE.name)
-    return can_reach(image, COMPRESSION_LEVEL) if may_raise else image.level >= COMPRESSION_LEVEL
+    has_codec = not is_queue(config) and names_codec({**defaults, **config})
+    return has_codec and image.level >= COMPRESSION_LEVEL
 
 
 def _stored(config: Mapping[str, str], *, enforced: bool) -> Overrides:

@@ -30,7 +30,7 @@ COMPRESSION_ENFORCED: Final = StoredSetting(
     Kind.BOOLEAN,
     "false",
     "Whether `compression.type` takes effect. Setting that, even to its present value, turns this "
-    f"on if the cluster can reach level {COMPRESSION_LEVEL}. It has no node default.",
+    f"on if the cluster has level {COMPRESSION_LEVEL}. It has no node default.",
     level=COMPRESSION_LEVEL,
     dynamic=True,
 )
@@ -55,6 +55,6 @@ def unmet_compression(given: Mapping[str, str], result: Mapping[str, str]) -> st
     if is_queue(result):
         return f"{COMPRESSION_TYPE.name} has no effect on a queue"
     return (
-        f"{COMPRESSION_TYPE.name} has no effect below cluster level {COMPRESSION_LEVEL}: set it "
-        "again when every node is upgraded and in service"
+        f"{COMPRESSION_TYPE.name} has no effect below cluster level {COMPRESSION_LEVEL}: once "
+        f"every node is upgraded, set {COMPRESSION_ENFORCED.name}=true, which raises the level"
     )

@@ -435,8 +435,7 @@ def without_repeated_codec(
     values = dict(given)
     if names_codec(stored) and not is_enforced(stored):
         changed = {name for name, text in canonical_topic_config(given) if stored.get(name) != text}
-        # The controller stores the agreed settings unasked, so leaving them out says nothing.
-        changed |= {name for name in deleted if name in stored and name not in AGREED}
+        changed |= {name for name in deleted if name in stored}
         if changed and COMPRESSION_TYPE.name not in changed:
             values.pop(COMPRESSION_TYPE.name, None)
     return values

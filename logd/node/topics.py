@@ -20,6 +20,7 @@ from logd_wire.errors import (
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import (
+    MetadataSettings,
     PartitionImage,
     ReassignPartition,
     TopicImage,
@@ -359,7 +360,15 @@ class TopicService:
     ) -> dict[str, str]:
         """The `set_config` of a request that replaces all settings with those `given`."""
         self._access.check_topic(caller, Operation.ALTER_CONFIGS, name)
-        return without_repeated_codec(given, deleted, self._stored_config(name))
+        image = self._broker.image
+        if name not in image.topic_ids:
+            return dict(given)
+        topic = image.topic_named(name)
+        settings = MetadataSettings(topic_defaults=self._broker.config.topic_defaults)
+        stored, agreed = topic.config, settings.agreed_defaults(topic.replication_factor)
+        # The controller stores the agreed defaults again, so leaving them out changes nothing.
+        removed = [each for each in deleted if stored.get(each) != agreed.get(each)]
+        return without_repeated_codec(given, removed, stored)
 
     def _stored_config(self, name: str) -> Mapping[str, str]:
         try:

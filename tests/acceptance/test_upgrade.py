@@ -291,7 +291,10 @@ def test_a_stored_codec_applies_once_it_is_set_after_the_upgrade(without_codecs,
             logd("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
             assert not compresses()
         wait_for("all versions are known", lambda: versions(cluster) == (19, NEW, NEW, NEW))
+        logd("topic", "alter", "t", *codec)
         assert "topic, not enforced" in logd("topic", "describe", "t", "-c")
+        assert versions(cluster) == (19, NEW, NEW, NEW)
+        logd("cluster", "level", "--raise-to", "20")
         logd("topic", "alter", "t", *codec)
         wait_for("the leader has the setting", compresses)
         assert logd("consume", "t", "-o", "-1", "-e").strip() == "v" * 100_000

@@ -41,6 +41,8 @@ async def test_repeating_a_codec_to_change_another_setting_does_not_enforce_it(k
         ({"compression.enforced": "false"}, "false"),
         ({"retention.ms": "5000"}, "false"),
         ({}, "false"),
+        ({"min.insync.replicas": "1"}, "false"),
+        ({}, "false"),
         ({"retention.ms": "5000"}, "false"),
         ({"retention.ms": "5000"}, "true"),
         ({"retention.ms": "6000"}, "true"),

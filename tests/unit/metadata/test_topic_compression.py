@@ -33,8 +33,9 @@ def test_a_stored_codec_takes_effect_only_when_it_is_set_again():
     machine = at_level_19(19, 19)
     create(machine, "t", config=LZ4)
     report(machine, 20, 20)
+    run(machine, RaiseLevel(20))
     topic = run(machine, AlterTopic("t", {"retention.ms": "1"}, partitions=2))
-    assert (machine.image.level, *shown(topic)) == (19, "producer", "false", "topic, not enforced")
+    assert (machine.image.level, *shown(topic)) == (20, "producer", "false", "topic, not enforced")
     topic = run(machine, AlterTopic("t", LZ4))
     assert (machine.image.level, *shown(topic)) == (20, "lz4", "true", "")
     assert not unmet_compression(LZ4, topic.config)
@@ -50,6 +51,15 @@ def test_an_older_or_absent_node_does_not_make_the_setting_fail(version, down):
         assert (topic.config, machine.image.level) == (LZ4, 19)
         assert "below cluster level 20" in unmet_compression(LZ4, topic.config)
     assert "node 2" in refused(machine, AlterTopic("t", {"compression.enforced": "true"})).message
+
+
+def test_only_enforcing_a_codec_by_name_raises_the_level():
+    machine = at_level_19(20, 20)
+    for topic in (create(machine, "t", config=LZ4), run(machine, AlterTopic("t", LZ4))):
+        assert (topic.config, machine.image.level) == (LZ4, 19)
+        assert "set compression.enforced=true" in unmet_compression(LZ4, topic.config)
+    topic = run(machine, AlterTopic("t", {"compression.enforced": "true"}))
+    assert (machine.image.level, *shown(topic)) == (20, "lz4", "true", "")
 
 
 def test_declining_it_needs_no_level():
