@@ -25,7 +25,6 @@ key_search  which jobs are next in a fair queue, or under limits for each key
 key_lines   the waiting jobs of each key, and whose turn it is
 key_rate    the limit on the starts of each key
 lengths     the limits on waiting jobs
-excess      how far follow-ups may exceed the maximum length
 kept        which ended jobs may be dropped; `removal` has the rules of single jobs
 unreported  the dead letters that no worker knows of
 listing     counts and pages of jobs

@@ -101,8 +101,10 @@ def check_room(
     """
     if not refuses(config):
         return
-    due = _undelayed(batch)
-    if (room := _left(queue, config, ahead).takes(due.size, due.sizes)) < due.size:
+    due, left = _undelayed(batch), room_in(queue, config)
+    for each in map(_undelayed, ahead):
+        left = left.less(each.size, each.sizes)
+    if (room := left.takes(due.size, due.sizes)) < due.size:
         if due is not batch:
             room = list(compress(range(batch.size), _waits(batch)))[room]
         if never_holds(config, due.size, sum(due.sizes)):
@@ -118,21 +120,6 @@ def check_room(
             hint="work it off, or raise its maximum length",
             next_offset=room,
         )
-
-
-def jobs_beyond(
-    queue: Decisions, config: QueueConfig, batch: Options, ahead: Collection[Options]
-) -> int | None:
-    """How many jobs of the batch `check_room` has no room for. None: they need none."""
-    due = _undelayed(batch)
-    return due.size - _left(queue, config, ahead).takes(due.size, due.sizes) if due.size else None
-
-
-def _left(queue: Decisions, config: QueueConfig, ahead: Collection[Options]) -> Room:
-    left = room_in(queue, config)
-    for each in map(_undelayed, ahead):
-        left = left.less(each.size, each.sizes)
-    return left
 
 
 def _waits(batch: Options) -> list[bool]:

@@ -17,10 +17,8 @@ from logd_wire.produced import produced_header
 from logd.metadata import ClusterImage
 from logd.model.levels import CONTROLS_LEVEL
 from logd.model.node_config import MetricsSection
-from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Options
-from logd.queues.excess import Excess
-from logd.queues.lengths import check_room, jobs_beyond, refuses
+from logd.queues.lengths import check_room, refuses
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.machines.drivers import TICK_MS, Drivers
 from logd.runtime.ports import Spawn
@@ -297,8 +295,7 @@ class QueueCoordinator:
         if is_bounded or self.budget.is_low:
             options.sent_by = senders_of(records)
         # Only its own handlers can make room in a queue, so they must not wait for it.
-        is_own = is_bounded and options.sent_by == {partition.topic.encode()}
-        if is_bounded and not is_own:
+        if is_bounded and options.sent_by != {partition.topic.encode()}:
             if driver is None or driver.machine is None or not driver.leads:
                 raise not_open_yet(partition.name)
             check_room(driver.machine.queue, config, options, driver.incoming)
@@ -306,12 +303,7 @@ class QueueCoordinator:
             check_claims(driver.machine.queue.state.deduplication, options)
         state = driver.machine.queue.state if driver and driver.machine else None
         self.budget.check(partition, state, options)
-        runs_first = is_own and _admit_own(
-            driver, config, options, self._context.clock.monotonic_ms()
-        )
         if options.sent_by and self._image().level >= CONTROLS_LEVEL:
-            if runs_first:
-                self.budget.place_first(options)
             self.budget.place_follow_ups(options)
             # Follow-ups cannot go ahead of jobs that a worker has fetched by then.
             may_go_ahead = options.placements or self.budget.takes_only_follow_ups
@@ -354,24 +346,6 @@ class QueueCoordinator:
         except LogdError as error:
             return appended_then(error.message)
         return outcome._replace(deduplicated=duplicates)
-
-
-def _admit_own(
-    driver: QueueDriver | None, config: QueueConfig, batch: Options, now_ms: int
-) -> bool:
-    """As `Excess.admit`, for any batch from the handlers of a queue with a maximum length."""
-    if driver is None or driver.machine is None:
-        return False
-    queue = driver.machine.queue
-    beyond = jobs_beyond(queue, config, batch, driver.incoming)
-    if beyond == 0:
-        driver.excess = None
-    if not beyond:
-        return False
-    driver.excess = driver.excess or Excess(queue.state)
-    # Jobs that a worker has fetched would count as running, and nothing could go ahead of them.
-    queue.suspend_prefetch()
-    return driver.excess.admit(queue.state, config, beyond, now_ms)
 
 
 def _pass_on(reply: OnOutcome, task: asyncio.Future[ProduceOutcome | LogdError]) -> None:

@@ -27,7 +27,6 @@ from logd.model.levels import COMPACT_CHECKPOINTS_LEVEL
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
-from logd.queues.excess import Excess
 from logd.queues.footprint import state_bytes
 from logd.queues.queue import Queue
 from logd.queues.revisions import Revision
@@ -109,8 +108,6 @@ class QueueDriver(Leadership[Dispatcher]):
         self.reader = JobReader(partition, context.disk)
         #: The options of the batches that are accepted, and have not arrived in the queue yet.
         self.incoming: dict[Options, None] = {}
-        #: None while the jobs that its handlers send fit into the queue's maximum length.
-        self.excess: Excess | None = None
         #: Batches that are written while the queue catches up; None at other times.
         self._early: list[_Written] | None = None
         self.arriving = Arriving(self._all_arrived)

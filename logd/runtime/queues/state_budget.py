@@ -218,11 +218,7 @@ class StateBudget:
         In order of arrival, jobs that send several each need a multiple of the backlog's memory.
         """
         growth = self.used_bytes - (self._low_water or self.used_bytes)
-        if growth * 100 > self._reserve_bytes * _GROWTH_PERCENT:
-            self.place_first(batch)
-
-    def place_first(self, batch: Options) -> None:
-        if not batch.placements:
+        if growth * 100 > self._reserve_bytes * _GROWTH_PERCENT and not batch.placements:
             self._placed_batches += 1
             if self._placed_batches % _IN_ORDER_EVERY:
                 batch.placements = dict.fromkeys(reversed(range(batch.size)), Placement.FRONT.value)

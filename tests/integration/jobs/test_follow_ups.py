@@ -129,29 +129,11 @@ async def test_the_refusal_names_done_jobs_that_fill_the_budget(cluster):
     await task.send()
 
 
-async def bounded_queue(cluster, length):
+async def bounded_queue(cluster, length, **options):
     config = {"queue": "true", "queue.max_length": str(length), "queue.overflow": "reject-publish"}
     await cluster.admin().create_topic("q", partitions=1, config=config)
-    app = cluster.app()
+    app = cluster.app(**options)
     return app, app.queue("q", keep_done=0)
-
-
-@in_memory()
-async def test_jobs_that_multiply_stay_near_the_maximum_length(cluster):
-    app, queue = await bounded_queue(cluster, 100)
-
-    @queue.task
-    async def crawl():
-        await asyncio.sleep(0.5)
-        await crawl.send()
-        await crawl.send()
-
-    await crawl.send()
-    async with cluster.worker(app, concurrency=8):
-        await asyncio.sleep(100)
-        counts = await queue.counts()
-    assert 100 < counts.waiting + counts.delayed < 350
-    assert not counts.failed
 
 
 @pytest.mark.parametrize(
@@ -161,7 +143,7 @@ async def test_jobs_that_multiply_stay_near_the_maximum_length(cluster):
 )
 @in_memory()
 async def test_chains_and_trees_of_jobs_drain_a_queue_at_its_length(cluster, fan_outs, jobs):
-    app, queue = await bounded_queue(cluster, 4)
+    app, queue = await bounded_queue(cluster, 4, max_block_ms=5_000)
 
     @queue.task
     async def node(below: list[int]):
