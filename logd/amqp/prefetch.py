@@ -17,6 +17,9 @@ _UNLIMITED: Final = 2**31 - 1
 _PRECEDENCE_S: Final = 0.25
 #: A prefetch that a new consumer follows within this time was meant for that consumer alone.
 _ADJUST_DELAY_S: Final = 0.25
+#: The first consumers share their limit for so long. Celery repeats it meanwhile, and so never
+#: takes it from each queue. Nameko does not, and needs a limit for each consumer.
+_START_S: Final = 1.0
 
 
 class Prefetch:
@@ -29,6 +32,8 @@ class Prefetch:
         #: Whether the client has asked for that limit with `global`.
         self._is_global = False
         self._has_adjusted = False
+        #: Whether the limit was set before the first consumer, and ends after `_START_S`.
+        self._is_starting = False
         self._adjust_timer: asyncio.TimerHandle | None = None
         #: Call `offer` after a change.
         self.flows = True
@@ -40,13 +45,19 @@ class Prefetch:
     def set_global(self, count: int) -> None:
         self._cancel_adjustment()
         self.limit, self._is_global = count, count > 0
+        self._is_starting = False
         self.offer()
 
     def adjust(self, count: int) -> None:
         """Let the running consumers share this limit, in place of their own ones."""
-        if self._is_global or all(each.no_ack for each in self._consumers.values()):
+        if self._is_global:
             return
-        self.limit = count
+        is_first = all(each.no_ack for each in self._consumers.values())
+        if is_first or self._is_starting:
+            self._cancel_adjustment()
+        self.limit, self._is_starting = count, is_first
+        if is_first:
+            return
         if self._has_adjusted:
             self._replace_own_limits()
             return
@@ -58,8 +69,14 @@ class Prefetch:
     def before_consume(self) -> None:
         """End the sharing of `adjust`: the others may hold messages until this one gets its own."""
         self._cancel_adjustment()
-        if not self._is_global:
+        if self._is_starting:
+            self._adjust_timer = asyncio.get_running_loop().call_later(_START_S, self._end_start)
+        elif not self._is_global:
             self.limit = 0
+
+    def _end_start(self) -> None:
+        self.limit, self._is_starting, self._adjust_timer = 0, False, None
+        self.offer()
 
     def _replace_own_limits(self) -> None:
         self._has_adjusted = True

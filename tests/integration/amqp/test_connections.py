@@ -267,6 +267,15 @@ async def test_kombus_consumers_share_only_a_prefetch_that_is_set_while_they_run
         assert await client.declare(queue) == 5 - count
 
 
+async def test_celery_starts_with_one_prefetch_for_all_its_queues(amqp, monkeypatch):
+    monkeypatch.setattr("logd.amqp.prefetch._START_S", 600)
+    client = await kombu_with(amqp, 1, "a", "b")
+    client.write(publishing("a"))
+    await client.expect("basic.deliver")
+    client.write(publishing("b"))
+    assert await client.declare("b") == 1
+
+
 async def test_the_port_announces_rabbitmqs_version_beside_its_own(amqp):
     client = await amqp.connect()
     client.write(frames.PROTOCOL_HEADER)
