@@ -12,7 +12,8 @@ REPLICA_BYTES: Final = 16 * KIB
 _REPLICA_INODES: Final = 8
 #: Enough for commits and metadata. A higher `disk.free_bytes_min` holds back only records.
 _KEPT_BYTES_MAX: Final = 64 * MIB
-_KEPT_INODES_MAX: Final = 16_384
+#: Few, because a node needs few, and other programs may have taken nearly all of a large disk's.
+_KEPT_INODES_MAX: Final = 512
 _ANY_NUMBER: Final = 2**30
 
 
