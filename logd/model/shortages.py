@@ -6,9 +6,6 @@ from typing import Final, NamedTuple
 
 from logd.model.quotas import QUOTA_NEAR, QUOTA_REACHED
 
-#: These leave a node healthy: no stranger, other service or single team may hold up an upgrade.
-ADVICE: Final = ("logins_refused", "issuer_unreachable", QUOTA_NEAR, QUOTA_REACHED)
-
 
 class Shortage(NamedTuple):
     """The words for one shared thing that is used up."""
@@ -51,3 +48,6 @@ SHARED: Final = {
         "Too many groups have settings", "group list", "group config GROUP --delete-config NAME"
     ),
 }
+
+#: These leave a node healthy: no stranger, other service or single team may hold up an upgrade.
+ADVICE: Final = ("logins_refused", "issuer_unreachable", QUOTA_NEAR, QUOTA_REACHED, *SHARED)

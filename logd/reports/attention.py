@@ -226,7 +226,7 @@ def _of_queue_memory(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
 
 def _of_shared(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
     said = seen.answers.get(node.id)
-    for kind, words in said.problems if said else ():
+    for kind, words in said.advice if said else ():
         if shortage := SHARED.get(kind):
             cause = _sentence(f"node {node.id} reports that {words}")
             remedy = "See who holds the most", command(*shortage.listing.split())

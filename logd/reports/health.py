@@ -13,7 +13,7 @@ from logd_wire.words import counted, printable
 
 from logd.model.clocks import SKEW_MS_MAX
 from logd.model.names import RESTORE_TOPIC
-from logd.model.shortages import ADVICE, SHARED
+from logd.model.shortages import ADVICE
 from logd.model.units import rough_duration
 from logd.reports.advice import advice
 from logd.reports.clients import CONNECTIONS_FULL
@@ -41,7 +41,7 @@ TRANSACTION_OPEN = "transaction_open"
 QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL = "queue_memory_low", "queue_memory_full"
 CLOCK_WAS_SET = "clock_was_set"
 #: What a node reports of the load that its clients cause.
-SHORTAGES = (CONNECTIONS_FULL, QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL, *SHARED, *ADVICE)
+SHORTAGES = (CONNECTIONS_FULL, QUEUE_MEMORY_LOW, QUEUE_MEMORY_FULL, *ADVICE)
 
 
 class Problem(NamedTuple):

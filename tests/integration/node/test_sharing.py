@@ -17,8 +17,10 @@ from tests.support.message_client import Client
 RESERVE = {"disk.free_bytes_min": str(MIB), "disk.journal_bytes": "0"}
 
 
-async def problems(cluster):
-    return dict((await cluster.admin().describe_quorum()).problems)
+async def advice(cluster):
+    said = await cluster.admin().describe_quorum()
+    assert not said.problems, "a problem fails the health check that an upgrade waits for"
+    return dict(said.advice)
 
 
 def files_of(cluster, node):
@@ -45,10 +47,10 @@ async def test_a_forgotten_queue_in_memory(cluster):
         while await client.send(debug, bytes(size)) == [None]:
             pass
     assert await client.send(replies, bytes(60_000)) == [None]
-    assert "debug holds the most" in (await problems(cluster))["message_memory_full"]
+    assert "debug holds the most" in (await advice(cluster))["message_memory_full"]
     assert cluster.process.node.gauges().memory_queues[0][0] == "debug"
     await client.messages.purge(debug)
-    assert not await problems(cluster)
+    assert not await advice(cluster)
 
 
 @in_memory(nodes=3, config=RESERVE)
@@ -67,7 +69,7 @@ async def test_new_partitions_leave_the_reserve_of_most_disks_alone(cluster):
         await Client(cluster).declare("durable")
 
     await leave(cluster, 25 * REPLICA_BYTES, 1, 2, 3)
-    assert "shop. holds the most" in (await problems(cluster))["partitions_full"]
+    assert "shop. holds the most" in (await advice(cluster))["partitions_full"]
     burst = (admin.create_topic(f"shop.{n}", partitions=10) for n in range(6))
     outcomes = await asyncio.gather(*burst, return_exceptions=True)
     assert sum(isinstance(each, StorageFullError) for each in outcomes) == 4
@@ -102,13 +104,13 @@ async def test_small_segments_end_while_inodes_are_short(cluster, config):
 
     files.inodes, files.free_inodes = 1_000, 199
     assert await segments_after_three_batches() == 1
-    assert "shop. holds the most" in (await problems(cluster))["inodes_full"]
+    assert "shop. holds the most" in (await advice(cluster))["inodes_full"]
     await admin.create_topic("billing.invoices", partitions=1)
     with pytest.raises(StorageFullError, match="inodes"):
         await admin.create_topic("shop.wide", partitions=20)
     files.free_inodes = 500
     assert await segments_after_three_batches() == 4
-    assert not await problems(cluster)
+    assert not await advice(cluster)
 
 
 @in_memory()
@@ -172,10 +174,10 @@ async def test_a_flood_of_transactional_ids(cluster):
     with pytest.raises(LogdError, match="logd transaction forget"):
         await start(ads)
     await start(neighbours("shop."))
-    assert "ads. holds the most" in (await problems(cluster))["transactional_ids_full"]
+    assert "ads. holds the most" in (await advice(cluster))["transactional_ids_full"]
     assert cluster.process.node.gauges().shared["transactional_ids"] == (17, 16)
     await asyncio.sleep(2)
     assert await admin.forget_transactional_ids("ads.") == 0
     assert await admin.forget_transactional_ids("ads.", idle_ms=1_000) == 16
-    assert not await problems(cluster)
+    assert not await advice(cluster)
     await start(ads)

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from logd_client.values import ClusterInfo, MemberInfo, PartitionInfo, QuorumInfo, TopicInfo
 
-from logd.model.shortages import ADVICE
+from logd.model.shortages import ADVICE, SHARED
 from logd.reports.activity import Activity, TopicFigures
 from logd.reports.attention import findings
 from logd.reports.health import cluster_health, membership_health
@@ -68,8 +68,14 @@ def test_a_clock_that_was_set_is_a_warning_also_beside_a_silent_node():
     assert "30m behind" in finding.cause
 
 
-@pytest.mark.parametrize("kind", ADVICE)
-def test_all_advice_of_a_node_is_a_warning(kind):
+@pytest.mark.parametrize("kind", SHARED)
+def test_a_shared_limit_that_is_used_up_is_critical(kind):
+    [finding] = found(advice=((kind, "it is so"),))
+    assert (finding.kind, finding.severity) == (kind, "critical")
+
+
+@pytest.mark.parametrize("kind", [each for each in ADVICE if each not in SHARED])
+def test_other_advice_of_a_node_is_a_warning(kind):
     [finding] = found(advice=((kind, "it is so"),))
     assert (finding.kind, finding.severity, finding.cause) == (kind, "warning", "It is so.")
 
