@@ -10,7 +10,7 @@ from logd_wire.errors import DataLossError, UnknownTopicError
 
 from logd.backups import loss_marks
 from logd.backups.continuity import forgotten_topics
-from logd.backups.folder import Backup, Folder
+from logd.backups.folder import Backup, BackupTooNewError, Folder
 from logd.backups.losses import Loss, LossKind
 from logd.metadata import ClusterImage, TopicImage
 from logd.reports.errors import NotFound, UsageProblem
@@ -63,7 +63,7 @@ def newest_first(folder: Folder, below: int | None = None) -> Iterator[Backup]:
     """The backups that can be read. One may be pruned during the search."""
     for number in reversed(folder.numbers()):
         if below is None or number < below:
-            with contextlib.suppress(NotFound, DataLossError):
+            with contextlib.suppress(NotFound, DataLossError, BackupTooNewError):
                 yield folder.load(number)
 
 

@@ -38,6 +38,10 @@ _HEARTBEAT_S: Final = 3_600
 COMMITS: Final = "commits"
 
 
+class BackupTooNewError(LogdError):
+    """A backup has a level that this release cannot read. It is intact, so it is never pruned."""
+
+
 class Chunk(NamedTuple):
     """A file with the batches of the offsets from `base_offset` to `end_offset`."""
 
@@ -239,12 +243,25 @@ class Folder:
             found["number"],
             bytes.fromhex(found["backup_id"]),
             found["began_ms"],
-            decode_image(base64.b64decode(found["image"])),
+            self._image(found),
             {name: SavedLog.from_json(log) for name, log in found["logs"].items()},
             tuple(found.get("topic_defaults", ())),
             found.get("lacking", {}),
             {name: tuple(map(tuple, some)) for name, some in found.get("holes", {}).items()},
         )
+
+    def _image(self, manifest: dict[str, Any]) -> ClusterImage:
+        try:
+            return decode_image(base64.b64decode(manifest["image"]))
+        except LogdError as error:
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                raise
+            raise BackupTooNewError(
+                f"backup {manifest['number']} in {self.where} is too new: {error.message}",
+                hint="use the release that wrote it, or restore an earlier backup with --number",
+                code=error.code,
+                retriable=False,
+            ) from None
 
     def commit(self, backup: Backup) -> None:
         """Write the manifest, from which moment the backup exists."""

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import DataLossError
 
-from logd.backups.folder import Backup, Folder, log_name
+from logd.backups.folder import Backup, BackupTooNewError, Folder, log_name
 from logd.metadata import TopicImage
 from logd.model.queue_config import is_queue
 from logd.reports.errors import NotFound
@@ -83,7 +83,7 @@ class LogEnds:
         if number not in self._by_number:
             try:
                 self._by_number[number] = _log_ends(self._folder.load(number))
-            except (NotFound, DataLossError):
+            except (NotFound, DataLossError, BackupTooNewError):
                 self._by_number[number] = None
         return self._by_number[number]
 
