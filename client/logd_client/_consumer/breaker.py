@@ -5,7 +5,10 @@ from __future__ import annotations
 import logging
 from collections import Counter
 from collections.abc import Callable
+from socket import gaierror
 from typing import Any, Final
+
+from logd_wire.errors import NetworkError
 
 from logd_client._core.job_breaker import Breaker, Circuit
 from logd_client._core.job_policy import Fail, TimeLimitError
@@ -28,6 +31,7 @@ logger = logging.getLogger("logd.client.consumer")
 #: Once a record has failed so many trials, all further ones use attempts until the breaker closes.
 #: The records behind a bad one cannot overtake it, so it would keep the breaker open for ever.
 FREE_TRIALS_MAX: Final = 20
+_OUTAGE_ERRORS: Final = (ConnectionError, gaierror, NetworkError, TimeoutError, TimeLimitError)
 
 
 class StreamBreaker:
@@ -124,14 +128,30 @@ def _tells_apart(policy: OnError, error: Exception) -> bool:
     """Whether `policy` may refuse a retry because of this error, as opposed to any other.
 
     A policy that retries nothing says nothing about the errors that it does not name. All of those
-    count, or a breaker beside `dead_letter` would never open.
+    count, or a breaker beside `dead_letter` would never open. So do the errors of an outage,
+    unless a policy with retries excepts them by name.
     """
     if isinstance(policy, ByException):
         chosen = policy._class_for(error)
         if isinstance(branch := policy.policies[chosen], Retries):
             return False
+        if _shows_outage(error):
+            return _may_retry(policy) and (chosen is not Exception or _tells_apart(branch, error))
         return chosen is not Exception or _may_retry(policy) or _tells_apart(branch, error)
-    return not isinstance(policy, Always | Retries) and _takes_error(policy.decide)
+    if isinstance(policy, Always | Retries) or _shows_outage(error):
+        return False
+    return _takes_error(policy.decide)
+
+
+def _shows_outage(error: BaseException | None) -> bool:
+    """Whether it is a failed connection or a timeout, which libraries wrap in their own errors."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, _OUTAGE_ERRORS):
+            return True
+        seen.add(id(error))
+        error = error.__cause__ or error.__context__
+    return False
 
 
 def _may_retry(policy: OnError) -> bool:

@@ -219,6 +219,30 @@ async def test_a_failure_that_the_policy_would_not_retry_is_not_counted(
     assert "breaker opens" not in caplog.text
 
 
+class NeverRetries:
+    def decide(self, failures, error):
+        return on_error.DeadLetter("dead")
+
+
+@pytest.mark.parametrize(
+    ("policy", "dead"),
+    [
+        (on_error.by_exception({KeyError: RETRY}, otherwise=DEAD), [0, 1]),
+        (on_error.by_exception({OSError: DEAD}), [0, 1]),
+        (NeverRetries(), [0, 1]),
+        (on_error.by_exception({OSError: DEAD}, otherwise=RETRY), [0, 1, 2]),
+    ],
+)
+@in_memory
+async def test_a_failed_connection_counts_unless_it_is_excepted_from_retries(cluster, policy, dead):
+    await fill(cluster, 3)
+    wrapped = OSError("a library's own error")
+    wrapped.__context__ = ConnectionRefusedError()
+    service = Service(cluster, "records", raising({number: [wrapped] for number in range(3)}))
+    await service.run(on_error=policy, breaker=Breaker(window=2, cooldown=1))
+    assert (await outcome(cluster))[1] == dead
+
+
 @pytest.mark.parametrize("policy", ["named", "otherwise", "own"])
 @in_memory
 async def test_an_open_breaker_retries_only_what_the_policy_would(cluster, policy):
