@@ -39,7 +39,7 @@ class _Requests:
 
     The task's count does not tell who has asked. A TaskGroup before Python 3.13, and the timeouts
     of older libraries, cancel their own task and leave that counted. They do so from a callback
-    that the block has scheduled, so this stands in for the task's methods to see the caller.
+    or a task that the block has started, so this stands in for the task's methods to see who calls.
     """
 
     __slots__ = ("_before", "_cancel", "_own", "_task", "_token", "_uncancel", "text")
@@ -59,7 +59,7 @@ class _Requests:
         self._token = _INSIDE.set((*_INSIDE.get(), self))
 
     def cancel(self, msg: object = None) -> bool:
-        if self in _INSIDE.get() and asyncio.current_task(self._task.get_loop()) is None:
+        if self in _INSIDE.get() and asyncio.current_task(self._task.get_loop()) is not self._task:
             self._own += 1
         self.text = msg or self.text
         return self._cancel(msg)
@@ -92,12 +92,13 @@ class CancellationGuard:
     """A block of the application's code that raises an Exception if it fails, and none if stopped.
 
     An error during a stop becomes that stop again, and any other CancelledError a RuntimeError.
+    If a failure `ends_run` anyway, code may replace Ctrl-C with `raise ... from`, as click does.
     """
 
-    __slots__ = ("_handled", "_name", "_requests")
+    __slots__ = ("_ends_run", "_handled", "_name", "_requests")
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, name: str, *, ends_run: bool = False) -> None:
+        self._name, self._ends_run = name, ends_run
 
     def __enter__(self) -> None:
         task = asyncio.current_task() if asyncio._get_running_loop() else None
@@ -110,6 +111,8 @@ class CancellationGuard:
             requests.close()
         if isinstance(error, Exception):
             stop = interruption_behind(error, self._handled)
+            if stop and self._ends_run and error.__suppress_context__ and error.__context__ is stop:
+                return
             if stop is None and requests is not None and requests.has_stop:
                 stop = asyncio.CancelledError(*filter(None, [requests.text]))
             if stop is not None:

@@ -36,6 +36,7 @@ from logd_client.on_error import (
     _dead_letter_topics,
     _decide,
     _uses_attempt,
+    stop,
 )
 from logd_client.values import Record, TopicPartition
 
@@ -227,6 +228,7 @@ class Run:
         self._engine = engine
         self._fetcher = engine.fetcher
         self._on_error = on_error
+        self.stops_at_failure = on_error == stop()
         self._max_records = max_records
         self._clock_s = clock_s
         self._wakeups = engine.fetcher.state.wakeups

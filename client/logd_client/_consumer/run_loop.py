@@ -247,7 +247,8 @@ class RunLoop:
         try:
             if work.error is not None:
                 raise work.error
-            with run.calling(work, batch), CancellationGuard("the handler"):
+            guard = CancellationGuard("the handler", ends_run=run.stops_at_failure)
+            with run.calling(work, batch), guard:
                 handler(batch)
         except Exception as error:
             if self._timer.has_expired:

@@ -145,6 +145,20 @@ async def time_out_without_uncancel():
         raise TimeoutError from None
 
 
+async def time_out_by_a_watchdog():
+    async def watch(task):
+        await asyncio.sleep(0.1)
+        task.cancel()
+
+    watchdog = asyncio.create_task(watch(asyncio.current_task()))
+    try:
+        await asyncio.sleep(1)
+    except asyncio.CancelledError:
+        raise TimeoutError from None
+    finally:
+        watchdog.cancel()
+
+
 async def time_out_with_a_failing_cleanup():
     async with asyncio.timeout(0.1):
         await hang_and_raise(asyncio.Event())
@@ -159,7 +173,13 @@ async def refuse_an_exit():
 
 @pytest.mark.parametrize(
     "fail",
-    [fail_in_a_group, time_out_without_uncancel, time_out_with_a_failing_cleanup, refuse_an_exit],
+    [
+        fail_in_a_group,
+        time_out_without_uncancel,
+        time_out_by_a_watchdog,
+        time_out_with_a_failing_cleanup,
+        refuse_an_exit,
+    ],
 )
 @in_memory
 async def test_what_a_handler_cancels_itself_is_no_stop(cluster, fail):
@@ -187,6 +207,28 @@ async def test_the_exit_of_a_signal_handler_passes_a_failing_cleanup(cluster, co
     finally:
         signal.signal(signal.SIGTERM, before)
     assert await values(cluster, "dead") == []
+
+
+@pytest.mark.parametrize("is_transactional", [False, True])
+@pytest.mark.parametrize(("policy", "raised"), [(None, EOFError), (DEAD, KeyboardInterrupt)])
+@in_memory
+async def test_a_handler_may_replace_ctrl_c_where_its_error_ends_the_run(
+    cluster, policy, raised, is_transactional
+):
+    await fill(cluster, 1)
+    producer = cluster.producer(transactional_id="t") if is_transactional else None
+
+    def prompt(_record):
+        try:
+            raise KeyboardInterrupt
+        except KeyboardInterrupt:
+            raise EOFError from None
+
+    async with member(cluster) as consumer:
+        with pytest.raises((EOFError, KeyboardInterrupt)) as caught:
+            await consumer.run(prompt, on_error=policy, producer=producer)
+    assert caught.type is raised
+    assert await committed(cluster) == 0
 
 
 @in_memory

@@ -289,7 +289,7 @@ class UnitDriver:
         self.run.handling(work, batch)
         sends = Sends(batch)
         try:
-            with sends, CancellationGuard("the handler"):
+            with sends, CancellationGuard("the handler", ends_run=self.run.stops_at_failure):
                 await _result(handler(batch))
             if sends.notes and not await self._await_sends(sends, work):
                 return False
