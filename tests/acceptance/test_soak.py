@@ -18,12 +18,15 @@ from pika.exceptions import ConsumerCancelled
 from tests.acceptance.soak import resources as sampling
 from tests.acceptance.soak import threads
 from tests.acceptance.soak.backups import Backups
+from tests.acceptance.soak.clicks import Clicks
 from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
+from tests.acceptance.soak.flood import Flood
 from tests.acceptance.soak.jobs import Jobs
 from tests.acceptance.soak.messages import Messages
 from tests.acceptance.soak.resources import Resources, growing, last_quarters
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
+from tests.acceptance.soak.tokens import STAFF_RULE, SoakIssuer
 from tests.acceptance.soak.visitors import Visitors, next_body
 from tests.support.needs import need_psutil
 from tests.support.quorum import wait_for
@@ -45,12 +48,16 @@ def soak(folder, kills, every_s):
             raise errors.get(timeout=max(until - time.monotonic(), 0))
 
     with ExitStack() as stack:
-        cluster = stack.enter_context(SoakCluster(folder, faulty_disks=kills >= 3))
-        cluster.add_user()
+        issuer = stack.enter_context(SoakIssuer(lifetime_s=max(every_s // 3, 10)))
+        cluster = SoakCluster(folder, issuer.environment(), faulty_disks=kills >= 3)
+        stack.enter_context(cluster).add_user(STAFF_RULE)
         admin = stack.enter_context(Admin(**cluster.login()))
-        loads = [kind(cluster, admin) for kind in (Orders, Jobs, Prices, Messages, Visitors)]
-        orders, jobs, prices, *_ = loads
-        backups = Backups(cluster, [orders, jobs, prices], folder / "backups", min(every_s / 3, 30))
+        loads = [kind(cluster, admin) for kind in (Orders, Jobs, Prices, Messages)]
+        loads += [kind(cluster, admin, issuer) for kind in (Clicks, Flood, Visitors)]
+        orders, jobs, prices, _, clicks, flood, _ = loads
+        clicks.check_path()
+        saved = [orders, jobs, prices, clicks, flood]
+        backups = Backups(cluster, saved, folder / "backups", min(every_s / 3, 30))
         worker, backup = map(stack.enter_context, (jobs.worker(), backups.command))
         backup.wait_ready()
         resources = Resources(cluster, worker=worker, backup=backup.process)
@@ -70,6 +77,8 @@ def soak(folder, kills, every_s):
             if step % SAMPLES_PER_KILL == SAMPLES_PER_KILL * 2 // 3:
                 cluster.kill_one(down_s=rng.uniform(0, every_s / 12))
                 orders.audit()
+                clicks.audit()
+                issuer.replace_key()
             elif step % (3 * SAMPLES_PER_KILL) == SAMPLES_PER_KILL + 3:
                 cluster.freeze_survivor()
             elif step % (3 * SAMPLES_PER_KILL) == 2 * SAMPLES_PER_KILL + 3:
@@ -86,13 +95,7 @@ def soak(folder, kills, every_s):
     with SecuredCluster(folder / "restored", 1) as restored:
         counts |= backups.restore(restored)
     assert [path.name for path in folder.glob("*.log") if "Traceback" in path.read_text()] == []
-    faults = {
-        "nodes killed": cluster.kills,
-        "of them controllers": cluster.controllers_killed,
-        "freezes of node 1": cluster.freezes,
-        "slow or hung disks": len(cluster.sick_times),
-    }
-    return faults | counts, resources.series
+    return cluster.faults() | counts | {"tokens issued": len(issuer.issued)}, resources.series
 
 
 def test_a_leak_is_told_from_a_warm_up_and_a_sawtooth():

@@ -9,8 +9,7 @@ import pika
 from logd_client import Acl
 
 from tests.support.faulty_disk import HUNG, FaultyDisk
-from tests.support.nodes import free_port
-from tests.support.quorum import LOOPBACK, wait_for
+from tests.support.quorum import wait_for
 from tests.support.secured_cluster import SecuredCluster
 
 #: A restart would hide a leak, so this node is frozen when its turn comes, and never killed.
@@ -39,12 +38,10 @@ SICK_S = 15
 class SoakCluster(SecuredCluster):
     """Three secured nodes with all ports. The user `app` has its rights by rules."""
 
-    def __init__(self, folder, *, faulty_disks=False):
-        super().__init__(folder, 3, SETTINGS)
-        self.admin_ports = {number: free_port() for number in self.nodes}
-        for number, node in self.nodes.items():
-            node.with_kafka().with_amqp()
-            node.set("LOGD__LISTENERS__ADMIN", f"{LOOPBACK}:{self.admin_ports[number]}")
+    def __init__(self, folder, settings=None, *, faulty_disks=False):
+        super().__init__(folder, 3, SETTINGS | (settings or {}))
+        for node in self.nodes.values():
+            node.with_kafka().with_amqp().with_metrics()
         self._disks = {number: FaultyDisk(self.nodes[number]) for number in (2, 3) if faulty_disks}
         #: The start and the end of each fault of a disk, on the wall clock.
         self.sick_times = []
@@ -52,11 +49,12 @@ class SoakCluster(SecuredCluster):
         #: When the last fault ended, on the monotonic clock; infinity during one.
         self.calm_since = 0.0
 
-    def add_user(self):
+    def add_user(self, *other_rules):
         def add(admin):
             admin.create_user("app", self.login()["sasl_plain_password"])
             kinds = ("TOPIC", "GROUP", "TRANSACTIONAL_ID")
-            admin.create_acls([Acl("User:app", "ALL", kind, "*") for kind in kinds])
+            rules = [Acl("User:app", "ALL", kind, "*") for kind in kinds]
+            admin.create_acls([*rules, *other_rules])
 
         self.ask(add)
 
@@ -71,10 +69,10 @@ class SoakCluster(SecuredCluster):
             "log_level": 2,
         }
 
-    def connect_amqp(self, number=None):
+    def connect_amqp(self, number=None, token=None):
         """Connect to this node, or to any; it may be down."""
         host, _, port = self.nodes[number or random.choice(list(self.nodes))].amqp.partition(":")
-        login = pika.PlainCredentials("app", self.login()["sasl_plain_password"])
+        login = pika.PlainCredentials("app", token or self.login()["sasl_plain_password"])
         tls = pika.SSLOptions(self.authority.context(), host)
         return pika.BlockingConnection(
             pika.ConnectionParameters(host, int(port), credentials=login, ssl_options=tls)
@@ -110,6 +108,14 @@ class SoakCluster(SecuredCluster):
                 self.nodes[number].kill()
                 self.nodes[number].start()
         self.sick_times.append((began, time.time()))
+
+    def faults(self):
+        return {
+            "nodes killed": self.kills,
+            "of them controllers": self.controllers_killed,
+            "freezes of node 1": self.freezes,
+            "slow or hung disks": len(self.sick_times),
+        }
 
     def was_sick(self, at):
         return any(began <= at <= ended for began, ended in self.sick_times)

@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 from statistics import fmean
 
 from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
-from tests.support.quorum import LOOPBACK, PATIENCE_S
+from tests.support.quorum import PATIENCE_S
 
 #: The share by which the mean of the run's last quarter may exceed that of the quarter before.
 #: A steady leak from zero shows as 0.4. Memory has a large fixed part, and so the lowest bound.
@@ -40,7 +40,7 @@ class Resources:
             found[f"node {number}"] = self._of_process(f"node {number}", node.pid) | {
                 "disk use, MiB": sum(sizes) / 2**20,
                 "files": len(sizes),
-                "lines of /metrics": _metrics(self.cluster.admin_ports[number]).count(b"\n"),
+                "lines of /metrics": _metrics(node.admin_address).count(b"\n"),
             }
         for process, values in found.items():
             for resource, value in values.items():
@@ -87,8 +87,8 @@ def _sizes(folder):
                 yield os.lstat(f"{parent}/{name}").st_blocks * 512
 
 
-def _metrics(port):
-    with closing(HTTPConnection(LOOPBACK, port, timeout=PATIENCE_S)) as connection:
+def _metrics(address):
+    with closing(HTTPConnection(address, timeout=PATIENCE_S)) as connection:
         connection.request("GET", "/metrics")
         response = connection.getresponse()
         assert response.status == 200

@@ -25,8 +25,8 @@ class Visitors:
     A visit may get an error only during a fault: three replicas need three nodes, for example.
     """
 
-    def __init__(self, cluster, admin):
-        self.cluster, self.admin = cluster, admin
+    def __init__(self, cluster, admin, issuer):
+        self.cluster, self.admin, self.issuer = cluster, admin, issuer
         self.served = self.refused = 0
         self.senders, self.receivers = [self.visit], []
 
@@ -96,7 +96,8 @@ class Visitors:
             assert consumer.poll(PATIENCE_S).value() == name.encode()
 
     def amqp(self, name):
-        with self.cluster.connect_amqp() as connection:
+        token = self.issuer.token(name, groups=["staff"])
+        with self.cluster.connect_amqp(token=token) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
             channel.queue_declare(name, exclusive=True)
