@@ -1,4 +1,4 @@
-"""The five results that open the performance page.
+"""The five results that open the performance page, and the README's on small requests.
 
 They quote the tables of bench/RESULTS.md, so they agree with those tables whichever benchmark was
 published last, and each result keeps the commit of its own table.
@@ -101,6 +101,20 @@ HIGHLIGHTS: Final = (
         ),
     ),
 )
+_SMALL_REQUESTS: Final = Highlight(
+    "Small requests",
+    "small",
+    "small-requests",
+    "a second",
+    "Kafka",
+    "When 300 producers send one record in each request to 24 partitions, one node serves {} "
+    "requests\na second, and Kafka {}. With 1 000 partitions, they serve {} and {}.",
+    tuple(
+        ("One record a request", f"Kafka's port, {partitions} partitions | {server}", "a second")
+        for partitions in ("24", "1 000")
+        for server in ("logd", "Kafka")
+    ),
+)
 #: Two figures within this ratio are called about equal.
 _EQUAL: Final = 1.1
 
@@ -136,12 +150,20 @@ def _sentences(highlight: Highlight, block: str) -> str:
     return f"**{highlight.title}: {verdict}.** {highlight.text.format(*shown)}{caveat}"
 
 
+def _commits(block: str) -> str:
+    return " and ".join(re.findall(r"commit `.+?`", block))
+
+
+def small_requests(block: str) -> str:
+    """The README's paragraph, from the published tables of `bench.small`."""
+    return f"{_sentences(_SMALL_REQUESTS, block)} Measured at {_commits(block)}."
+
+
 def render(block_of: Callable[[str], str]) -> str:
     """A numbered list. `block_of` returns the published tables of a benchmark."""
     items = []
     for number, highlight in enumerate(HIGHLIGHTS, 1):
         block = block_of(highlight.benchmark)
-        commits = " and ".join(re.findall(r"commit `.+?`", block))
-        source = f"[Table](../../bench/RESULTS.md#{highlight.anchor}), {commits}"
+        source = f"[Table](../../bench/RESULTS.md#{highlight.anchor}), {_commits(block)}"
         items.append(f"{number}. {_sentences(highlight, block)}\n   ({source})")
     return "\n".join(items)

@@ -5,7 +5,7 @@
 A group in a later folder replaces the same group of an earlier one as a whole, so every ratio
 comes from one session. `--jobs` writes the results of `python -m bench.jobs` instead, and so on.
 Results of the group `everyday` alone leave the other rates as they are. Goals and the runs of a
-baseline are not published. `--sizing` only prints its tables, which no page holds.
+baseline are not published.
 """
 
 from __future__ import annotations
@@ -119,6 +119,11 @@ def with_highlights(manual: str, details: str) -> str:
     return filled(manual, "highlights", highlights.render(lambda name: _split(details, name)[1]))
 
 
+def with_small_requests(readme: str, details: str) -> str:
+    """The README, with its figures on small requests taken from the page of tables."""
+    return filled(readme, "small requests", highlights.small_requests(_split(details, "small")[1]))
+
+
 def publish(documents: Sequence[Document], root: Path) -> None:
     """Raises ValueError, and then has written nothing."""
     try:
@@ -151,10 +156,10 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
         for part in ("runs", "skipped")
     }
     sheet = tables.results(document | current)
-    if name == "sizing":
-        return f"{sheet}\n\nThese figures depend on the machine, so no page was changed."
     details = sheet.framed(sheet.details) if sheet.details else ""
     pages = _pages(root, {name: (details, sheet.comparisons)})
+    if name == "small":
+        pages["README.md"] = with_small_requests((root / "README.md").read_text(), pages[_DETAILS])
     for path, text in pages.items():
         (root / path).write_text(text)
     return str(tables.goals(document))

@@ -23,7 +23,7 @@ _BLOCK: Final = re.compile(
 )
 _COMMIT: Final = re.compile(r"[Cc]ommit `(.+?)`")
 #: These blocks repeat figures of the others, and are written with them.
-_DERIVED: Final = ("faster peers", "highlights")
+_DERIVED: Final = ("faster peers", "highlights", "small requests")
 
 #: A name, and why it does not hold; the second is empty if it does.
 Verdict = tuple[str, str]

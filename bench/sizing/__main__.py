@@ -1,7 +1,7 @@
-"""What grows with connections, partitions, groups and nodes; a part of `make bench-full`.
+"""What grows with connections, partitions, groups and nodes; a part of `make bench`.
 
 It takes about half an hour, and needs 11 GiB of disk. Writes sizing.json to bench/results
-and prints its tables.
+and prints its tables. `python -m bench.publish --sizing` puts them into the docs.
 """
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ def results(document: Document) -> Sheet:
         side_by_side("One idle member", _MEMBERS),
         side_by_side("30 nodes", _SIMULATED),
     ]
-    return Sheet(document, unpublished=tables)
+    return Sheet(document, details=tables)
 
 
 def goals(document: Document) -> str:

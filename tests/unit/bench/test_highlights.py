@@ -4,7 +4,7 @@ import pytest
 
 from bench import highlights
 from bench.interpreters import ROOT
-from bench.publish import with_highlights
+from bench.publish import with_highlights, with_small_requests
 from tests.unit.bench.pages import DETAILS, MANUAL
 
 
@@ -12,6 +12,12 @@ def test_the_page_quotes_all_five_results_from_the_tables():
     manual = (ROOT / MANUAL).read_text()
     assert manual == with_highlights(manual, (ROOT / DETAILS).read_text())
     assert "did not measure" not in manual
+
+
+def test_the_readme_quotes_the_table_of_small_requests():
+    readme = (ROOT / "README.md").read_text()
+    assert readme == with_small_requests(readme, (ROOT / DETAILS).read_text())
+    assert "did not measure" not in readme
 
 
 @pytest.mark.parametrize(

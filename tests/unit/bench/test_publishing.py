@@ -23,11 +23,12 @@ def test_every_run_of_sizing_is_printed():
     assert cells == [str(rounds[0]["figure"]) for rounds in runs.values()]
 
 
-def test_publishing_sizing_prints_its_tables_and_writes_no_page(tmp_path):
+def test_the_tables_of_sizing_are_published(tmp_path):
+    copy_pages(tmp_path)
     document = new_document() | {"runs": {"restart": [{"seconds": 789}]}}
     (tmp_path / "sizing.json").write_text(json.dumps(document))
-    assert "| seconds | 789 |" in publish_part("sizing", tmp_path, tmp_path)
-    assert [path.name for path in tmp_path.iterdir()] == ["sizing.json"]
+    publish_part("sizing", tmp_path, tmp_path)
+    assert "| seconds | 789 |" in (tmp_path / DETAILS).read_text()
 
 
 @pytest.mark.parametrize("name", ["console", "schemas"])
@@ -62,4 +63,4 @@ def test_appended_runs_do_not_renew_the_commit_of_the_others(tmp_path):
 
 def test_make_bench_runs_all_that_can_be_published():
     names = re.search("^BENCHMARKS := (.*)", (ROOT / "Makefile").read_text(), re.MULTILINE)[1]
-    assert set(names.split()) == {"rates", *_PARTS} - {"sizing"}
+    assert set(names.split()) == {"rates", *_PARTS}
