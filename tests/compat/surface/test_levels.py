@@ -26,10 +26,7 @@ ADVICE = (
 
 #: New stored fields, enum values and policy keys -> the level that their writer requires first.
 #: None, with the reason in a comment: older nodes may ignore it. A release empties this table.
-UNRELEASED: dict[str, int | None] = {
-    "GroupMemberKept.principal_groups": 20,
-    "MetadataRecord.quota_set": 20,
-}
+UNRELEASED: dict[str, int | None] = {}
 
 
 def test_the_levels_are_in_order_and_end_at_the_version_that_nodes_report():
