@@ -38,6 +38,7 @@ RELEASE: tuple[str, ...] = (
     "kafka-failover",
     "celery",
     # Deployment
+    "last-release",
     "upgrade",
     "securing",
     "cluster",
@@ -290,6 +291,12 @@ PROOFS: tuple[Proof, ...] = (
         ),
     ),
     *WITH_REAL_NODES,
+    Proof(
+        "last-release",
+        "the last release's tests of its README, guides, examples and clients pass on this "
+        "product, except for listed differences",
+        tests("tests/compat/last_release"),
+    ),
     Proof(
         "kafka-clients",
         "Java, franz-go, Sarama, kcat and Kafka's tools work on logd; Kafka 4.3.1 gives the same "

@@ -106,7 +106,8 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "soak",
         "three secured nodes serve every kind of work for two hours, with a kill every three "
         "minutes and a sick disk every nine: nothing acknowledged is lost, their continuous backup "
-        "restores, and their resources are level in the second hour",
+        "restores, and their resources are level in the second hour. The work includes small "
+        "requests on the compiled path, a compressed topic, quotas and tokens",
         "test_soak.py",
     ),
     of_nodes(

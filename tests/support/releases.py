@@ -20,16 +20,22 @@ RELEASES = {
 }
 
 
-def install_release(commit: str, folder: Path) -> Path:
-    """Install a commit into a new virtual environment in `folder`; returns its Python."""
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+def export_release(commit: str, folder: Path, *, without: tuple[str, ...] = ()) -> None:
+    """Write the files of a commit into a new folder, except for the paths in `without`."""
+    command = ["git", "archive", commit, "--", ".", *(f":!{path}" for path in without)]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     assert archive.returncode == 0, (
         f"commit {commit} is not in this checkout ({archive.stderr.decode().strip()}): "
         "use a full clone, or run `git fetch --unshallow`"
     )
+    folder.mkdir()
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
+
+
+def install_release(commit: str, folder: Path) -> Path:
+    """Install a commit into a new virtual environment in `folder`; returns its Python."""
     source, python = folder / "source", folder / "venv" / "bin" / "python"
-    source.mkdir()
-    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=source, check=True)
+    export_release(commit, source)
     subprocess.run([sys.executable, "-m", "venv", folder / "venv"], check=True)
     subprocess.run(
         [python, "-m", "pip", "install", "--quiet", "-c", "constraints.txt", "./client", "."],

@@ -1,0 +1,1 @@
+"""The tests of the last release, run against the product of this checkout."""
