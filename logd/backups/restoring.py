@@ -12,7 +12,7 @@ from typing import Final
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire.errors import DataLossError, TopicExistsError
+from logd_wire.errors import DataLossError, LogdError, TopicExistsError
 from logd_wire.limits import KIB
 from logd_wire.words import counted
 
@@ -72,6 +72,14 @@ def chosen(folder: Folder, choice: Choice, progress: Progress) -> Backup:
     return backup
 
 
+def _check_files(folder: Folder, backup: Backup, progress: Progress) -> None:
+    # Late damage costs the new cluster. A directory is cheap to read twice, and a bucket is not.
+    if isinstance(folder.store, DirectoryStore):
+        verify(folder, backup, progress)
+    else:
+        check_sizes(folder, backup, backup.logs)
+
+
 async def restore_cluster(
     calls: Calls,
     folder: Folder,
@@ -86,12 +94,12 @@ async def restore_cluster(
     `may_be_done`: without a choice, the backup of a finished restore is meant, and not the newest.
     """
     backup = await calls.blocking(chosen, folder, choice, progress)
-    # Late damage costs the new cluster. A directory is cheap to read twice, and a bucket is not.
-    if isinstance(folder.store, DirectoryStore):
-        await calls.blocking(verify, folder, backup, progress)
-    else:
-        await calls.blocking(check_sizes, folder, backup, backup.logs)
-    begun = await _begun(calls, folder, or_finished=may_be_done)
+    try:
+        begun = await _begun(calls, folder, or_finished=may_be_done)
+    except LogdError:
+        # Scripts get the exit code for damage even before their new cluster runs.
+        await calls.blocking(_check_files, folder, backup, progress)
+        raise
     if begun and continues(choice, begun):
         backup = begun
     elif begun and begun.backup_id != backup.backup_id:
@@ -102,6 +110,7 @@ async def restore_cluster(
         )
     elif not choice.is_given:
         await calls.blocking(check_newest, folder, backup, progress.say)
+    await calls.blocking(_check_files, folder, backup, progress)
     return backup, await Restoration(calls, folder, backup, progress).run(factor)
 
 

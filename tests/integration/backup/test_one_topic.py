@@ -284,7 +284,12 @@ def test_a_whole_restore_continues_with_its_backup_when_there_is_a_newer_one(bac
         async with new_cluster() as new:
             with pytest.raises(Interrupted):
                 await backups.restore(new, at_call(3, matches=has_batches))
+            saved = set(backups.path.glob("logs/*/*.log"))
+            await old.create_topic("later")
+            await write(old, "later", numbered(1))
             await backups.create(old)
+            # Damage to the newer backup does not matter.
+            max(set(backups.path.glob("logs/*/*.log")) - saved).write_bytes(b"")
             calls, progress = rig.Watched(new, None, rig.ROOT), Progress(len, len)
             await restore_cluster(calls, backups.folder, Choice(), None, progress)
             assert stored(new, "t") == log
