@@ -111,7 +111,10 @@ def clients(
     invocation = invocation_of(ctx)
     with admin_for(invocation, local) as admin:
         found = admin.list_clients(node, limit=limit)
-    (emit_totals if totals else emit_clients)(invocation, found)
+    if totals:
+        emit_totals(invocation, found, limit)
+    else:
+        emit_clients(invocation, found)
 
 
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
