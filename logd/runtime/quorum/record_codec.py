@@ -121,7 +121,7 @@ def _unsupported(what: str) -> LogdError:
     return LogdError(
         f"a record of the metadata log {what}; this software reads versions up to "
         f"{METADATA_VERSION}",
-        hint="the data folder was written by a newer version: run that version or a later one",
+        hint="it was written by a newer version: run that version or a later one",
         code=ErrorCode.UNSUPPORTED_VERSION,
         retriable=False,
     )
