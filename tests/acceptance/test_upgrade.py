@@ -256,7 +256,7 @@ def without_schemas(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def without_eviction(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return install_release(RELEASES[16], tmp_path_factory.mktemp("release"))
 
 
@@ -302,7 +302,7 @@ def test_a_stored_codec_applies_once_it_is_set_after_the_upgrade(without_codecs,
 
 @pytest.mark.parametrize(
     "release",
-    ["without_journal", "without_schemas", "last_release", "without_kinds", "without_codecs"],
+    ["without_journal", "without_schemas", "without_eviction", "without_kinds", "without_codecs"],
 )
 def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path):
     earlier = request.getfixturevalue(release)
@@ -321,10 +321,10 @@ def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path)
         assert load.acknowledged
 
 
-def test_the_last_release_is_upgraded_and_raised_as_health_advises(last_release, tmp_path):
+def test_a_cluster_is_upgraded_and_raised_as_health_advises(without_eviction, tmp_path):
     cluster = RealCluster(tmp_path)
     for node in cluster.nodes.values():
-        node.installation = last_release
+        node.installation = without_eviction
     logd = partial(old_cli, Path(sys.executable), cluster, "cluster")
     health = partial(logd, "health", "--exit-when-healthy", "--timeout", "60s")
     with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
@@ -341,9 +341,9 @@ def test_the_last_release_is_upgraded_and_raised_as_health_advises(last_release,
 
 
 @pytest.mark.parametrize("older", [1, 3])
-def test_the_last_release_founds_a_cluster_with_this_one(last_release, tmp_path, older):
+def test_an_older_release_founds_a_cluster_with_this_one(without_eviction, tmp_path, older):
     cluster = RealCluster(tmp_path)
-    cluster.nodes[older].installation = last_release
+    cluster.nodes[older].installation = without_eviction
     with cluster:
         assert versions(cluster)[0] == 6
 
@@ -388,7 +388,7 @@ with Database(url) as db:
 """
 
 
-@pytest.mark.parametrize("release", ["without_schemas", "last_release"])
+@pytest.mark.parametrize("release", ["without_schemas", "without_eviction", "without_codecs"])
 def test_the_backup_and_the_tables_of_a_release_go_on(release, request, tmp_path):
     older = request.getfixturevalue(release)
     url, backup = f"sqlite:///{tmp_path}/shop.db", tmp_path / "backup"
