@@ -145,5 +145,7 @@ def _codecs(cluster):
     for node in cluster.nodes.values():
         for segment in node.data_dir.glob(f"partitions/{topic.id}-*/*.log"):
             with suppress(FileNotFoundError):
-                codecs |= {header.compression for _, header in iter_headers(segment.read_bytes())}
+                # A restore spans what retention has removed with a batch that has no records.
+                headers = iter_headers(segment.read_bytes())
+                codecs |= {header.compression for _, header in headers if header.records_count}
     return codecs
