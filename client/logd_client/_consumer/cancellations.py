@@ -87,6 +87,12 @@ class _Requests:
         with contextlib.suppress(ValueError):
             _INSIDE.reset(self._token)
 
+    def withdraw_own(self) -> None:
+        """Before Python 3.11.3, a request that stays counted turns each timeout into a stop."""
+        if self._own and not self.has_stop:
+            for _ in range(self.count):
+                self._task.uncancel()
+
 
 class CancellationGuard:
     """A block of the application's code that raises an Exception if it fails, and none if stopped.
@@ -109,6 +115,8 @@ class CancellationGuard:
         requests = self._requests
         if requests is not None:
             requests.close()
+            if error is None or isinstance(error, Exception):
+                requests.withdraw_own()
         if isinstance(error, Exception):
             stop = interruption_behind(error, self._handled)
             if stop and self._ends_run and error.__suppress_context__ and error.__context__ is stop:

@@ -187,6 +187,7 @@ async def test_what_a_handler_cancels_itself_is_no_stop(cluster, fail):
     async with member(cluster) as consumer:
         await consumer.run(lambda _: fail(), on_error=DEAD)
     assert await values(cluster, "dead") == [0, 1]
+    assert asyncio.current_task().cancelling() == 0
 
 
 @pytest.mark.parametrize("concurrency", [1, 2])
