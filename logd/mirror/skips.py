@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import TYPE_CHECKING, Final
 
 from logd_client._sql.topic_ids import origin
 from logd_wire.errors import TopicExistsError
 
+from logd.backups.calls import TopicGoneError
 from logd.backups.choosing import find_topic
 from logd.metadata import TopicImage
 from logd.mirror.choosing import Action, Plan, Selection
@@ -87,4 +89,6 @@ class Skips:
     async def _read_ends(self, here: TopicImage) -> None:
         # A read without a leader would hold up the other topics.
         if all(each.leader_id >= 0 for each in here.partitions):
-            self._ends[here.topic_id] = dict(enumerate(await ends_of(self._target, here)))
+            # The next round sees the deletion.
+            with contextlib.suppress(TopicGoneError):
+                self._ends[here.topic_id] = dict(enumerate(await ends_of(self._target, here)))
