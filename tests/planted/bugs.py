@@ -11,10 +11,11 @@ def simulation(module, seeds, faults=""):
     return f"tests.sim.{module} --stop --seeds {seeds}" + (f" --faults {faults}" if faults else "")
 
 
-def tests(file, keyword):
+def tests(file, keyword, *flags):
     """Return the command that runs the tests with `keyword` in their names until one fails."""
     # A short traceback quotes only the lines that raised, so a check that passed cannot match.
-    return f"pytest -qx --tb=short --show-capture=no --basetemp=run tests/{file} -k {keyword}"
+    command = f"pytest -qx --tb=short --show-capture=no --basetemp=run tests/{file} -k {keyword}"
+    return " ".join([command, *flags])
 
 
 BUGS = (
@@ -428,7 +429,7 @@ BUGS = (
         "logd/storage/retention.py",
         "return max(stamp_ms, moment.trusted_since_ms)",
         "return 0",
-        tests("acceptance/test_soak.py", "outlast_a_kill"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
         r"assert found\.keys\(\) >= |a copy is missing",
     ),
     Bug(
@@ -436,7 +437,7 @@ BUGS = (
         "client/logd_client/_consumer/units.py",
         "return handler",
         "return lambda each: (handler(each), handler(each))",
-        tests("acceptance/test_soak.py", "outlast_a_kill"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
         "an order has two copies",
     ),
 )
