@@ -44,9 +44,10 @@ def kafka_python(address, group, note, *, assigns=False):
     while True:
         # It raises this if it looks for its coordinator before the topic is restored.
         with contextlib.suppress(kafka.errors.UnknownTopicOrPartitionError):
-            for records in consumer.poll(1_000).values():
-                for each in records:
-                    note(each.value)
+            # After a change of partitions, it drops its new assignment if a poll times out
+            # between JoinGroup and SyncGroup. Iteration has no timeout.
+            for each in consumer:
+                note(each.value)
 
 
 def aio(address, group, note):
