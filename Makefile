@@ -46,7 +46,7 @@ COSTS := build/test-costs
 PART :=
 DIST ?= dist
 SEEDS ?= 0:100
-BENCHMARKS := rates jobs flows bullmq amqp steady single crowd small links transactions console schemas quotas mirror sizing steps
+BENCHMARKS := rates jobs flows bullmq amqp steady single crowd small partitions links transactions console schemas quotas mirror sizing steps
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
 PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \

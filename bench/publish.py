@@ -26,6 +26,7 @@ from bench.interpreters import ROOT
 from bench.jobs import tables as jobs_tables
 from bench.links import tables as links_tables
 from bench.mirror import tables as mirror_tables
+from bench.partitions import tables as partitions_tables
 from bench.runner import Tables
 from bench.sheet import Comparison, table
 from bench.single import tables as single_tables
@@ -45,6 +46,7 @@ _PARTS: dict[str, Tables] = {
     "links": links_tables,
     "crowd": crowd_tables,
     "small": small_tables,
+    "partitions": partitions_tables,
     "transactions": transactions_tables,
     "mirror": mirror_tables,
     "sizing": sizing_tables,
@@ -65,6 +67,7 @@ _SECTIONS = {
     "single": "[one at a time](#one-message-at-a-time)",
     "crowd": "[many clients](#many-clients)",
     "small": "[small requests](#small-requests)",
+    "partitions": "[partitions](#many-partitions-and-their-readers)",
     "jobs": "[jobs](#background-jobs)",
     "flows": "[flows](#schedules-and-flows)",
     "bullmq": "[BullMQ](#bullmq)",

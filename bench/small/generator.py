@@ -56,9 +56,18 @@ class Generator:
     """Producers on Kafka's port, which stay connected between trials. Raises RunError."""
 
     def __init__(
-        self, program: Path, places: Sequence[Place], shape: Shape, secrets: Path | None = None
+        self,
+        program: Path,
+        places: Sequence[Place],
+        shape: Shape,
+        secrets: Path | None = None,
+        *,
+        traced: bool = False,
     ) -> None:
-        """`secrets` is the folder of a secured cluster's certificates and password."""
+        """`secrets` is the folder of a secured cluster's certificates and password.
+
+        `traced` is for a load whose deliveries are timed and checked; main.c describes it.
+        """
         options: dict[str, object] = {
             "topic": places[0].topic,
             "connections": shape.connections,
@@ -72,17 +81,20 @@ class Generator:
             options["password-file"] = securing.password_file(secrets)
         ports = {n: place.address.rpartition(":")[2] for place in places for n in place.partitions}
         words = [f"--{name}={value}" for name, value in options.items()]
-        self._child = Child([str(program), *words, *(ports[n] for n in sorted(ports))])
+        words += ["--traced"] * traced + [ports.get(n, "0") for n in range(max(ports) + 1)]
+        self._child, self._traced = Child([str(program), *words]), traced
         try:
             self._child.line()
         except BaseException:
             self.close()
             raise
 
-    def trial(self, seconds: float) -> Figures:
-        """After a trial with failed requests, there can be no other."""
-        self._child.go(str(seconds))
+    def trial(self, seconds: float, rate: int | None = None) -> Figures:
+        """A `rate` replaces the last one. No trial can follow one with failed requests."""
+        self._child.go(str(seconds) if rate is None else f"{seconds} {rate}")
         figures: Figures = json.loads(self._child.line())
+        if not self._traced:
+            del figures["digest"], figures["unvisited"]
         return figures
 
     def close(self) -> None:

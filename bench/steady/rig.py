@@ -207,11 +207,7 @@ class Rig:
     def _watch(self, cell: Cell, lane: Lane, stack: ExitStack) -> Callable[[], Figures]:
         """Start the profilers and the clocks. The function returns the server's use since then."""
         processes = self.server(cell, lane).processes
-        for pid in processes.pids if self._load.profile and lane.server != "kafka" else ():
-            command = shlex.split(self._load.profile.replace("{pid}", str(pid)))
-            profiler = subprocess.Popen(command, start_new_session=True)
-            stack.callback(kill_group, profiler)
-            stack.callback(profiler.wait)
+        profile(self._load.profile * (lane.server != "kafka"), processes, stack)
         return watch(processes)
 
     def _restart(self, cell: Cell, lane: Lane, task: Task) -> Figures:
@@ -233,6 +229,15 @@ class Rig:
         if (stored := _stored(task)) != wanted:
             raise RunError(f"{wanted} records were acknowledged, but {stored} are stored")
         return {"start": 1e3 * seconds}
+
+
+def profile(command: str, processes: Processes, stack: ExitStack) -> None:
+    """Start the command, if there is one, for each node's `{pid}`. The stack waits for them."""
+    for pid in processes.pids if command else ():
+        words = shlex.split(command.replace("{pid}", str(pid)))
+        profiler = subprocess.Popen(words, start_new_session=True)
+        stack.callback(kill_group, profiler)
+        stack.callback(profiler.wait)
 
 
 def watch(processes: Processes) -> Callable[[], Figures]:

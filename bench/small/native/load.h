@@ -15,6 +15,7 @@ enum {
     PATIENCE_S = 20,
     VALUE_BYTES_MAX = 64 * 1024,
     TOPIC_BYTES_MAX = 249,
+    STAMP_BYTES = 8,
     /* No request has more around its value, and no step of a login is larger. */
     SMALL_FRAME_BYTES = 1024,
     /* Holds a whole TLS record behind an unfinished response. Otherwise OpenSSL would keep bytes
@@ -29,8 +30,9 @@ typedef struct {
     int rate;
     /* All three, or none. */
     const char *ca_file, *user, *password_file;
+    bool is_traced;
     int partitions;
-    /* By partition. */
+    /* By partition. One with the port 0 gets no requests. */
     int *leader_ports;
 } Options;
 
@@ -88,6 +90,12 @@ typedef struct {
     double due;
     int partition;
 } Request;
+
+/* The last bytes of a traced value: when it was due, in nanoseconds of the monotonic clock. */
+static inline int64_t stamp_of(Request request)
+{
+    return (int64_t)(1e9 * request.due);
+}
 
 typedef struct {
     Link link;

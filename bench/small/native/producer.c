@@ -61,17 +61,20 @@ Producer *connect_producers(const Options *options)
         int known = 0;
         while (known < leaders && ports[known] != options->leader_ports[partition])
             known++;
-        if (known == leaders)
+        if (known == leaders && options->leader_ports[partition] != 0)
             ports[leaders++] = options->leader_ports[partition];
     }
+    if (leaders == 0)
+        fail("every partition has the port 0");
     Producer *producers = zeroed((size_t)options->connections, sizeof *producers);
     for (int i = 0; i < options->connections; i++)
         connect_producer(&producers[i], options, ports[i % leaders]);
     return producers;
 }
 
-static uint8_t *put_record(uint8_t *to, int value_bytes)
+static uint8_t *put_record(uint8_t *to, const Options *options, Request request)
 {
+    const int value_bytes = options->value_bytes;
     uint8_t head[16];
     uint8_t *end = put_int(head, 0, 3); /* attributes, and the deltas of time and offset */
     end = put_varint(end, NONE);        /* key */
@@ -79,21 +82,25 @@ static uint8_t *put_record(uint8_t *to, int value_bytes)
     to = put_varint(to, (int)(end - head) + value_bytes + 1);
     to = mempcpy(to, head, (size_t)(end - head));
     memset(to, 'x', (size_t)value_bytes);
+    if (options->is_traced)
+        put_int(to + value_bytes - STAMP_BYTES, stamp_of(request), STAMP_BYTES);
     return put_varint(to + value_bytes, 0); /* headers */
 }
 
-static uint8_t *put_batch(uint8_t *batch, int64_t producer_id, int32_t sequence, int value_bytes)
+static uint8_t *put_batch(uint8_t *batch, Producer *producer, const Options *options,
+                          Request request)
 {
+    const int32_t sequence = producer->sequences[request.partition]++;
     const int64_t now_ms = (int64_t)(1e3 * read_clock(CLOCK_REALTIME_COARSE));
     uint8_t *to = put_int(batch + CHECKED_FROM, 0, 2); /* attributes */
     to = put_int(to, 0, 4);                            /* last offset delta */
     to = put_int(to, now_ms, 8);                       /* first time */
     to = put_int(to, now_ms, 8);                       /* latest time */
-    to = put_int(to, producer_id, 8);
+    to = put_int(to, producer->id, 8);
     to = put_int(to, 0, 2); /* a new id has the epoch 0 */
     to = put_int(to, sequence, 4);
     to = put_int(to, 1, 4); /* records */
-    uint8_t *end = put_record(to, value_bytes);
+    uint8_t *end = put_record(to, options, request);
 
     to = put_int(batch, 0, 8); /* base offset */
     to = put_int(to, end - batch - COUNTED_FROM, 4);
@@ -114,8 +121,7 @@ void producer_send(Producer *producer, const Options *options, Request request)
     to = put_string(put_int(to, 1, 4), options->topic);
     to = put_int(put_int(to, 1, 4), request.partition, 4);
     uint8_t *batch = to + 4;
-    int32_t sequence = producer->sequences[request.partition]++;
-    uint8_t *end = put_batch(batch, producer->id, sequence, options->value_bytes);
+    uint8_t *end = put_batch(batch, producer, options, request);
     put_int(to, end - batch, 4);
     producer->flying[producer->sent++ % options->in_flight] = request;
     link_send(&producer->link, frame, end);

@@ -31,6 +31,8 @@ typedef struct {
     double end, next_due;
     int64_t flying, acknowledged, refused;
     int last_error;
+    /* A sum over the acknowledged records, which a reader of traced values can repeat. */
+    uint64_t digest;
     Offsets *offsets;
     Waits waits;
 } Trial;
@@ -42,8 +44,10 @@ static int draw_below(int count)
 
 static void send_one(Trial *trial, Producer *producer, double due)
 {
-    int partition = producer->partitions[draw_below(producer->partition_count)];
-    producer_send(producer, trial->options, (Request){due, partition});
+    const int count = producer->partition_count;
+    const bool is_visiting = trial->options->is_traced && producer->sent < count;
+    int index = is_visiting ? (int)((producer->id + producer->sent) % count) : draw_below(count);
+    producer_send(producer, trial->options, (Request){due, producer->partitions[index]});
     trial->flying++;
 }
 
@@ -80,6 +84,8 @@ static void note(Trial *trial, const Answer *answer, double now)
         return;
     }
     trial->acknowledged++;
+    uint64_t place = (uint64_t)answer->offset << 16 | (uint64_t)(answer->request.partition + 1);
+    trial->digest += (uint64_t)stamp_of(answer->request) * place;
     waits_add(&trial->waits, now - answer->request.due);
     Offsets *offsets = &trial->offsets[answer->request.partition];
     if (offsets->count++ == 0 || answer->offset < offsets->lowest)
@@ -149,6 +155,15 @@ static int64_t count_failures(Trial *trial, double seconds)
     return failed;
 }
 
+/* The producers that have sent fewer requests than they have partitions. */
+static int count_unvisited(const Trial *trial)
+{
+    int count = 0;
+    for (int i = 0; i < trial->options->connections; i++)
+        count += trial->producers[i].sent < trial->producers[i].partition_count;
+    return count;
+}
+
 bool run_trial(Producer *producers, const Options *options, double seconds)
 {
     const double begin = read_clock(CLOCK_MONOTONIC), cpu = read_clock(CLOCK_PROCESS_CPUTIME_ID);
@@ -168,10 +183,12 @@ bool run_trial(Producer *producers, const Options *options, double seconds)
     if (!failed)
         check_offsets(&trial);
     printf("{\"rate\": %.1f, \"p50\": %.3f, \"p99\": %.3f, \"acknowledged\": %lld, "
-           "\"failed\": %lld, \"last_error\": %d, \"load\": %.3f}\n",
+           "\"failed\": %lld, \"last_error\": %d, \"load\": %.3f, \"digest\": %llu, "
+           "\"unvisited\": %d}\n",
            (double)trial.acknowledged / seconds, waits_quantile_ms(&trial.waits, 0.5),
            waits_quantile_ms(&trial.waits, 0.99), (long long)trial.acknowledged, (long long)failed,
-           trial.last_error, (read_clock(CLOCK_PROCESS_CPUTIME_ID) - cpu) / seconds);
+           trial.last_error, (read_clock(CLOCK_PROCESS_CPUTIME_ID) - cpu) / seconds,
+           (unsigned long long)trial.digest, count_unvisited(&trial));
     close(trial.poller);
     free(trial.offsets);
     return !failed;

@@ -63,7 +63,7 @@ def program(tmp_path_factory):
     return build(tmp_path_factory.mktemp("load"), tls=False, compiler=need_program("cc", "gcc"))
 
 
-def trial(program, shape, *led, **fault):
+def trial(program, shape, *led, traced=False, **fault):
     """Returns the figures, and a broker for each list of partitions."""
     with ExitStack() as stack:
         brokers = [stack.enter_context(Broker(fault)) for _ in led]
@@ -72,7 +72,7 @@ def trial(program, shape, *led, **fault):
             Thread(target=broker.serve_forever, args=[0.005]).start()
             stack.callback(broker.shutdown)
             places.append(Place(f"127.0.0.1:{broker.server_address[1]}", "t", partitions))
-        with closing(Generator(program, places, shape)) as generator:
+        with closing(Generator(program, places, shape, traced=traced)) as generator:
             return generator.trial(0.01), brokers
 
 
@@ -92,6 +92,16 @@ def test_each_leader_gets_whole_batches_in_sequence_and_all_are_counted(program,
     assert 0 < figures["p50"] <= figures["p99"]
     if rate:
         assert 150 < sequences.total() < 250
+
+
+def test_a_traced_load_visits_its_partitions_and_sums_up_what_was_acknowledged(program):
+    figures, (broker,) = trial(program, Shape(connections=1), [0, 2, 3, 5, 6], traced=True)
+    assert sorted(partition for _, partition, _ in broker.batches[:5]) == [0, 2, 3, 5, 6]
+    digest, offsets = 0, Counter()
+    for _, partition, batch in broker.batches:
+        digest += int.from_bytes(batch[-9:-1]) * (offsets[partition] << 16 | partition + 1)
+        offsets[partition] += 1
+    assert (figures["digest"], figures["unvisited"]) == (digest % 2**64, 0)
 
 
 def test_a_refusal_is_counted_and_is_no_acknowledgement(program):

@@ -1,0 +1,1 @@
+"""Many small producers on many partitions, with the groups that read them."""
