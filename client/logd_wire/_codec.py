@@ -15,7 +15,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "stamp_joined"
+_NEWEST_NAME: Final = "producer_functions"
 
 
 def _chosen(wanted: str) -> str:

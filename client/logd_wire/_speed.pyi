@@ -34,8 +34,6 @@ from logd_wire.produced import produced_header as produced_header
 from logd_wire.producer_table import ProducerTable as ProducerTable
 from logd_wire.pure_wide import remove_wide as remove_wide
 from logd_wire.runs import copied_run as copied_run
-from logd_wire.runs import pwrite_each as pwrite_each
-from logd_wire.runs import stamp_joined as stamp_joined
 from logd_wire.runs import stamp_run as stamp_run
 from logd_wire.sockets import receive as receive
 from logd_wire.sockets import receive_into as receive_into

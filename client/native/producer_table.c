@@ -476,6 +476,29 @@ static void table_dealloc(table *self)
     Py_DECREF(type);
 }
 
+static int is_table(PyObject *object)
+{
+    return Py_TYPE(object)->tp_dealloc == (destructor)table_dealloc;
+}
+
+static int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms)
+{
+    const uint32_t first = (uint32_t)get_be(stamped + 53, 4);
+    const uint32_t last = (first + (uint32_t)get_be(stamped + 23, 4)) & INT32_MAX;
+    const int knows_time = get_be(stamped + 21, 2) & APPEND_TIME_BIT;
+    const uint64_t ms = knows_time ? get_be(stamped + 35, 8) : (uint64_t)append_ms;
+    const head it = {.id = get_be(stamped + 43, 8),
+                     .last_ms = (uint64_t)append_ms,
+                     .epoch = (uint16_t)get_be(stamped + 51, 2)};
+    return add_batch((table *)producers, it, (batch){first, last, get_be(stamped, 8), ms});
+}
+
+PyObject *speed_share_producer_functions(void)
+{
+    static speed_producer_functions functions = {is_table, speed_find_producer, remember_stamped};
+    return PyCapsule_New(&functions, SPEED_PRODUCER_FUNCTIONS, NULL);
+}
+
 #define METHOD(name, flags) {#name, (PyCFunction)(void (*)(void))table_##name, flags, NULL}
 
 static PyMethodDef table_methods[] = {

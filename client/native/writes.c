@@ -89,17 +89,6 @@ static ssize_t write_from(const file_write *it, Py_ssize_t start)
     return written < 0 ? -errno : written;
 }
 
-/* Returns whether all were written whole. */
-static int write_each(file_write *each, Py_ssize_t count)
-{
-    int is_whole = 1;
-    for (Py_ssize_t i = 0; i < count; i++) {
-        each[i].result = write_from(&each[i], 0);
-        is_whole &= each[i].result == each[i].size;
-    }
-    return is_whole;
-}
-
 #ifdef __linux__
 static int64_t monotonic_us(void)
 {
@@ -127,17 +116,6 @@ static ssize_t commit(const file_write *Py_UNUSED(it))
     return -ENOSYS;
 }
 #endif
-
-PyObject *speed_pwrite_each(PyObject *Py_UNUSED(module), PyObject *writes)
-{
-    write_list list = {0};
-    if (read_list(&list, writes) < 0)
-        return NULL;
-    Py_BEGIN_ALLOW_THREADS
-    write_each(list.each, list.count);
-    Py_END_ALLOW_THREADS
-    return take_results(&list);
-}
 
 static void free_slot(PyObject *capsule)
 {
@@ -205,7 +183,9 @@ PyObject *speed_serve_slot(PyObject *Py_UNUSED(module), PyObject *args)
             break;
         file_write *each = slot->list.each;
         const Py_ssize_t plain = slot->list.count - slot->commits;
-        if (write_each(each, plain) && slot->commits)
+        for (Py_ssize_t i = 0; i < plain; i++)
+            each[i].result = write_from(&each[i], 0);
+        if (slot->commits)
             each[plain].result = commit(&each[plain]);
         slot->state = EXECUTED;
         while (write(reports, &event, sizeof event) < 0 && errno == EINTR)

@@ -1,6 +1,6 @@
 """Which connection the loop serves next: a machine without I/O. See docs/internals/loop.md.
 
-commit_delay  how long the small writes of many connections wait for each other
+crowd         how long the small writes of many connections wait for each other
 fair_queue    the order of the connections that wait, and the length of a slice
 read_size     how much one read may take from a connection
 shared_limit  how much of a limit one user may hold

@@ -252,6 +252,10 @@ def _of_node(snapshot: Snapshot) -> Iterator[_Sample]:
     yield "logd_loop_busy_seconds_total", snapshot.loop_busy_ns / _NS
     yield "logd_compiled_path_batches_total", snapshot.compiled_batches
     yield "logd_commit_delay_runs_total", snapshot.held_runs
+    yield "logd_tail_batches_total", snapshot.tail_batches
+    yield "logd_tail_reads_total", snapshot.tail_reads
+    yield "logd_tail_bytes", snapshot.tail_bytes
+    yield "logd_shipped_chunks_total", snapshot.shipped_chunks
     for software, connections in snapshot.kafka_clients:
         yield "logd_kafka_clients", connections, software
     yield "logd_amqp_connections", snapshot.amqp_connections

@@ -70,6 +70,10 @@ class Snapshot:
     loop_busy_ns: int = 0
     compiled_batches: int = 0
     held_runs: int = 0
+    tail_batches: int = 0
+    tail_reads: int = 0
+    tail_bytes: int = 0
+    shipped_chunks: int = 0
     kafka_clients: tuple[tuple[str, int], ...] = ()
     amqp_connections: int = 0
     amqp_channels: int = 0

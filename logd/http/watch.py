@@ -161,6 +161,15 @@ class NodeWatch:
         if self._node is None:
             return base
         gathering = self._node.services.records.gathering
+        if (tails := self._node.broker.driver.tails) is not None:
+            base = replace(
+                base,
+                held_runs=tails.delayed_runs,
+                tail_batches=tails.appended_batches,
+                tail_reads=tails.reads,
+                tail_bytes=tails.memory_bytes,
+                shipped_chunks=tails.shipped_chunks,
+            )
         return replace(
             base,
             start_duration_ns=self._start_duration_ns,
@@ -175,7 +184,6 @@ class NodeWatch:
             calls=sum(port.under_way for port in self._calls),
             loop_busy_ns=self._node.scheduler.busy_ns,
             compiled_batches=0 if gathering is None else gathering.hub.batches,
-            held_runs=self._node.broker.driver.held_total,
             kafka_clients=self._software.count(port.clients() for port in self._kafka),
             amqp_connections=sum(port.connections for port in self._amqp),
             amqp_channels=sum(port.channels for port in self._amqp),

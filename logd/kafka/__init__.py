@@ -6,7 +6,8 @@ Start with `apis`, the table of handlers. `server` accepts, `connection` keeps r
 the wire      `primitives`, `arrivals`, `responses`
 all handlers  `edge`, `errors`, `leaders`, `rights`
 writing       `produce`, `produce_codec`, `produce_codes`
-reading       `fetch`, `fetch_requests`, `fetch_table`, `fetch_codec`, `fetch_cache`, `log_offsets`
+reading       `fetch`, `fetch_requests`, `fetch_table`, `fetch_codec`, `fetch_cache`, `tail_fetch`,
+              `log_offsets`
 coordinators  `groups`, `transactions`
 the cluster   `metadata`, `topics`, `replicas`, `quorum`, `commands`
 settings      `configs`, `config_entries`, `broker_settings`, `quotas`

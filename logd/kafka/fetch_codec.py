@@ -39,6 +39,7 @@ class FetchLayout:
 
     def __init__(self, version: int, reads_committed: bool) -> None:
         self.version = version
+        self.reads_committed = reads_committed
         self.flexible = flexible = version in FETCH.flexible
         #: The field by which a request names a topic.
         self.naming = "topic_id" if version >= FIRST_VERSION_BY_ID else "topic"
@@ -118,6 +119,11 @@ class FetchLayout:
             return [b"".join((head, parts[0], self.tags))]
         last = parts[-1] + self.tags
         return [head + parts[0], *parts[1:-1], *([last] if last else ())]
+
+    def with_throttle(self, frame: bytes, throttle_ms: int) -> bytes:
+        """A whole response with another time to pause."""
+        at = 2 * INT32.size + self.flexible
+        return frame[:at] + INT32.pack(throttle_ms) + frame[at + INT32.size :]
 
     def topic_head(self, topic: str | bytes, answers: int) -> bytes:
         """What precedes the answers of a topic."""

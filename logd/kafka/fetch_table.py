@@ -40,19 +40,19 @@ class FetchTable:
     def __init__(self, poller: PositionReader, layout: FetchLayout) -> None:
         self.layout = layout
         self._poller = poller
-        self._by_number: dict[str | bytes, dict[int, Row]] = {}
+        self.by_number: dict[str | bytes, dict[int, Row]] = {}
         self._by_entry: dict[str | bytes, dict[bytes, Row]] = {}
         #: Whether it has had a name that is too long for a topic, and so for the cache.
         self.has_long_name = False
 
     def __len__(self) -> int:
         """Its partitions and topics."""
-        return len(self._poller.positions) + len(self._by_number)
+        return len(self._poller.positions) + len(self.by_number)
 
     def replace(self, topics: Sequence[RequestedTopic]) -> Pausing[Listing]:
         """Follow a full request. A partition that it names twice is listed once."""
         if len(topics) == 1 == len(topics[0][1]):
-            only = self._put(topics[0][0], topics[0][1][0])
+            only = self.put(topics[0][0], topics[0][1][0])
             if len(self._poller.positions) == 1:
                 return [(only.topic, [only])]
         listing: Listing = []
@@ -61,7 +61,7 @@ class FetchTable:
         for topic, entries in topics:
             found = list(map(self._by_entry.get(topic, _NO_ROWS).get, entries))
             for at in compress(count(), map(not_, found)):
-                found[at] = self._put(topic, entries[at])
+                found[at] = self.put(topic, entries[at])
                 yield from pause_if_due(changes)
             rows = cast("list[Row]", found)
             listing.append((topic, rows))
@@ -70,7 +70,7 @@ class FetchTable:
             yield from pause_if_due(changes)
         if len(named) < len(self._poller.positions):
             for row in list(filterfalse(named.__contains__, self._poller.positions)):
-                self._drop(cast("Row", row))
+                self.drop(cast("Row", row))
                 yield from pause_if_due(changes)
         return listing if len(named) == entries_count else _without_repeats(listing)
 
@@ -83,21 +83,21 @@ class FetchTable:
         changes = count(1)
         for topic, entries in topics:
             for entry in entries:
-                self._put(topic, entry)
+                self.put(topic, entry)
                 yield from pause_if_due(changes)
         for topic, numbers in forgotten:
             for number in numbers:
-                if row := self._by_number.get(topic, {}).get(number):
-                    self._drop(row)
+                if row := self.by_number.get(topic, {}).get(number):
+                    self.drop(row)
                 yield from pause_if_due(changes)
         self._poller.check_count(len(self._poller.positions))
 
-    def _put(self, topic: str | bytes, entry: bytes) -> Row:
+    def put(self, topic: str | bytes, entry: bytes) -> Row:
         number, leader_epoch, offset, bytes_max = self.layout.read_entry(entry)
-        if topic not in self._by_number:
-            self._by_number[topic], self._by_entry[topic] = {}, {}
+        if topic not in self.by_number:
+            self.by_number[topic], self._by_entry[topic] = {}, {}
             self.has_long_name |= len(topic) > NAME_CHARACTERS_MAX
-        by_number, by_entry = self._by_number[topic], self._by_entry[topic]
+        by_number, by_entry = self.by_number[topic], self._by_entry[topic]
         row = by_number.get(number)
         if row is None:
             # The rows of a topic share one object for its name.
@@ -111,11 +111,11 @@ class FetchTable:
         self._poller.move(row, offset, leader_epoch, bytes_max)
         return row
 
-    def _drop(self, row: Row) -> None:
+    def drop(self, row: Row) -> None:
         self._poller.forget(row)
-        del self._by_number[row.topic][row.number], self._by_entry[row.topic][row.entry]
-        if not self._by_number[row.topic]:
-            del self._by_number[row.topic], self._by_entry[row.topic]
+        del self.by_number[row.topic][row.number], self._by_entry[row.topic][row.entry]
+        if not self.by_number[row.topic]:
+            del self.by_number[row.topic], self._by_entry[row.topic]
 
 
 def _without_repeats(listing: Listing) -> Listing:

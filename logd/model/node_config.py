@@ -176,6 +176,7 @@ class LimitsSection:
     connections: int
     streams_per_connection: int
     partitions_per_topic: int
+    tick_ms: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, final
 
 from logd_wire import Buffer
@@ -10,18 +10,20 @@ INTERFACE: int
 class Hub:
     """What the inlets of a node share.
 
-    A batch joins the `gathered` run of its partition's operation in `open_runs`. If it cannot, it
-    goes to `submit` as a new run. `on_answers` asks for a `flush`, and says whether one answer
-    waits alone. `on_deadline` asks for an `expire` at `deadline_ns`.
+    A batch joins the open run of its partition's `tail`, if the tail's terms cover it and its topic
+    is not in `full_topics`. Otherwise it goes to `submit` as a run of its own. `on_answers` asks
+    for a `flush`, and says whether one answer waits alone. `on_deadline` asks for an `expire` at
+    `deadline_ns`.
     """
 
     def __init__(
         self,
         *,
         partitions: Mapping[Any, Any],
-        open_runs: Mapping[Any, Any],
+        full_topics: Mapping[Any, Any],
         budget: object,
         now_ns: Callable[[], int],
+        wall_ms: Callable[[], int],
         submit: Callable[[Any, Run], None],
         on_answers: Callable[[bool], None],
         on_deadline: Callable[[], None],
@@ -62,7 +64,7 @@ class Hub:
 
 @final
 class Inlet:
-    """One connection's way into the writer's queue.
+    """One connection's way into the tails.
 
     It takes batches only for the topic ids in `streams`, while it has a grant and both budgets have
     room. Kafka's requests name their topics by `topic_ids`.
@@ -141,15 +143,15 @@ class Inlet:
 class Run:
     """Verified batches for one partition. Only the first result of each counts."""
 
+    #: That of its partition when it was gathered. For `submit`, the one that the batch names.
+    leader_epoch: int
+    size: int
+    #: Where its batches lie, once a tail has appended them.
+    base_offset: int
+    next_offset: int
+    append_ms: int
+
     def __len__(self) -> int: ...
-    @property
-    def named_epoch(self) -> int:
-        """The leader epoch that the first batch names; -1: any."""
-
-    def admit(self, leader_epoch: int, batch_bytes: int, timestamp: int, run_bytes: int, /) -> int:
-        """Let batches join within these bounds. Returns the first one's size; 0: it is beyond."""
-
-    def joined(self) -> bytes: ...
     def batches(self) -> list[tuple[bytes, int]]:
         """Return each batch with its acks."""
 
@@ -160,6 +162,280 @@ class Run:
         """As `settle`, for the batches that wait for no other replica."""
 
     def settle_one(self, index: int, result: tuple[Any, ...] | Exception, /) -> None: ...
+
+@final
+class Tails:
+    """The tails of a node's logs, and their commit.
+
+    `on_ready` says that `ready` has left 0. `on_evict` gets the owner of a tail whose open run or
+    chunk Python has to queue. `track` gets one whose segment is about to have its first entry in
+    the journal's file.
+    """
+
+    def __init__(
+        self,
+        *,
+        on_ready: Callable[[], None],
+        on_evict: Callable[[Any], None],
+        track: Callable[[Any], None],
+        memory_bytes_max: int,
+        records_max: int,
+    ) -> None: ...
+    def begin(self, room: int, journal_file: int, now_ms: int, monotonic_ms: int, /) -> None:
+        """Let tails append, with entries of at most `room` bytes, until `take_entries`."""
+
+    def append_ready(self) -> None:
+        """Append what is ready and whose machine rests. The rest is evicted, or waits for room."""
+
+    def take_entries(self) -> bytes:
+        """Return the entries for the frame."""
+
+    def publish(
+        self, ledger_due: dict[Any, int], calendar_offset_ms: int, /
+    ) -> list[tuple[Any, Any, int]]:
+        """The frame is synced: move the durable ends, and tell those who wait.
+
+        Returns the owner, the run or the reply to a chunk, and the end of each append whose
+        machine has been woken meanwhile.
+        """
+
+    def unsynced_sources(self) -> list[Any]:
+        """The runs, and the replies to chunks, that wait for `publish`."""
+
+    def release(self) -> None:
+        """Make the delayed runs ready."""
+
+    def evict_all(self) -> None:
+        """Evict what is ready or delayed."""
+
+    def trim(self, trims_kept: int, /) -> None:
+        """Drop the batches that their files have, and that have outlived so many calls."""
+
+    def owing(self, bytes_min: int, /) -> list[Any]:
+        """The owners of the tails whose files lack at least so much."""
+
+    def lagging(self, since_ms: int, /) -> list[Any]:
+        """The owners of the tails with a follower that has lacked records since then."""
+
+    #: While it is set, gathered runs of replicated partitions wait for `release`. It is called for
+    #: the first of them.
+    on_delayed: Callable[[], None] | None
+    memory_bytes_max: int
+    #: The producers that logs have got to know. Its reader sets it to 0.
+    new_producers: int
+    #: How many tails have something for the next commit.
+    ready: int
+    #: What is gathered or received, and not appended; the memory of all; what their files lack.
+    open_bytes: int
+    open_batches: int
+    memory_bytes: int
+    owed_bytes: int
+    #: Totals for metrics. `reads` counts a partition's records in a reader's response.
+    appended_batches: int
+    delayed_runs: int
+    shipped_chunks: int
+    reads: int
+
+@final
+class Tail:
+    """The newest batches of one `WrittenLog`, its owner.
+
+    It asks the owner's log for its `tail_end` before it appends. It asks a `Partition` for its
+    `tail_terms` before it gathers or serves readers, and again after each `note_change`.
+    """
+
+    def __init__(self, tails: Tails, owner: object) -> None: ...
+    def block(self) -> None:
+        """An operation of Python is queued: evict what is open, and let nothing pass it."""
+
+    def unblock(self, has_changed: bool, /) -> None:
+        """That operation is done. `has_changed`: by Python, so the log's end is asked for anew."""
+
+    def take_run(self) -> Run | None: ...
+    def append(self, batches: Run | bytes, leader_epoch: int, is_journaled: bool, /) -> int | None:
+        """Stamp and append verified batches, and return their append time. None: no change."""
+
+    def append_copy(self, batches: bytes, append_ms: int, is_journaled: bool, /) -> int | None:
+        """The same for batches as another replica has stored them, which it verifies."""
+
+    def note_change(self) -> None:
+        """Its terms may have changed."""
+
+    def note_committed(self, high_watermark: int, /) -> None: ...
+
+    # These four may be called on any thread. They find nothing for another segment than its own.
+    def read(
+        self, segment: object, offset: int, bytes_max: int, limit: int, /
+    ) -> tuple[bytes, int] | None:
+        """As `LogView.read`. None: that batch is not in memory."""
+
+    def owed(self, segment: object, start: int = ..., end: int = ..., /) -> tuple[int, bytes]:
+        """The position and the bytes that the file lacks, between these positions."""
+
+    def note_written(self, segment: object, position: int, /) -> None: ...
+    def forget(self) -> None:
+        """Drop all memory, also what the file lacks."""
+
+    def lead(
+        self,
+        leader_epoch: int,
+        own_end: int,
+        written_end: int,
+        high_watermark: int,
+        log_start: int,
+        forgotten_end: int,
+        compacts: bool,
+        followers: list[tuple[Shipper, int, int, int, int, int]],
+        /,
+    ) -> None:
+        """Move the high watermark while the leader's machine rests.
+
+        A follower has its end, that of its last chunk, its node's epoch, its log's start, and the
+        time at which it had caught up.
+        """
+
+    def stop_leading(self) -> tuple[int, list[tuple[int, int, int]], list[Run]]:
+        """Returns the durable end, the followers, and the runs that wait for the high watermark.
+
+        A follower has its end, that of its last chunk, and when it had caught up; -1: it has all.
+        """
+
+    def follow(
+        self,
+        receiver: Receiver,
+        reply: Callable[[Any], None],
+        leader_epoch: int,
+        end_offset: int,
+        log_start: int,
+        high_watermark: int,
+        leader_high_watermark: int,
+        /,
+    ) -> None:
+        """Copy while the follower's machine rests. `reply` is for a chunk that outlasts that."""
+
+    def stop_following(self) -> tuple[int, int, bool, Any]:
+        """Returns the durable end, the leader's high watermark, whether a chunk is being written,
+        and that chunk if it is yet to be appended."""
+
+    #: Whether the owner's `committed` is called when a role has moved an end.
+    is_watched: bool
+    has_memory: bool
+    leads: bool
+    follows: bool
+    #: While it leads: the durable end, and the end of what followers may get.
+    own_end: int
+    shipped_end: int
+
+@final
+class Shipper:
+    """What leading tails send on one follower's stream.
+
+    `on_due` asks for `take_chunks`, and `on_news` for `take_news`, each when there is a first one.
+    """
+
+    def __init__(
+        self,
+        *,
+        tails: Tails,
+        chunk_type: type,
+        on_due: Callable[[], None],
+        on_news: Callable[[], None],
+    ) -> None: ...
+    def take_chunks(self, room: int, now_ms: int, /) -> tuple[list[Any], int, list[Any]]:
+        """Returns chunks, the room left, and the owners whose records Python has to send."""
+
+    def take_news(self) -> list[Any]:
+        """Returns chunks without records, for the high watermarks that have moved."""
+
+    def take_positions(self, positions: Sequence[Any], first: int, /) -> int:
+        """Take those from `first` on that only confirm a chunk. Returns where another one is."""
+
+    is_due: bool
+
+@final
+class Receiver:
+    """What following tails get on one leader's stream. It puts their ends into `positions`."""
+
+    def __init__(
+        self,
+        *,
+        tails: Tails,
+        position_type: type,
+        positions: dict[Any, Any],
+        node_epoch: Callable[[], int],
+        on_positions: Callable[[], None],
+    ) -> None: ...
+    def take_chunks(self, chunks: Sequence[Any], first: int, /) -> int:
+        """Take those from `first` on that only continue a log. Returns where another one is."""
+
+@final
+class Cursor:
+    """A reader's place in a tail, with the high watermark and log start that it was told."""
+
+    id: int
+    offset: int
+    told_end: int
+    told_start: int
+    #: What the last Fetch request has said about it; empty if none has named it.
+    entry: bytes
+    #: Whether its Fetch session has dropped it.
+    is_forgotten: bool
+
+    def close(self) -> None: ...
+
+@final
+class TailReader:
+    """The cursors of one connection or stream. `on_news` is called once for each `wants_news`."""
+
+    def __init__(self, on_news: Callable[[], None]) -> None: ...
+    def follow(
+        self,
+        tail: Tail,
+        id: int,
+        offset: int,
+        told_end: int,
+        told_start: int,
+        topic: bytes = ...,
+        leader_epoch: int = ...,
+        last_epoch: int = ...,
+        bytes_max: int = ...,
+        /,
+    ) -> Cursor:
+        """For Kafka's port, the low 31 bits of `id` are the partition. The high ones order the
+        topics, and the cursors of a topic share one object for its name or id."""
+
+    def take_fetch(
+        self,
+        frame: Buffer,
+        cursors: dict[bytes, dict[int, Cursor]],
+        client_id: bytes,
+        version: int,
+        is_committed: bool,
+        session_id: int,
+        session_epoch: int,
+        /,
+    ) -> int | None:
+        """Take a Fetch request that says just that, and return its longest wait. None: it is any
+        other, although its first entries may have moved their cursors."""
+
+    def answer_fetch(self, room: int, may_wait: bool, session_id: int, /) -> bytes | None:
+        """Return the response, with all that its cursors lack. None: Python has to answer.
+
+        It is empty if the request `wants_news`, or else if `records_bytes` exceeds the room.
+        """
+
+    def encode_frames(self, room: int, /) -> tuple[bytes, int, list[Cursor], list[Cursor]]:
+        """Returns a FetchResponse, the size of its records, the cursors that it speaks of, and
+        those that Python has to read for."""
+
+    def advance(self, cursors: list[Cursor], /) -> None:
+        """That response has been sent."""
+
+    wants_news: bool
+    has_news: bool
+    #: Of the last `answer_fetch`.
+    records_bytes: int
+    partitions_read: int
 
 def read_kafka_produce(
     frame: Buffer, /

@@ -4,7 +4,7 @@
  * is read here. A message with any other field, or a number beyond its type, is left to protobuf.
  */
 
-#include "native.h"
+#include "tails.h"
 
 /* A field's number, above three bits for its wire type. */
 enum { NUMBER = 0, BYTES = 2 };

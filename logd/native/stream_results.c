@@ -8,15 +8,6 @@
 enum { RESULT_BYTES_MAX = 2 + 9 * (1 + VARINT_BYTES_MAX) };
 enum { TAG_RESULT = 1 << 3 | 2, FIELD_ID = 1, FIELD_BASE_OFFSET = 3, FIELD_IS_APPEND_TIME = 11 };
 
-/* protobuf leaves out a field that is 0. */
-static uint8_t *put_field(uint8_t *to, int field, uint64_t value)
-{
-    if (!value)
-        return to;
-    *to = (uint8_t)(field << 3);
-    return put_varint(to + 1, value);
-}
-
 int write_stream_result(inlet *self, uint64_t id, const int64_t *outcome)
 {
     uint8_t *const start = reserve(&self->results, RESULT_BYTES_MAX);

@@ -27,7 +27,7 @@ new_names, topic_checks            the name of a new topic; checks of requests a
 topology_rights, schema_rights     rights on queues and exchanges, and on subjects
 writer                             the write path of one stream, with its byte budget
 gathering                          the compiled path of small requests, for all streams
-delayed_commits                    holds their runs, so that many producers share a commit
+tick                               pauses that let many producers share a wake-up and a commit
 poller                             the read path of a client that asks for each response
 flows, large_batches               what a batch needs if it has schedules or flows, or is large
 batch_parts                        joins the parts of a large batch that is restored or mirrored

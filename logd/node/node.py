@@ -156,7 +156,10 @@ class Node:
             on_fatal=self._on_fatal,
             journal=self._new_journal(),
             calendar_ms=self._calendar.wall_ms,
+            calendar_offset_ms=self._steady.calendar_offset_ms,
         )
+        if (tails := self._driver.tails) is not None:
+            tails.memory_bytes_max = min(tails.memory_bytes_max, config.limits.fetch_bytes)
         self._driver.start(self._spawn, "disk")
         self._partitions = Partitions(
             config=config,
@@ -549,7 +552,7 @@ class Node:
             await self.ports.transport.close()
         await self.ports.metadata_disk.write(lambda: None)
         if hasattr(self, "_driver"):
-            await self._driver.ledger_writer.wait_until_idle()
+            await self._driver.wait_until_idle()
 
     def _close_directory(self, clean: bool) -> None:
         if self._driver.journal is not None:

@@ -50,6 +50,8 @@ class Services:
         self.logins = LoginService(broker, access, audit, clock, hashing)
         self.security = SecurityService(broker, access, audit, clock)
         self.records = RecordService(broker, access, clock)
+        if self.records.gathering is not None:
+            scheduler.poll_pause_ms = self.records.gathering.tick.poll_pause_ms
         self.topics = TopicService(broker, access, audit, clock)
         self.groups = GroupService(broker, access, audit, clock)
         self.classic_groups = ClassicGroupService(broker, access)

@@ -135,6 +135,20 @@ _NODE: Final = (
         "Runs of one partition's small batches that were held for a shared commit. It rises only "
         "while 32 or more producers are active; see replication.commit_interval_ms.",
     ),
+    _counter(
+        "logd_tail_batches_total",
+        "Batches that the compiled commit has appended, as leader or follower. The others are "
+        "large, transactional or unusual.",
+    ),
+    _counter(
+        "logd_tail_reads_total",
+        "Times that compiled code has sent a consumer the new records of a partition.",
+    ),
+    _gauge("logd_tail_bytes", "Memory that holds the newest batches of all partitions."),
+    _counter(
+        "logd_shipped_chunks_total",
+        "Times that compiled code has sent a follower the new records of a partition.",
+    ),
     _gauge(
         "logd_calendar_offset_seconds",
         "How far the cluster's calendar is ahead of the steady clock that measures ages. It is 0 "

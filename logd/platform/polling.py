@@ -23,6 +23,10 @@ class Poller(Protocol):
         """Return the sockets with news since the last call, and their events. Pass 0."""
         ...
 
+    def pause(self, is_paused: bool, /) -> bool:
+        """Let no input wake the loop, or let it again. Returns whether the poller is paused."""
+        ...
+
     def close(self) -> None:
         """Call it after the last `unregister`."""
         ...
@@ -58,6 +62,10 @@ class LoopPoller:
             self._loop.call_soon(self._watch_emptied)
         return list(news.items())
 
+    def pause(self, _is_paused: bool) -> bool:
+        """It cannot, because only the loop finds its news."""
+        return False
+
     def close(self) -> None:
         """It holds no descriptor."""
 
@@ -86,7 +94,15 @@ if sys.platform == "linux" and hasattr(select, "epoll"):
         def __init__(self, on_events: Callable[[], None], _: Callable[[int], bool]) -> None:
             self._epoll, self._loop = select.epoll(), asyncio.get_running_loop()
             self.poll, self.unregister = self._epoll.poll, self._epoll.unregister
-            self._loop.add_reader(self._epoll.fileno(), on_events)
+            self._on_events = on_events
+            self.pause(False)
+
+        def pause(self, is_paused: bool) -> bool:
+            if is_paused:
+                self._loop.remove_reader(self._epoll.fileno())
+            else:
+                self._loop.add_reader(self._epoll.fileno(), self._on_events)
+            return is_paused
 
         def register(self, fileno: int) -> None:
             self._epoll.register(fileno, _EVENTS)

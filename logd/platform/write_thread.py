@@ -41,7 +41,7 @@ class WriteThread:
     def start(self, writes: list[tuple[int, bytes, int]], *, commits: bool) -> None:
         """Begin one pwrite for each (descriptor, data, position).
 
-        With `commits`, the last one is done only if all others went in whole, and is then synced.
+        With `commits`, the last one is written whole and synced, whatever becomes of the others.
         """
         runs.fill_slot(self._slot, writes, commits)
         os.write(self._wakes.fileno(), _EVENT)
@@ -49,7 +49,7 @@ class WriteThread:
     def results(self) -> list[int]:
         """Return the count of each write, or minus its errno, once `descriptor` is readable.
 
-        In place of a count, a commit has the microseconds of its sync, or 0 if it was left out.
+        In place of a count, a commit has the microseconds of its sync.
         """
         os.read(self.descriptor, len(_EVENT))
         return runs.empty_slot(self._slot)

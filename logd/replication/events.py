@@ -98,7 +98,19 @@ class ProposalAnswered:
     now_ms: int
 
 
-LeaderEvent = OwnEnd | OwnStart | FollowerAt | FollowerGone | Assigned | ProposalAnswered | Tick
+@dataclass(frozen=True, slots=True)
+class Shipped:
+    """The machine has rested, and nothing has happened but appends to the replicas in sync."""
+
+    #: What is durable here.
+    end_offset: int
+    #: For each follower in sync: its durable end, and when it last had all that the leader had.
+    followers: Mapping[NodeId, tuple[int, int]]
+
+
+LeaderEvent = (
+    OwnEnd | OwnStart | FollowerAt | FollowerGone | Assigned | ProposalAnswered | Shipped | Tick
+)
 
 
 # --- to a follower -------------------------------------------------------------------------------
@@ -179,6 +191,18 @@ class Trimmed:
     now_ms: int
 
 
+@dataclass(frozen=True, slots=True)
+class Copied:
+    """The machine has rested, and nothing has come but chunks that continue the log's last epoch.
+
+    The position of `end_offset` is out, unless the next chunk is being written.
+    """
+
+    end_offset: int
+    leader_high_watermark: int
+    is_writing: bool
+
+
 FollowerEvent = (
     Begin
     | Connected
@@ -189,5 +213,6 @@ FollowerEvent = (
     | Truncated
     | Restarted
     | Trimmed
+    | Copied
     | Tick
 )

@@ -21,6 +21,9 @@ A leader may have forgotten that keys were deleted, below its `forgotten_end`. W
 that may hold values that were deleted since, and would keep them: its log starts over. Once it is
 copied as a whole from one leader, with the same forgotten end, there is nothing to be missed. That
 never meets a replica in sync, because nothing is forgotten before it is committed.
+
+While `may_rest`, compiled code may take the chunks that only continue the log. The machine hears of
+them by `Copied`, before any other event.
 """
 
 from __future__ import annotations
@@ -47,6 +50,7 @@ from logd.replication.events import (
     Begin,
     Chunk,
     Connected,
+    Copied,
     Disconnected,
     FollowerEvent,
     Restarted,
@@ -65,11 +69,6 @@ class _State(StrEnum):
     WRITING = "writing"
     WAITING = "waiting"
     STOPPED = "stopped"
-
-
-# Looking a member up in its class takes as long as a call.
-_ASKED: Final = _State.ASKED
-_WRITING: Final = _State.WRITING
 
 
 class PartitionFollower:
@@ -143,53 +142,27 @@ class PartitionFollower:
                 if self._state is _State.ASKED:
                     self._state = _State.AT_REST
                 return []
+            case Copied():
+                self._end_offset = event.end_offset
+                self._leader_high_watermark = event.leader_high_watermark
+                self._state = _State.WRITING if event.is_writing else _State.ASKED
+                return self._committed()
             case Trimmed():
                 return self._trimmed(event)
             case Tick():
                 return self._tick(event.now_ms)
 
-    def take_chunk(
-        self,
-        leader_epoch: int,
-        size_bytes: int,
-        high_watermark: int,
-        log_start_offset: int,
-        forgotten_end: int,
-    ) -> bool:
-        """A shortcut for a `Chunk` that continues the log within its last epoch.
-
-        True: the high watermark may have moved, and any records are to be appended.
-        False: the chunk needs `handle`, and nothing has changed.
-        """
-        end_offset = self._end_offset
+    def may_rest(self) -> tuple[int, int, int] | None:
+        """The log's end and start, and the leader's high watermark, if a position is out and the
+        next chunk can only continue the log within its last epoch."""
         if (
-            self._state is not _ASKED
-            or not leader_epoch == self._leader_epoch == self._last_epoch
-            or not log_start_offset <= self._start_offset < end_offset
-            or forgotten_end > end_offset
+            self._state is not _State.ASKED
+            or self._leader_epoch != self._last_epoch
+            or not self._leader_start <= self._start_offset < self._end_offset
             or self._start_offset > self.high_watermark
         ):
-            return False
-        self._leader_high_watermark, self._leader_start = high_watermark, log_start_offset
-        if high_watermark > self.high_watermark:
-            self.high_watermark = high_watermark if high_watermark < end_offset else end_offset
-        if size_bytes:
-            self._state = _WRITING
-        return True
-
-    def take_appended(self, end_offset: int, last_epoch: int) -> bool:
-        """The same for an `Appended`. True: that position is to be sent, and nothing else done."""
-        if (
-            self._state is not _WRITING
-            or not self._is_connected
-            or last_epoch != self._last_epoch
-            or end_offset <= self._end_offset
-            or self._leader_high_watermark > self.high_watermark
-            or not self._leader_start <= self._start_offset <= self.high_watermark
-        ):
-            return False
-        self._end_offset, self._state = end_offset, _ASKED
-        return True
+            return None
+        return self._end_offset, self._start_offset, self._leader_high_watermark
 
     def _asked(self) -> list[FollowerEffect]:
         """Send a position, if that is what comes next."""

@@ -20,13 +20,16 @@ moves by the same rules, and nobody comes in sync whose log starts before the le
 One proposal is open at a time. Its members count until it is refused or the partition is committed
 at another partition epoch; where its outcome is not known the same one is sent again, because a
 copy that is still on its way may be taken at any time.
+
+While `may_rest` allows it, compiled code may move the high watermark in the machine's place. The
+machine hears of that by `Shipped`, before any other event.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from logd.model.ids import NodeId
 from logd.replication.effects import HighWatermarkMoved, LeaderEffect, ProposeIsr, TrimHolds
@@ -39,6 +42,7 @@ from logd.replication.events import (
     OwnEnd,
     OwnStart,
     ProposalAnswered,
+    Shipped,
     Tick,
 )
 
@@ -77,6 +81,16 @@ class _Proposal:
     retry_ms: int | None = None
 
 
+class ShippedTo(NamedTuple):
+    """A follower in sync, as a machine that begins to rest knows it."""
+
+    node_id: NodeId
+    node_epoch: int
+    start_offset: int
+    end_offset: int
+    caught_up_ms: int
+
+
 class PartitionLeader:
     """One object for each partition and leadership."""
 
@@ -84,7 +98,6 @@ class PartitionLeader:
         "_assignment",
         "_end_offset",
         "_followers",
-        "_in_sync",
         "_lag_ms_max",
         "_log_start",
         "_needed",
@@ -126,8 +139,6 @@ class PartitionLeader:
         self._log_start = 0
         self._lag_ms_max = lag_ms_max
         self._followers: dict[NodeId, _Follower] = {}
-        #: Those of them in the committed set.
-        self._in_sync: dict[NodeId, _Follower] = {}
         self._proposal: _Proposal | None = None
         #: After a refusal: nothing is proposed before.
         self._pause_ms: int | None = None
@@ -181,6 +192,9 @@ class PartitionLeader:
             case OwnStart():
                 self._log_start = event.start_offset
                 return self._advanced()
+            case Shipped():
+                self._shipped(event)
+                return self._advanced()
             case FollowerGone():
                 if event.node_id in self._followers:
                     self._followers[event.node_id].heard_ms = None
@@ -202,42 +216,46 @@ class PartitionLeader:
         self._end_offset = self.high_watermark = end_offset
         return True
 
-    def take_own_end(self, end_offset: int, now_ms: int) -> bool:
-        """A shortcut for an `OwnEnd` that moves at most the high watermark; as `commit_alone`."""
-        if not self._settled_ms:
-            return False
-        was_least = self._end_offset <= self.high_watermark
-        self._own_end(end_offset, now_ms)
-        if was_least:
-            self._commit()
-        return True
+    @property
+    def end_offset(self) -> int:
+        """The own end, as the machine has been told it."""
+        return self._end_offset
 
-    def take_progress(
-        self, node_id: NodeId, node_epoch: int, start_offset: int, end_offset: int, now_ms: int
-    ) -> bool:
-        """The same for a `FollowerAt` that only says that a follower in sync has appended."""
-        follower = self._in_sync.get(node_id)
-        if (
-            follower is None
-            or now_ms >= self._settled_ms
-            or node_epoch != follower.node_epoch
-            or start_offset != follower.start_offset
-            or end_offset <= follower.end_offset
-        ):
-            return False
-        self._heard(follower, end_offset, now_ms)
-        follower.grown_ms = now_ms
-        self._commit()
-        return True
+    def may_rest(self, caught_up_since_ms: int) -> list[ShippedTo] | None:
+        """The followers in sync, if their appends can change nothing but the high watermark.
 
-    def _commit(self) -> None:
-        """As `_advanced`, while no proposal is open and no log's start has moved."""
-        end_offset = self._end_offset
-        for follower in self._in_sync.values():
-            if follower.end_offset < end_offset:  # noqa: PLR1730 - `min` takes thrice as long
-                end_offset = follower.end_offset
-        if end_offset > self.high_watermark and self.may_acknowledge:
-            self.high_watermark = end_offset
+        That holds until one of them lags, and until any other event.
+        """
+        if self._proposal or self._pause_ms is not None:
+            return None
+        if not (self.may_acknowledge and self.serves_latest):
+            return None
+        in_sync = []
+        for node_id, follower in self._followers.items():
+            if node_id not in self.isr:
+                if follower.heard_ms is not None:
+                    return None
+                continue
+            at_ms = follower.caught_up_ms
+            if (
+                follower.node_epoch != self._assignment.node_epochs.get(node_id)
+                or follower.heard_ms is None
+                or follower.went_back
+                or at_ms is None
+                or at_ms < caught_up_since_ms
+            ):
+                return None
+            ends = follower.start_offset, follower.end_offset
+            in_sync.append(ShippedTo(node_id, follower.node_epoch, *ends, at_ms))
+        return in_sync
+
+    def _shipped(self, event: Shipped) -> None:
+        assert self._proposal is None, "a machine with an open proposal does not rest"
+        self._end_offset = event.end_offset
+        for node_id, (end_offset, caught_up_ms) in event.followers.items():
+            follower = self._followers[node_id]
+            follower.end_offset, follower.heard_end = end_offset, event.end_offset
+            follower.caught_up_ms = follower.heard_ms = follower.grown_ms = caught_up_ms
 
     def next_deadline_ms(self) -> int | None:
         """When a `Tick` is due: a follower is out of time, or the controller is asked again."""
@@ -335,7 +353,6 @@ class PartitionLeader:
                 follower.caught_up_ms = now_ms
             followers[node_id] = follower
         self._followers = followers
-        self._in_sync = {node: each for node, each in followers.items() if node in self.isr}
 
     def _answered(self, event: ProposalAnswered) -> None:
         if self._proposal is None or event.partition_epoch != self._assignment.partition_epoch:

@@ -49,7 +49,7 @@ class FetchStream:
 
     async def run(self) -> None:
         """Serve the stream until the client ends its side, leaves, or errs."""
-        self._reader.push_to(self._offer)
+        self._reader.push_to(self._offer, self._offer_encoded)
         try:
             await until_either_ends(self._apply_requests(), self._push_frames())
         finally:
@@ -102,23 +102,22 @@ class FetchStream:
             await self._stream.write(response)
 
     def _offer(self, frames: list[tuple[int, FetchFrame]]) -> bool:
-        throttle = self._reader.throttle
-        if throttle.bucket is None:
-            return self._send(frames)
-        size = sum(len(frame.records) for _, frame in frames)
-        # Declined frames go to the task, which waits for the quota before it reads on.
-        if is_sent := throttle.has_room(size) and self._send(frames):
-            throttle.charge(size)
-        return is_sent
-
-    def _send(self, frames: list[tuple[int, FetchFrame]]) -> bool:
         if len(frames) == 1:
-            return self._stream.offer(_sole_response(*frames[0]))
+            return self._offer_encoded(_sole_response(*frames[0]), len(frames[0][1].records))
         parts: list[bytes] = []
         for subscription_id, frame in frames:
             shared = _shared_part(frame)
             parts += (_own_part(subscription_id, len(shared)), shared)
-        return self._stream.offer(b"".join(parts))
+        return self._offer_encoded(b"".join(parts), sum(len(it.records) for _, it in frames))
+
+    def _offer_encoded(self, response: bytes, records_bytes: int) -> bool:
+        throttle = self._reader.throttle
+        if throttle.bucket is None:
+            return self._stream.offer(response)
+        # Declined frames go to the task, which waits for the quota before it reads on.
+        if is_sent := throttle.has_room(records_bytes) and self._stream.offer(response):
+            throttle.charge(records_bytes)
+        return is_sent
 
     async def _push_frames(self) -> None:
         while frames := await self._reader.next_frames():

@@ -3,8 +3,8 @@
 Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
 docs/reference/on-disk-format.md describes the bytes.
 
-appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `tail_cache`,
-                `runs`, `sequence_gaps`
+appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `lazy_file`,
+                `planned_write`, `sequence_gaps`
 transactions    `open_transactions`, `aborted`
 segments        `segment`, `segment_list`, `log_context`, `config`
 reading         `segment_reader`, `time_lookup`, `time_blocks`, `no_wait`
@@ -58,12 +58,12 @@ from logd.storage.log_lifecycle import (
 from logd.storage.memory_files import MemoryFiles
 from logd.storage.partition_log import PartitionLog
 from logd.storage.pinned_offsets import PinnedOffsets
+from logd.storage.planned_write import PlannedWrite
 from logd.storage.reader import AppendTimes, LogView
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery import RecoveryReport
 from logd.storage.replay import Replay
 from logd.storage.retention import DeletedSegment, Moment, RetentionStatus
-from logd.storage.runs import PlannedRun, PlannedWrite, write_runs
 from logd.storage.segment_reader import ReadResult
 from logd.storage.sync import SyncPoint
 from logd.storage.writing import Appended, AppendedWithTime
@@ -94,7 +94,6 @@ __all__ = [
     "Moment",
     "PartitionLog",
     "PinnedOffsets",
-    "PlannedRun",
     "PlannedWrite",
     "ReadResult",
     "RealFiles",
@@ -121,6 +120,5 @@ __all__ = [
     "store_clock",
     "store_high_watermarks",
     "write_atomic",
-    "write_runs",
     "write_synced",
 ]

@@ -11,40 +11,35 @@ from logd_wire.errors import CorruptBatchError, StorageFullError
 
 from logd.storage.partition_log import PartitionLog
 from logd.storage.reader import AppendTimes
-from logd.storage.runs import PlannedRun
 
 
 def append_copied(
-    log: PartitionLog,
-    batches: bytes,
-    *,
-    append_ms: int,
-    earlier: AppendTimes = (),
-    plan: PlannedRun | None = None,
+    log: PartitionLog, batches: bytes, *, append_ms: int, earlier: AppendTimes = ()
 ) -> int:
     """Append whole batches that another replica stored one after the other; return the new end.
 
     What is here already, at the beginning, is passed over; of an empty batch, which stands for what
     was compacted there, a part may be. An empty log that starts inside of the first batch takes it
     whole. Every batch is verified before it is written. Not durable yet. `append_ms` is the time of
-    the batches that `earlier` does not cover. `plan`: of the first batches.
+    the batches that `earlier` does not cover.
     Raises CorruptBatchError (the batches before it are kept), NotLeaderError (an epoch that is
     over), StorageFullError, StorageFailedError and OSError.
     """
+    # Batches that are passed over may be in the tail alone.
+    log.write_owed()
     position, end, runs_fit = 0, log.written_end, True
     while position < len(batches):
-        if earlier and plan is None:
+        if earlier:
             _keep_times(log, earlier, append_ms, is_first=not position)
-        if plan is None and runs_fit:
-            plan = log.plan_copy(batches, position, *_time_at(end, earlier, append_ms))
-        if plan is not None:
+        time_ms, offset_max = _time_at(end, earlier, append_ms)
+        if runs_fit and (run := log.verify_copy(batches, position, time_ms, offset_max)):
             try:
-                log.add_run(plan)
-                position += len(plan.data)
+                log.add_run(run)
+                position += len(run[0])
             except StorageFullError:
                 # Its first batches may fit.
                 runs_fit = False
-            end, plan = log.written_end, None
+            end = log.written_end
             continue
         header = _verified(batches, position, end)
         behind, next_offset = position + header.size, header.next_offset

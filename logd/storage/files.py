@@ -72,10 +72,6 @@ class Files(Protocol):
         """Open a file; `create` makes it where it is missing, `exclusive` insists on making it."""
         ...
 
-    def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
-        """Write to files that were opened here; return what each `pwrite` returns or raises."""
-        ...
-
     def list_dir(self, path: str) -> list[Entry]:
         """Return the entries sorted by name."""
         ...

@@ -16,7 +16,8 @@ from weakref import ref
 
 from logd_wire.limits import MIB
 
-from logd.storage.files import File, Files
+from logd.storage.files import File, Files, pwrite_all
+from logd.storage.lazy_file import LazyFile
 from logd.storage.no_wait import THIS_THREAD, WouldWait
 from logd.storage.segment import Segment
 
@@ -27,13 +28,17 @@ _EMPTY_INDEX_BYTES: Final = 1024
 
 
 class Handle:
-    """An open segment file. `lock` guards the first look at the segment."""
+    """An open segment file. `lock` guards the first look at the segment.
 
-    __slots__ = ("__weakref__", "dropped", "file", "lock", "pins", "segment")
+    `file` has all batches of the segment, and `stored` lacks those that its tail owes.
+    """
+
+    __slots__ = ("__weakref__", "dropped", "file", "lock", "pins", "segment", "stored")
 
     def __init__(self, segment: Segment, file: File) -> None:
         self.segment = segment
-        self.file = file
+        self.stored = file
+        self.file: File = LazyFile(file, segment)
         self.pins = 0
         self.dropped = False
         self.lock = threading.Lock()
@@ -51,6 +56,10 @@ class HandleCache:
         self._lock = threading.Lock()
         self._handles: OrderedDict[Segment, Handle] = OrderedDict()
         self._is_closed = False
+        # A late write of owed bytes must not follow a truncation.
+        self._owed_lock = threading.Lock()
+        #: Whether the log's files lack batches for good, by `drop_owed`.
+        self.is_incomplete = False
 
     def __len__(self) -> int:
         return len(self._handles)
@@ -89,13 +98,31 @@ class HandleCache:
             self._lock.release()
         raise WouldWait
 
-    def pin_if_open(self, segment: Segment) -> Handle:
-        """As `acquire`, for the loop. Raises WouldWait unless file and index are at hand."""
-        handle = self._acquire_at_once(segment)
-        handle.pins += 1
-        self._pinned.add(id(handle))
-        self._lock.release()
-        return handle
+    def write_owed(self, segment: Segment, *, forgets: bool = False) -> None:
+        """Write what the segment's tail owes its file, on any thread. Raises OSError.
+
+        `forgets`: the writer is about to change the segment itself.
+        """
+        with self._owed_lock:
+            if (tail := segment.tail) is None:
+                return
+            position, owed = tail.owed(segment)
+            if owed:
+                handle = self.acquire(segment)
+                try:
+                    pwrite_all(handle.stored, owed, position)
+                finally:
+                    self.release(handle)
+                tail.note_written(segment, position + len(owed))
+            if forgets:
+                tail.forget()
+
+    def drop_owed(self, segment: Segment) -> None:
+        """Let the segment's tail forget its batches, although the file may lack them."""
+        with self._owed_lock:
+            if (tail := segment.tail) is not None:
+                self.is_incomplete = True
+                tail.forget()
 
     def pin(self, handle: Handle) -> None:
         """Pin an acquired handle once more."""

@@ -28,7 +28,7 @@ ENTRY: Final = struct.Struct(">16sIqQqI")
 
 _SEAL: Final = struct.Struct(">8sI")
 _COUNTS: Final = struct.Struct(">QI")
-_HEAD_BYTES: Final = _SEAL.size + _COUNTS.size
+HEAD_BYTES: Final = _SEAL.size + _COUNTS.size
 _NAME: Final = re.compile(r"([0-9]{20})-([0-9a-f]{16})" + re.escape(JOURNAL_SUFFIX))
 
 
@@ -86,11 +86,11 @@ def read_frames(name: JournalName, data: bytes) -> Iterator[StoredFrame]:
     """Yield the frames of a file that verify, in their order."""
     view, expected = memoryview(data), name.first_sequence
     at = data.find(name.marker)
-    while 0 <= at <= len(data) - _HEAD_BYTES:
+    while 0 <= at <= len(data) - HEAD_BYTES:
         sequence, size = _COUNTS.unpack_from(data, at + _SEAL.size)
-        end = at + _HEAD_BYTES + size
+        end = at + HEAD_BYTES + size
         if crc32c(view[at + _SEAL.size : end]) == _SEAL.unpack_from(data, at)[1]:
-            yield StoredFrame(at, sequence, sequence - expected, view[at + _HEAD_BYTES : end])
+            yield StoredFrame(at, sequence, sequence - expected, view[at + HEAD_BYTES : end])
             expected = sequence + 1
         else:
             end = at + 1

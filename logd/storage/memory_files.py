@@ -26,7 +26,7 @@ from typing import Protocol
 from logd_wire.deferred import dataclass
 
 from logd.model.disk_space import DiskSpace
-from logd.storage.files import Entry, Write, parent_and_name
+from logd.storage.files import Entry, parent_and_name
 
 #: More than any test writes; such a disk is never counted.
 UNBOUNDED = 1 << 40
@@ -274,15 +274,6 @@ class MemoryFiles:
         if not isinstance(node, _FileNode):
             raise _error(errno.EISDIR, path)
         return MemoryFile(self, node, path, read_only)
-
-    def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
-        results: list[int | OSError] = []
-        for file, data, position in writes:
-            try:
-                results.append(file.pwrite((data,), position))
-            except OSError as error:
-                results.append(error)
-        return results
 
     def list_dir(self, path: str) -> list[Entry]:
         self.note("list_dir", path)

@@ -10,9 +10,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import cast
-
-from logd_wire.runs import pwrite_each
 
 from logd.model.disk_space import DiskSpace
 from logd.platform.files import (
@@ -23,7 +20,7 @@ from logd.platform.files import (
     sync,
     sync_data,
 )
-from logd.storage.files import Entry, Write, parent_and_name
+from logd.storage.files import Entry, parent_and_name
 from logd.storage.no_wait import THIS_THREAD, WouldWait
 
 # `logd backup` imports this package on Windows too.
@@ -237,14 +234,6 @@ class RealFiles:
                 # Only its owner may ask for that.
                 fd = os.open(name, flags, 0o600, dir_fd=parent.fd)
         return RealFile(fd, path, self._synced)
-
-    def pwrite_each(self, writes: Sequence[Write]) -> Sequence[int | OSError]:
-        real = cast("Sequence[tuple[RealFile, bytes, int]]", writes)
-        results = pwrite_each([(file.fd, data, position) for file, data, position in real])
-        return [
-            result if result >= 0 else real[at][0].error(-result)
-            for at, result in enumerate(results)
-        ]
 
     def list_dir(self, path: str) -> list[Entry]:
         directory = self._directories.get(path)

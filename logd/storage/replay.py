@@ -19,7 +19,14 @@ from logd_wire.words import counted
 from logd.storage.data_dir import PARTITIONS, DataDirectory, partition_name
 from logd.storage.files import Files, is_no_space, join, pwrite_all, read_all
 from logd.storage.journal import delete_journal
-from logd.storage.journal_format import JOURNAL, JournalName, parse_journal_name, read_frames
+from logd.storage.journal_format import (
+    ENTRY,
+    JOURNAL,
+    JournalName,
+    StoredFrame,
+    parse_journal_name,
+    read_frames,
+)
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.recovery_point import remove_point
 from logd.storage.segment import Segment
@@ -74,17 +81,25 @@ class Replay:
             if frame.lost:
                 lost = counted(frame.lost, "frame")
                 self.damage.append(f"{path}: {lost} before byte {frame.position} cannot be read")
-            for key, base, position, end_offset, data in frame.entries():
-                if frame.sequence < floors.get(key, 0):
-                    continue
-                log = self.logs.get(key) or self.logs.setdefault(key, JournaledLog())
-                log.end_offset = end_offset
-                run = log.runs[-1] if log.runs else None
-                if run and (run.segment_base, run.end) == (base, position):
-                    run.data += data
-                else:
-                    log.runs.append(Run(base, position, bytearray(data)))
+            self._add(frame, floors)
         return end
+
+    def _add(self, frame: StoredFrame, floors: Mapping[LogKey, int]) -> None:
+        """A full journal has half a million entries, so this makes no object for one."""
+        payload, at, logs, unpack = frame.payload, 0, self.logs, ENTRY.unpack_from
+        size, head_bytes = len(payload), ENTRY.size
+        while at < size:
+            topic_id, partition, base, position, end_offset, length = unpack(payload, at)
+            key, at = (topic_id, partition), at + head_bytes + length
+            if floors and frame.sequence < floors.get(key, 0):
+                continue
+            log = logs.get(key) or logs.setdefault(key, JournaledLog())
+            log.end_offset = end_offset
+            run = log.runs[-1] if log.runs else None
+            if run and run.segment_base == base and run.position + len(run.data) == position:
+                run.data += payload[at - length : at]
+            else:
+                log.runs.append(Run(base, position, bytearray(payload[at - length : at])))
 
     @property
     def size_bytes(self) -> int:

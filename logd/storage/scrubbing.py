@@ -1,4 +1,4 @@
-"""Reads a segment from its file, past the cache of recent batches, and notes what is damaged."""
+"""Reads a segment from its file, as far as that has it, and notes what is damaged."""
 
 from __future__ import annotations
 

@@ -6,23 +6,21 @@ import struct
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader, Buffer, read_header
-from logd_wire.batch import LENGTH_PREFIX_BYTES, STAMP, STAMP_BYTES
+from logd_wire import BatchHeader, Buffer
+from logd_wire.batch import LENGTH_PREFIX_BYTES
 from logd_wire.checksum import crc32c
-from logd_wire.timestamps import with_append_time
+from logd_wire.errors import StorageFullError
 
 from logd.model.clocks import SKEW_MS_MAX
 from logd.storage.config import LogConfig
 from logd.storage.files import is_no_space
 from logd.storage.handles import Handle
 from logd.storage.log_context import LogContext, index_of
-from logd.storage.no_wait import THIS_THREAD
 from logd.storage.segment import HEAD_BYTES, RELATIVE_OFFSET_MAX, Segment
 from logd.storage.sync import STAGED_BYTES_MAX, SyncState, full_error
-from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
 
 #: Append times this far ahead of now were made by a clock that has been set back since.
-_AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
+AHEAD_MS_MAX: Final = 3 * SKEW_MS_MAX
 #: While inodes are short, no segment is closed before it has this size or this age.
 _SPARING_BYTES = 16 * 1024 * 1024
 _SPARING_MS = 3_600_000
@@ -43,13 +41,6 @@ class Appended(NamedTuple):
     append_time_ms: int
     duplicate: bool
 
-    def as_stored(self, batch: Buffer, leader_epoch: int) -> bytes:
-        """Return the batch that was given to the log, with the changes that the log made."""
-        if isinstance(self, AppendedWithTime):
-            batch, _ = with_append_time(batch, read_header(batch), self.date_ms)
-        length = len(batch) - LENGTH_PREFIX_BYTES
-        return STAMP.pack(self.base_offset, length, leader_epoch) + batch[STAMP_BYTES:]
-
 
 class AppendedWithTime(Appended):
     """Where a batch lies whose timestamps the log has replaced."""
@@ -62,16 +53,6 @@ class AppendedWithTime(Appended):
         dated = tuple.__new__(cls, appended)
         dated.date_ms = date_ms
         return dated
-
-
-class AppendedMarker(Appended):
-    """Where a marker lies, which the log has completed."""
-
-    #: The marker with its first offset and stable end.
-    placed: bytes
-
-    def as_stored(self, batch: Buffer, leader_epoch: int) -> bytes:
-        return super().as_stored(self.placed, leader_epoch)
 
 
 class BatchWriter:
@@ -87,9 +68,6 @@ class BatchWriter:
     def open(self, segment: Segment) -> Handle:
         """Return the open file of the active segment, its index in memory. OSError."""
         if self.handle is not None:
-            return self.handle
-        if not THIS_THREAD.may_wait:
-            self.handle = self._context.handles.pin_if_open(segment)
             return self.handle
         handle = self._context.handles.acquire(segment)
         try:
@@ -108,12 +86,9 @@ class BatchWriter:
 
         Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
         """
-        base_offset, position, sync = segment.next_offset, segment.size, self._sync
+        base_offset, position = segment.next_offset, segment.size
         head = _HEAD.pack(base_offset, header.batch_length, leader_epoch, header.magic, header.crc)
-        staged = sync.staged
-        copy = head + batch[HEAD_BYTES:] if staged and len(batch) <= RECENT_BYTES_MAX else b""
-        parts = (copy,) if copy else (head, memoryview(batch)[HEAD_BYTES:])
-        self.write(segment, parts, len(batch), 0)
+        self.write(segment, (head, memoryview(batch)[HEAD_BYTES:]), len(batch))
         segment.add(
             header,
             base_offset,
@@ -123,21 +98,13 @@ class BatchWriter:
             header_crc=crc32c(head, segment.header_crc),
             index_interval=self._context.index_interval,
         )
-        newest = (base_offset, segment.next_offset, copy)
-        segment.recent = (*segment.recent[1 - RECENT_BATCHES :], newest) if copy else ()
 
-    def write(
-        self, segment: Segment, parts: Sequence[bytes | memoryview], size: int, begun: int | OSError
-    ) -> None:
-        """Write `size` bytes behind the segment's last batch, for the next sync. Raises as `add`.
-
-        `begun`: how many of them are written already, or the error of that write.
-        """
+    def write(self, segment: Segment, parts: Sequence[bytes | memoryview], size: int) -> None:
+        """Write `size` bytes behind the last batch, for the next sync. Raises as `add`."""
+        self.leave_tail(segment)
         handle, position, sync = self.handle or self.open(segment), segment.size, self._sync
         try:
-            if isinstance(begun, OSError):
-                raise begun
-            written = begun or handle.file.pwrite(parts, position)
+            written = handle.file.pwrite(parts, position)
             if written != size:
                 _write_rest(handle, parts, position, written)
         except OSError as error:
@@ -148,6 +115,21 @@ class BatchWriter:
             staged.size += size
             if staged.size > STAGED_BYTES_MAX:
                 sync.staged = None
+
+    def leave_tail(self, segment: Segment) -> None:
+        """Have the file hold all batches, and no memory. Raises as `add`."""
+        if segment.tail is not None:
+            self._sync.guarded(lambda: self._context.handles.write_owed(segment, forgets=True))
+
+    def close_tail(self, segment: Segment, *, clean: bool) -> None:
+        """As `leave_tail`, for a log that closes. Only a `clean` close needs room on the disk."""
+        try:
+            self.leave_tail(segment)
+        except StorageFullError:
+            if clean:
+                raise
+            # The log is about to be deleted, which is how a full disk gets room again.
+            self._context.handles.drop_owed(segment)
 
     def _cut_back(self, handle: Handle, position: int, error: OSError) -> Exception:
         """Take a batch back that was not written whole; return what the caller is to raise."""
@@ -197,7 +179,7 @@ def roll_is_due(segment: Segment, config: LogConfig, now_ms: int) -> bool:
     """By time alone. Times of a clock that was set back since and those of now do not mix."""
     return segment.size > 0 and (
         (now_ms - segment.first_append_ms >= config.roll_ms and now_ms > segment.copied_until_ms)
-        or segment.last_append_ms - now_ms > _AHEAD_MS_MAX
+        or segment.last_append_ms - now_ms > AHEAD_MS_MAX
     )
 
 

@@ -195,8 +195,9 @@ def test_the_journal_mends_a_torn_tail(tmp_path: Path, rounds: int, record_figur
                     sent.append(value_of(0, len(sent)))
                     producer.send_and_wait(TOPIC, sent[-1])
             compiled += compiled_batches(node)
-            node.kill()
             segment = max(node.data_dir.glob("partitions/*-0/*.log"))
+            wait_for("the segment is written", lambda at=segment: sent[-1] in at.read_bytes())
+            node.kill()
             whole, lost = segment.read_bytes(), chance.randrange(1, 2_000)
             assert sent[-1] in whole[-300:]
             segment.write_bytes(whole[:-lost] + tear(lost))

@@ -45,6 +45,30 @@ BUGS = (
         "AssertionError: acknowledged before the sync",
     ),
     Bug(
+        "a-commit-is-published-before-the-sync-of-its-frame",
+        "logd/runtime/records/disk_rounds.py",
+        "        growth = frame.growth()\n",
+        "        growth = frame.growth()\n        commit.publish(self._context.ledger_due())\n",
+        tests("integration/gathering/test_lent_sockets.py", "precedes_the_sync"),
+        "AssertionError: acknowledged before the sync",
+    ),
+    Bug(
+        "a-tail-serves-its-readers-before-the-sync",
+        "logd/native/commit.c",
+        "return note_shippable(it) < 0 ? -1 : 1;",
+        "return note_shippable(it) < 0 || show_committed(it, it->end.offset) < 0 ? -1 : 1;",
+        tests("integration/gathering/test_commit.py", "no_reader"),
+        "AssertionError: served before the sync",
+    ),
+    Bug(
+        "a-file-of-the-journal-is-deleted-while-a-tail-owes-its-bytes",
+        "logd/storage/journaling.py",
+        "self.log.context.handles.write_owed(segment)",
+        "pass",
+        tests("sim/journal/test_lazy_segments.py", "checkpoint_writes"),
+        "AssertionError: acknowledged and lost",
+    ),
+    Bug(
         "a-new-batch-counts-as-a-retry",
         "logd/storage/producers.py",
         "batch.first_sequence == first and batch.last_sequence == header.last_sequence",
@@ -96,18 +120,39 @@ BUGS = (
     Bug(
         "a-leader-commits-alone",
         "logd/replication/leader.py",
-        "end_offset = follower.end_offset",
+        "end_offset = min(end_offset, follower.end_offset)",
         "pass",
         simulation("replicas.run", "1000000:1000010", "slow_disk"),
         "ack-not-on-all",
     ),
     Bug(
         "the-high-watermark-is-one-frame-ahead",
-        "logd/runtime/replicas/replica_feed.py",
-        "start_offset, end_offset, now_ms)",
-        "start_offset, self._kept_end, now_ms)",
+        "logd/native/publishing.c",
+        "Py_MIN(end_offset, each->end_offset)",
+        "Py_MIN(end_offset, each->sent_end)",
         simulation("replicas.run", "1000000:1000010", "slow_disk"),
         "ack-not-on-all",
+    ),
+    Bug(
+        "a-follower-acknowledges-a-shipped-chunk-before-its-sync",
+        "logd/native/receiving.c",
+        "    if (result > 0)\n        Py_DECREF(take_chunk(it));\n",
+        "    if (result > 0) {\n"
+        "        Py_DECREF(take_chunk(it));\n"
+        "        it->own_end = it->end.offset;\n"
+        "        report_position(it);\n"
+        "        it->is_writing = 1;\n"
+        "    }\n",
+        simulation("replicas.run", "1000000:1000010", "slow_disk"),
+        "ack-not-on-all",
+    ),
+    Bug(
+        "a-shipment-from-an-old-epoch-is-accepted",
+        "logd/runtime/replicas/replica_fetcher.py",
+        "and copying.leader_epoch == leader_epoch",
+        "and (copying.leader_epoch == leader_epoch or partition.tail.has_memory)",
+        simulation("replicas.run", "1000000:1000010", "transfer,stall"),
+        "old-epoch-accepted",
     ),
     Bug(
         "a-drained-replica-leaves-too-early",

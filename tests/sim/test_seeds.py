@@ -22,11 +22,13 @@ from tests.sim.quorum import run as quorum
 from tests.sim.raft import run as raft
 from tests.sim.readers import run as readers
 from tests.sim.replicas import run as replicas
+from tests.sim.replicas.shipping import SHIPPING_STATES
 from tests.sim.seeds import FEW_FROM
 from tests.sim.sick import run as sick
 from tests.sim.sick import run_racks as sick_racks
 from tests.sim.transactions import run as transactions
 from tests.sim.year import run as year
+from tests.support.needs import compiled_only
 from tests.support.samples import chosen, in_proof
 
 #: The seeds of a simulation must reach every state together.
@@ -77,7 +79,7 @@ SAMPLE = {
     "quorum": (0, 1, 2, 3, 6, FEW_FROM + 1, 101_538, 1_101_846),
     "raft": range(130),
     "readers": (0, 2, 100_011),
-    "replicas": (0, *(FEW_FROM + seed for seed in (1, 8, 17, 27))),
+    "replicas": (0, *(FEW_FROM + seed for seed in (1, 4, 8, 17, 24, 27, 32))),
     "sick": (0, 4, 6, 8),
     "sick racks": (0, 1, 17),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
@@ -117,6 +119,18 @@ def test_every_named_state_is_reached(name: str) -> None:
         if not sometimes.missing():
             break
     assert sometimes.missing() == []
+
+
+@compiled_only
+@pytest.mark.timeout(600)
+def test_the_first_seeds_of_replicas_reach_each_way_into_and_out_of_shipping() -> None:
+    missing = {*SHIPPING_STATES}
+    for seed in (*SAMPLE["replicas"], *SEEDS["replicas"][1]):
+        outcome = outcome_of("replicas", seed)
+        assert not outcome.problems, replicas.COMMAND.report(outcome)
+        if not (missing := {state for state in missing if not outcome.counts[state]}):
+            break
+    assert not missing
 
 
 @pytest.mark.parametrize("fault", ["slow_sync", "hung_disk"])

@@ -57,7 +57,9 @@ def build_node(root: Path, *, flags: str = "") -> Path:
     made = folder / f"_compiled{sysconfig.get_config_var('EXT_SUFFIX')}"
     includes = (f"-I{CLIENT / 'native'}", f"-I{sysconfig.get_path('include')}")
     linking = ("-undefined", "dynamic_lookup") if sys.platform == "darwin" else ()
-    command = [str(compiler()), "-shared", "-fPIC", *linking, *flags.split(), *includes]
+    # As in setup.py. Otherwise the C library's functions replace ours of the same name.
+    hiding = "-fvisibility=hidden"
+    command = [str(compiler()), "-shared", "-fPIC", hiding, *linking, *flags.split(), *includes]
     subprocess.run([*command, *folder.glob("*.c"), "-o", made], timeout=300, check=True)
     return made
 

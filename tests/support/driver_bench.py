@@ -111,7 +111,7 @@ class FakeLog:
             start_offset=0, durable_end_offset=self.durable_end, written_end_offset=self.written
         )
 
-    def append_run(self, batches, _headers, _leader_epoch, _now_ms, plan=None, date_ms=None):
+    def append_run(self, batches, _headers, _leader_epoch, _now_ms, date_ms=None):
         if self.fail_append is not None:
             raise self.fail_append
         self.runs.append(len(batches))
@@ -145,7 +145,7 @@ class Target:
         self.sync_before_ack = sync_before_ack
         self.uses_reserve = False
         self.write_listeners: list[Any] = []
-        self.run_listeners: list[Any] = []
+        self.tail: Any = None
         self.decider = None
         self.has_followers = False
         self.checks_records = True

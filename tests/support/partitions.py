@@ -42,8 +42,8 @@ class Done:
 class InlineDriver:
     """Does what a `DiskDriver` is called for at once; nothing is appended through it."""
 
-    def __init__(self) -> None:
-        self.open_runs: dict[Any, Any] = {}
+    def new_tail(self, _owner: Any) -> None:
+        return None
 
     def call(
         self,

@@ -19,7 +19,6 @@ import sys
 import time
 from collections import Counter
 from contextlib import suppress
-from types import SimpleNamespace
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
@@ -35,8 +34,8 @@ from logd.observe.histogram import BOUNDS_NS, Histogram
 from logd.rpc.produce import _response
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
 from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.records.tail_terms import TailTerms
 from logd.storage import Appended
-from logd.storage.tail_cache import with_run
 from tests.support.kafka import frame
 
 TOPIC_IDS = {"t": b"t" * 16, "n" * 200: b"n" * 16}
@@ -60,7 +59,7 @@ def _crc_table():
 _CRC_TABLE = list(_crc_table())
 
 
-def _with_crc(batch):
+def with_crc(batch):
     crc = 0xFFFFFFFF
     for byte in batch[21:]:
         crc = _CRC_TABLE[(crc ^ byte) & 255] ^ crc >> 8
@@ -107,7 +106,7 @@ def odd_batch(rng, batch):
         return damaged(rng, batch)
     for at, size in rng.sample(_FIELDS, rng.choice([1, 1, 2])):
         batch = batch[:at] + number(rng, 8 * size).to_bytes(size, signed=True) + batch[at + size :]
-    return _with_crc(batch) if len(batch) < 2_000 else batch
+    return with_crc(batch) if len(batch) < 2_000 else batch
 
 
 def any_batch(rng, oddness):
@@ -147,8 +146,9 @@ def kafka_frame(rng, oddness):
 
 
 class _Partition:
-    def __init__(self, key):
-        self.key, self.appended_bytes = key, 0
+    def __init__(self, key, tails, tail_terms):
+        self.key, self.traffic, self.tail_terms = key, None, tail_terms
+        self.tail = compiled.Tail(tails, self)
 
 
 class Rig:
@@ -157,17 +157,21 @@ class Rig:
     def __init__(self, rng, counts):
         self.rng, self.counts, self.now_ns = rng, counts, 0
         keys = [(each, index) for each in TOPIC_IDS.values() for index in PARTITIONS]
-        self.partitions = {key: _Partition(key) for key in keys}
-        self.open_runs, self.runs, self.returned, self.refused = {}, [], [], []
+        tails = compiled.Tails(self._disturb, self._evict, None, 0, BATCH_RECORDS_MAX)
+        self.partitions = {key: _Partition(key, tails, self._terms) for key in keys}
+        self.runs, self.returned, self.refused = [], [], []
+        #: Each batch with its partition, and the leader epochs that it may have named.
+        self.epochs = []
         self.node, self.durations = ByteBudget(1 << 20), Histogram()
         self.budget = ConnectionBudget(self.node, 1 << 19)
         #: For each partition, its batches with their acks and results, in order.
         self.stored = {key: [] for key in keys}
         self.hub = compiled.Hub(
             partitions=self.partitions,
-            open_runs=self.open_runs,
+            full_topics={},
             budget=self.node,
             now_ns=lambda: self.now_ns,
+            wall_ms=lambda: 0,
             submit=self._submit,
             on_answers=lambda _: None,
             on_deadline=lambda: None,
@@ -202,22 +206,40 @@ class Rig:
         self._disturb()
         return error
 
-    def _submit(self, partition, run):
+    def _terms(self):
+        self._disturb()
+        epoch = self.rng.choice([-1, *[LEADER_EPOCH] * 5])
+        bytes_max = self.rng.choice([200, 1 << 20, 1 << 20])
+        return TailTerms(epoch, bytes_max, 10_000, False, -1, 0, 0, 1)
+
+    def _queue(self, partition, run, epochs):
         self.runs.append((partition, run))
-        self.open_runs.pop(partition, None)
+        self.epochs += [(partition.key, batch, epochs) for batch, _ in run.batches()]
         if self.is_hostile and self.rng.random() < 0.3:
             run.settle(_REFUSAL)
-        elif size := run.admit(LEADER_EPOCH, 10_000, 1_000, self.rng.choice([200, 1 << 20])):
-            self.open_runs[partition] = SimpleNamespace(gathered=run, size=size, count=1)
         self._disturb()
+
+    def _evict(self, partition):
+        if (run := partition.tail.take_run()) is not None:
+            self._queue(partition, run, (-1, run.leader_epoch))
+
+    def _submit(self, partition, run):
+        self._evict(partition)
+        self._queue(partition, run, (run.leader_epoch,))
+
+    def take_runs(self):
+        """End the open runs, and return all that have no result."""
+        for partition in self.partitions.values():
+            self._evict(partition)
+        runs, self.runs = self.runs, []
+        return runs
 
     def settle(self):
         """Give each batch its result, and note both in `stored`."""
         rng = self.rng
-        self.open_runs.clear()
-        for partition, run in self.runs:
+        for partition, run in self.take_runs():
             batches, kind = run.batches(), rng.randrange(8)
-            assert run.joined() == b"".join(each for each, _ in batches)
+            assert run.size == sum(len(each) for each, _ in batches)
             offset, start, time_ms = (rng.randrange(2 ** rng.randrange(62)) for _ in range(3))
             stamp_ms = rng.choice([-1, time_ms])
             first = ProduceOutcome(offset, 4, time_ms, True, 3, start, kind == 1, stamp_ms)
@@ -232,7 +254,6 @@ class Rig:
             if kind == 2:
                 run.settle_on_leader(first)
             run.settle(_REFUSAL if kind == 0 else first)
-        self.runs.clear()
         self.hub.flush()
 
     def result_of(self, topic_id, index, batch, acks):
@@ -249,7 +270,7 @@ class Rig:
         assert self.is_hostile or not any(self.stored.values())
 
 
-def _exact(data):
+def exact(data):
     """A copy without a spare byte behind it, which would hide a read beyond the end."""
     return (ctypes.c_char * len(data)).from_buffer_copy(data)
 
@@ -279,7 +300,7 @@ def fuzz_kafka(rng, counts):
 
 
 def _directly(rig, data):
-    used, _ = rig.inlet.take_kafka(_exact(data))
+    used, _ = rig.inlet.take_kafka(exact(data))
     rig.settle()
     return used, b""
 
@@ -350,25 +371,25 @@ def fuzz_stream(rng, counts):
     if rng.random() < 2 * oddness:
         data = damaged(rng, data)
     owed = rig.inlet.take_message(data, 5_000)
-    epochs = {(each.key, run.batches()[0][0], run.named_epoch) for each, run in rig.runs}
     rig.settle()
     if owed < 0:
         counts["inputs_left_to_python"] += 1
         assert rig.hub.batches == 0
         assert oddness or len(data) > 16_000, "an ordinary request is taken"
     elif not rig.is_hostile:
-        _check_results(rig, data, owed, epochs)
+        _check_results(rig, data, owed)
     rig.check_end()
 
 
-def _check_results(rig, data, owed, epochs):
+def _check_results(rig, data, owed):
     try:
         request = log_pb2.ProduceRequest.FromString(data)
     except DecodeError as error:
         raise AssertionError("only compiled code reads this message") from error
     assert not request.transactional_id and not any(each.size for each in request.batches)
     given = request.batches
-    assert epochs <= {((x.topic_id, x.partition), x.records, x.leader_epoch) for x in given}
+    named = {((x.topic_id, x.partition), x.records, x.leader_epoch) for x in given}
+    assert all(any((key, batch, x) in named for x in epochs) for key, batch, epochs in rig.epochs)
     results = [(x, rig.result_of(x.topic_id, x.partition, x.records, x.acks)) for x in given]
     answered = [(each.id, result) for each, result in results if each.acks]
     expected = _response([each for each in answered if each[1] is not _REFUSAL]).results
@@ -396,21 +417,25 @@ def fuzz_stamping(rng, counts):
     numbers = (100, 2**40, 5_000, 2**30, 4_000, rng.choice([1, 4_096]), 50, 4, 77, 9)
     odd = (number(rng, 32) % 2**31 if rng.random() < oddness / 4 else each for each in numbers)
     end, opened = runs.SegmentEnd(*odd), {4: None} if rng.random() < oddness else {}
-    recent = tuple((at, at + 1, b"old") for at in range(rng.randrange(5)))
-    joined = b"".join(batches)
-    run = runs.stamp_joined(joined, end, tables[0], opened, recent)
-    assert run is not None or oddness, "ordinary batches are stamped"
+    batches = [each for each in batches if is_verified(each)]
+    run = runs.stamp_run(batches, 0, end, tables[0], opened, Appended) if batches else None
+    assert run is not None or oddness or len(batches[0]) > 16_000, "ordinary batches are stamped"
     if run is None:
         return
     counts["runs_stamped"] += 1
-    data, cache, sequenced, _, totals = run
-    batches, places, expected = _stamped(joined, end, tables[1], opened)
+    data, results, sequenced, _, totals = run
+    batches, places, expected = _stamped(b"".join(batches[: len(results)]), end, tables[1], opened)
     assert (data, sequenced) == (b"".join(batches), expected)
     assert (totals[0], totals[2]) == (len(batches), places[-1][1])
-    assert cache == with_run(recent, data, places, batches, 0)
-    apart = runs.stamp_run(batches, 0, end, tables[0], opened, Appended)
-    if apart is not None and len(apart[1]) == len(batches):
-        assert (apart[0], *apart[2:]) == (data, *run[2:])
+    assert [each[:2] for each in results] == places
+
+
+def is_verified(batch):
+    try:
+        verify_produced_batch(batch)
+    except LogdError:
+        return False
+    return True
 
 
 def _stamped(joined, end, table, opened):
@@ -418,11 +443,7 @@ def _stamped(joined, end, table, opened):
     batches, places, sequenced, offset = [], [], [], end.offset
     assert end.position + len(joined) <= end.position_max
     while joined:
-        try:
-            header = read_header(joined)
-        except LogdError:
-            # A stamp replaces the two fields that a producer's batch may have out of range.
-            header = read_header(bytes(8) + joined[8:12] + bytes(4) + joined[16:])
+        header = read_header(joined)
         size, delta = header.batch_length + 12, header.last_offset_delta
         assert size <= len(joined) and offset + delta <= end.offset_max
         if header.producer_id >= 0 and (first := header.base_sequence) >= 0:
@@ -478,22 +499,24 @@ def fuzz_table(rng, counts):
         both("encode")
 
 
-_FUZZERS = (fuzz_kafka,) * 4 + (fuzz_stream,) * 3 + (fuzz_reader, fuzz_stamping, fuzz_table)
+FUZZERS = (fuzz_kafka,) * 4 + (fuzz_stream,) * 3 + (fuzz_reader, fuzz_stamping, fuzz_table)
 
 
-def fuzz(seeds, cpu_seconds=float("inf")):
+def fuzz(fuzzers, seeds, cpu_seconds=float("inf")):
     """Run a case for each seed, until the time is used. Returns what has happened how often."""
     counts, unraised, hook = Counter(), [], sys.unraisablehook
     end_s, sys.unraisablehook = time.process_time() + cpu_seconds, unraised.append
     try:
         for seed in seeds:
+            fuzzer = fuzzers[seed % len(fuzzers)]
             try:
-                _FUZZERS[seed % len(_FUZZERS)](random.Random(seed), counts)
+                fuzzer(random.Random(seed), counts)
                 assert not unraised, unraised[0].exc_value
             except Exception as error:
                 error.add_note(f"repeat it with --first-seed {seed}")
                 raise
             counts["cases"] += 1
+            counts[f"cases_of_{fuzzer.__name__}"] += 1
             if time.process_time() > end_s:
                 break
     finally:
@@ -501,15 +524,15 @@ def fuzz(seeds, cpu_seconds=float("inf")):
     return counts
 
 
-def main():
-    parser = argparse.ArgumentParser(description="Fuzz the compiled produce path.")
+def main(fuzzers):
+    parser = argparse.ArgumentParser(description="Compare compiled code with its definition.")
     parser.add_argument("--cpu-seconds", type=float, required=True)
     parser.add_argument("--first-seed", type=int, default=0)
     options = parser.parse_args()
-    counts = fuzz(range(options.first_seed, sys.maxsize), options.cpu_seconds)
+    counts = fuzz(fuzzers, range(options.first_seed, sys.maxsize), options.cpu_seconds)
     files = [compiled.__file__, sys.modules["logd_wire._speed"].__file__]
     print(json.dumps({"counts": counts, "files": files}))
 
 
 if __name__ == "__main__":
-    main()
+    main(FUZZERS)

@@ -61,13 +61,18 @@ async def all_in_sync(cluster: MemoryCluster) -> None:
 async def all_alike(cluster: MemoryCluster) -> bytes:
     """The bytes of the partition, once all are in sync."""
     await all_in_sync(cluster)
-    topic_id, start = copy_on(cluster, 1).id.topic_id, copy_on(cluster, 1).view.start_offset
-    copies = [
-        batches_from(start, read_segments(cluster.processes[node].files, topic_id, 0))
-        for node in NODES
-    ]
+    start = copy_on(cluster, 1).view.start_offset
+    copies = [batches_from(start, segments_on(cluster, node)) for node in NODES]
     assert copies[0] == copies[1] == copies[2]
     return copies[0]
+
+
+def segments_on(cluster: MemoryCluster, node: int) -> list[bytes]:
+    """The segment files of a replica, with what its tail owes the last one."""
+    copy = copy_on(cluster, node)
+    segments = read_segments(cluster.processes[node].files, copy.id.topic_id, 0)
+    position, owed = copy.tail.owed(copy.log.active_segment) if copy.tail else (0, b"")
+    return [*segments[:-1], segments[-1][:position] + owed] if owed else segments
 
 
 def batches_from(start: int, segments: list[bytes]) -> bytes:

@@ -133,7 +133,7 @@ class MemorySession:
     def remove(self, subscription_id: int) -> None:
         self._subscriptions.pop(subscription_id, None)
 
-    def push_to(self, offer: Any) -> None:
+    def push_to(self, offer: Any, offer_encoded: Any) -> None:
         """All its frames come from `next_frames`."""
 
     def grant(self, credit_bytes: int) -> None:
@@ -191,7 +191,7 @@ class FakeBroker:
         self.budgets = {"produce": self.budget}
         # Without partitions, the compiled produce path leaves every batch to `append`.
         self.partitions_by_id, self.takes_writes = {}, True
-        self.driver = SimpleNamespace(open_runs={}, held={})
+        self.driver = SimpleNamespace(tails=SimpleNamespace(release=lambda: None))
         self.quotas = QuotaKeeper(self, NodeId(1), SystemClock(), None)
         self.budget_peak = 0
         self._connections: dict[str, ConnectionBudget] = {}

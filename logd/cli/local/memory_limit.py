@@ -20,6 +20,8 @@ BUDGETS_MIB: Final = {
     "limits.fetch_bytes": (64, 16),
     "limits.memory_queue_bytes": (256, 32),
     "log.cleaner.dedupe.buffer.size": (128, 16),
+    # A start after a crash holds it in memory.
+    "disk.journal_bytes": (128, 32),
 }
 
 

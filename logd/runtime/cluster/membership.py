@@ -309,7 +309,13 @@ class Membership:
                 self.metadata,
                 self.controller,
                 self.addresses,
-                ReplicaService(self._partitions.get, self._ports.disk, self._ports.clock, limit),
+                ReplicaService(
+                    self._partitions.get,
+                    self._ports.disk,
+                    self._ports.clock,
+                    limit,
+                    tails=self._partitions.driver.tails,
+                ),
                 self.bounds,
                 incarnations,
             )

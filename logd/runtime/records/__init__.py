@@ -9,6 +9,7 @@ appending    `batch_checks`, `record_ages`, `record_faults`, `control_types`, `l
              `compressor`
 the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `work_apart`,
              `ledger_writer`
+tails        `commit`, `tail_terms`, `tail_writer`
 checkpoints  `journal_checkpoints`, `high_watermark_checkpoint`
 reading      `fetch_frames`, `fetch_positions`, `read_once`, `shared_reads`, `reader_listeners`,
              `visible_batches`, `queue_stream`

@@ -74,8 +74,7 @@ class DiskQueue:
         run = self.open_runs.get(target)
         if run is None or run.leader_epoch != leader_epoch or run.count >= RUN_BATCHES_MAX:
             return False
-        if run.gathered is not None:
-            run.split()
+        run.split()
         size = run.size + len(entry[0])
         if size > RUN_BYTES_MAX or size > room or entry[1].attributes & CONTROL_BIT:
             return False
@@ -164,6 +163,16 @@ class DiskQueue:
             else:
                 closed.add(each.target)
         return self._take(taken)
+
+    def take_behind(self, count: int, count_max: int) -> list[Operation]:
+        """Take up to `count_max` of the operations that follow the first `count`."""
+        queue = self.operations
+        behind = [queue.pop() for _ in range(len(queue) - count)][::-1]
+        taken = behind[: max(count_max, 0)]
+        queue.extend(behind[len(taken) :])
+        for each in taken:
+            self._left(each)
+        return taken
 
     def take_decisions(self, logs: Collection[WrittenLog]) -> list[Operation]:
         """Take the decisions for these logs that no other work on their log is queued before.

@@ -5,9 +5,9 @@
 Positions stay from one fetch to the next, and listen to their partitions. A fetch looks only at
 those that were moved, were notified, or are behind, so an idle partition costs nothing.
 
-`WaitingReaders` resumes a fetch. One that had caught up takes the frames of the other readers at
-its places. Any other makes a survey, in the steps of a generator, and gets a task only to await a
-reader thread.
+`WaitingReaders` resumes a fetch. It makes a survey, in the steps of a generator, and gets a task
+only to await a reader thread. A connection that keeps up with small batches does not come here: its
+positions `rest`, and the tails answer it.
 
 Memory is shared with `fetch_session`, by the same rule: a small reserve is always there, and more
 is borrowed from the node's budget until the response is sent.
@@ -26,7 +26,6 @@ from logd_wire.limits import MIB
 
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import Account, ByteBudget
-from logd.runtime.records.fetch_frames import FetchFrame, read_to_end
 from logd.runtime.records.fetch_positions import (
     Done,
     Find,
@@ -44,16 +43,18 @@ from logd.runtime.records.fetch_session import (
     RESERVE_BYTES,
 )
 from logd.runtime.records.partition import Partition
-from logd.runtime.records.waiting_readers import BYTES_PER_US, PARTITION_US, WaitingReaders
+from logd.runtime.records.waiting_readers import (
+    BYTES_PER_US,
+    NEXT_REQUEST_US,
+    PARTITION_US,
+    WaitingReaders,
+)
 from logd.storage import ReadResult
 from logd.storage.no_wait import WouldWait, without_waiting
 
 RESPONSE_BYTES_MAX: Final = 8 * MIB
 #: A fetch lets others go on after it has looked at so many positions, or read them.
 STEP_POSITIONS: Final = 128
-#: An answer also counts for the request that follows it. A pass thus brings no more requests than
-#: a slice reads, and a crowd waits here, where its answers grow, and not in front of producers.
-_NEXT_REQUEST_US: Final = 100
 
 
 class OnceFetcher:
@@ -62,7 +63,7 @@ class OnceFetcher:
     def __init__(
         self, *, readers: WaitingReaders, disk: Disk, clock: Clock, budget: ByteBudget
     ) -> None:
-        self._readers = readers
+        self.readers = readers
         self._disk = disk
         self._clock = clock
         self._shared = budget
@@ -112,6 +113,12 @@ class OnceFetcher:
         self._touched.update(self.positions)
         self.is_settled = False
 
+    def rest(self) -> None:
+        """Listen to no partition, until the next fetch has looked at every position."""
+        for position in self.positions:
+            self._listen(position, None)
+        self.touch_all()
+
     def pending(self) -> dict[Position, None]:
         """The positions that the next fetch looks at first."""
         return self._behind | self._touched
@@ -119,14 +126,14 @@ class OnceFetcher:
     def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
         """Call `done` once, now or later. The caller calls `sent` afterwards."""
         self._request, self._steps = (find, terms, done), None
-        if (listeners := self._readers.reads.listeners).due:
+        if (listeners := self.readers.reads.listeners).due:
             # A fetch must see what was acknowledged before it, also if it does not wait.
             for position in self.positions:
                 if position.partition is not None:
                     listeners.call_if_due(position.listener)
         if terms.max_wait_ms > 0:
             self._wait_ms = terms.max_wait_ms
-            self._readers.set_deadline(self._expire, now_ms, terms.max_wait_ms)
+            self.readers.set_deadline(self._expire, now_ms, terms.max_wait_ms)
         if self._behind:
             self._touched = self._behind | self._touched
         elif self.is_settled and terms.min_bytes == 1 and self._wait_ms:
@@ -155,12 +162,12 @@ class OnceFetcher:
 
     def _listen(self, position: Position, partition: Partition | None) -> None:
         if position.partition is not None:
-            self._readers.reads.leave(position.partition, position.listener)
+            self.readers.reads.leave(position.partition, position.listener)
             del position.listener
         position.partition, position.tail = partition, math.inf
         if partition is not None:
             position.listener = partial(self._touch, position)
-            self._readers.reads.join(partition, position.listener)
+            self.readers.reads.join(partition, position.listener)
 
     def _touch(self, position: Position) -> None:
         self._touched[position] = None
@@ -179,77 +186,25 @@ class OnceFetcher:
 
     def _queue(self, cause: object) -> None:
         self._is_waiting = False
-        self._readers.add(self._resume, cause)
+        self.readers.add(self._resume, cause)
 
     def _resume(self) -> None:
         if self._request is None:
             return
         find, terms, done = self._request
-        self._readers.spent_us += _NEXT_REQUEST_US
+        self.readers.spent_us += NEXT_REQUEST_US
         try:
             if self._steps is None:
-                self._looked_ms = self._readers.now_ms
-                if frames := self._fresh_frames(find, terms):
-                    self._stop_waiting()
-                    done(self._tell(frames, terms.read_committed))
-                    return
+                self._looked_ms = self.readers.now_ms
                 self._steps = self._serve(find, terms, self._looked_ms, done)
             next(self._steps, None)
         except Exception as error:
             done(error)
 
-    def _fresh_frames(
-        self, find: Find, terms: Terms
-    ) -> list[tuple[Position, Partition, FetchFrame]]:
-        """The pass's frames for all touched positions, or none if one of them needs a survey."""
-        readers, frames = self._readers, []
-        if len(self._touched) > STEP_POSITIONS:
-            return []
-        left = room = min(terms.bytes_max, RESERVE_BYTES)
-        for position in self._touched:
-            partition = position.partition
-            # Of new batches, only a queue's decisions have to be left out.
-            if partition is None or position.offset < position.tail or partition.config.queue:
-                return []
-            place = partition, position.offset, terms.read_committed
-            frame = readers.frames.get(place)
-            if frame is None:
-                try:
-                    if find(position) is partition:
-                        frame = read_to_end(readers.reads, *place, left)
-                except LogdError:
-                    return []
-                if frame is None:
-                    return []
-                readers.frames[place] = frame
-            left -= (size := len(frame.records))
-            if (
-                left < 0
-                or size > position.bytes_max
-                or position.leader_epoch not in (-1, frame.leader_epoch)
-            ):
-                return []
-            frames.append((position, partition, frame))
-        readers.spent_us += 2 * len(frames) * PARTITION_US + (room - left) // BYTES_PER_US
-        return frames
-
-    def _tell(self, frames: list[tuple[Position, Partition, FetchFrame]], committed: bool) -> News:
-        news: News = {}
-        for position, partition, frame in frames:
-            _, _, records, high_watermark, start, end, _, _, position.aborted = frame
-            position.tail = position.high_watermark = high_watermark
-            position.stable_end = end if committed else partition.readable_end(True)
-            position.log_start_offset, news[position] = start, records
-            partition.traffic.fetched(end - position.offset, len(records))
-        self._behind, self._touched = self._touched, {}
-        if not self._lingers:
-            self._lingers = self._readers.linger(self._end_linger, len(self.positions), len(news))
-        return news
-
     def _stop_waiting(self) -> None:
         self._is_waiting = False
         if self._wait_ms:
-            self._readers.cancel_deadline(self._expire, self._wait_ms)
+            self.readers.cancel_deadline(self._expire, self._wait_ms)
             self._wait_ms = 0
 
     def _serve(self, find: Find, terms: Terms, now_ms: int, done: Done) -> Iterator[None]:
@@ -264,7 +219,7 @@ class OnceFetcher:
             if self._touched:
                 self._queue(self)
             yield
-            now_ms = self._readers.now_ms
+            now_ms = self.readers.now_ms
             if min_bytes == 1:
                 self._looked_ms = now_ms
             yield from self._look(find, survey)
@@ -293,7 +248,7 @@ class OnceFetcher:
             if not count % STEP_POSITIONS:
                 self._queue(self)
                 yield
-            self._readers.spent_us += PARTITION_US
+            self.readers.spent_us += PARTITION_US
             try:
                 partition = find(position)
             except LogdError as error:
@@ -321,7 +276,7 @@ class OnceFetcher:
         self, reads: list[Read], bytes_max: int
     ) -> Generator[None, None, Results | None]:
         """Read on the loop, within the reserve. None: the first batch is larger, or on disk."""
-        readers, room, size = self._readers, min(RESERVE_BYTES, bytes_max), 0
+        readers, room, size = self.readers, min(RESERVE_BYTES, bytes_max), 0
         results: Results = {}
         for at in range(0, len(reads), STEP_POSITIONS):
             if at:
@@ -340,14 +295,14 @@ class OnceFetcher:
     async def _read(self, reads: list[Read], bytes_max: int) -> Results:
         # A quarter of what is free, so that stalled clients leave some to the others.
         free = self._shared.bytes_max - self._shared.held
-        self._borrow(min(bytes_max - RESERVE_BYTES, free // 4))
+        self.borrow(min(bytes_max - RESERVE_BYTES, free // 4))
         while True:
             room = RESERVE_BYTES + self._borrowed
             results: Results = {}
             size = await self._disk.read(
-                partial(read_all, self._readers.reads, reads, min(room, bytes_max), results, 0)
+                partial(read_all, self.readers.reads, reads, min(room, bytes_max), results, 0)
             )
-            if size <= room or self._borrow(size - room):
+            if size <= room or self.borrow(size - room):
                 unused = min(max(room - size, 0), self._borrowed)
                 self._borrowed -= unused
                 self._budget.release(unused)
@@ -358,7 +313,8 @@ class OnceFetcher:
             await self._budget.acquire(size)
             self._borrowed = size
 
-    def _borrow(self, count: int) -> bool:
+    def borrow(self, count: int) -> bool:
+        """Take memory beyond the reserve until `sent`, if it is free."""
         if count <= 0 or not self._budget.try_acquire(count):
             return False
         self._borrowed += count
@@ -392,4 +348,6 @@ class OnceFetcher:
                 position.stable_end = partition.readable_end(True)
                 news.setdefault(position, b"")
         self._behind = waiting | served
+        if survey.is_new and survey.available <= RESERVE_BYTES and not (waiting or self._lingers):
+            self._lingers = self.readers.linger(self._end_linger, len(self.positions), len(served))
         return news

@@ -12,7 +12,8 @@ Only subscriptions are looked at where something happened since, or that are nex
 what a record costs does not grow with the partitions that a stream reads.
 
 A stream that has caught up is not woken for a few fresh records. `WaitingReaders` calls `_push`,
-which offers the edge the same frames as those of the other streams at that place.
+which offers the edge the same frames as those of the other streams at that place. A subscription
+whose records were in a tail then gets a cursor there, and compiled code encodes its next frames.
 """
 
 from __future__ import annotations
@@ -23,10 +24,12 @@ from contextlib import suppress
 from functools import partial
 from itertools import islice
 
+from logd_wire.batch import INT64_MAX
 from logd_wire.errors import InvalidRequestError, LogdError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB, MIB
 
 from logd.model.ids import TopicId, TopicPartitionId
+from logd.native import IS_COMPILED, compiled
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.budget import Account, ByteBudget
@@ -71,6 +74,8 @@ CheckPartition = Callable[[Partition], None]
 #: Sends frames without waiting, or returns False. They are shared, so each comes with the id of
 #: this stream's subscription, which replaces its own.
 Offer = Callable[[list[tuple[int, FetchFrame]]], bool]
+#: The same for an encoded response, with the size of its records.
+OfferEncoded = Callable[[bytes, int], bool]
 
 
 class FetchSession:
@@ -114,6 +119,10 @@ class FetchSession:
         self._read_from_ns: int | None = None
         self._wake = asyncio.Event()
         self._offer: Offer | None = None
+        self._offer_encoded: OfferEncoded | None = None
+        #: The subscriptions that listen to no partition, because they have a place in its tail.
+        self._cursors: dict[int, compiled.Cursor] = {}
+        self._tails = compiled.TailReader(self._on_tail_news) if IS_COMPILED else None
         #: Whether `next_frames` waits with nothing to do, and whether `_push` is queued or lingers.
         self._is_idle = self._is_queued = False
         #: What the edge could not send at once, or a defect of `_push`: both for `next_frames`.
@@ -183,29 +192,96 @@ class FetchSession:
             self._is_queued = True
             self._readers.add(self._push, subscription.partition)
 
-    def push_to(self, offer: Offer) -> None:
-        """While `next_frames` waits, fresh frames go to `offer` first."""
-        self._offer = offer
+    def push_to(self, offer: Offer, offer_encoded: OfferEncoded | None = None) -> None:
+        """While `next_frames` waits, fresh frames go to these first."""
+        self._offer, self._offer_encoded = offer, offer_encoded
 
     def _push(self) -> None:
         self._is_queued = False
         if self._offer is None or not self._is_idle:
             return
-        begun_ns = self._clock.monotonic_ns()
+        begun_ns, pushed = self._clock.monotonic_ns(), 0
         try:
-            if frames := self._fresh_frames():
+            if self._cursors:
+                pushed = self._push_from_tails()
+            if self._touched and (frames := self._fresh_frames()):
                 if self._offer(frames):
-                    self._meter.succeeded(self._clock.monotonic_ns() - begun_ns)
-                    followed = len(self._subscriptions)
-                    self._is_queued = self._readers.linger(self._end_linger, followed, len(frames))
+                    pushed += len(frames)
+                    self._follow_tails(frames)
                 else:
                     self._read_from_ns = begun_ns
                     self._declined = [each._replace(subscription_id=own) for own, each in frames]
+            if pushed:
+                self._meter.succeeded(self._clock.monotonic_ns() - begun_ns)
+                followed = len(self._subscriptions)
+                self._is_queued = self._readers.linger(self._end_linger, followed, pushed)
         except Exception as error:
             self._defect = error
         if self._touched or self._declined or self._defect:
             self._is_idle = False
             self._wake.set()
+
+    def _follow_tails(self, frames: list[tuple[int, FetchFrame]]) -> None:
+        """Give a cursor to each subscription whose partition appends by its tail."""
+        if (tails := self._tails) is None or self._offer_encoded is None:
+            return
+        tails.wants_news = False
+        for own, _ in frames:
+            item = self._subscriptions.get(own)
+            if item is None or own > INT64_MAX or item.partition.config.queue:
+                continue
+            if (tail := item.partition.tail) is not None and tail.has_memory:
+                self._readers.reads.leave(item.partition, item.listener)
+                self._cursors[own] = tails.follow(tail, own, item.offset, *item.told)
+        tails.wants_news = True
+
+    def _on_tail_news(self) -> None:
+        if not self._is_idle:
+            self._wake.set()
+        elif not self._is_queued:
+            self._is_queued = True
+            self._readers.add(self._push)
+
+    def _push_from_tails(self) -> int:
+        """Send what the cursors lack, and return the number of frames."""
+        tails, offer = self._tails, self._offer_encoded
+        assert tails is not None and offer is not None, "there is no cursor without them"
+        room = min(self._credit, self._frame_bytes_max, RESERVE_BYTES)
+        response, size, told, left = tails.encode_frames(room)
+        tails.wants_news = True
+        if told and not offer(response, size):
+            left, told, size = left + told, [], 0
+        tails.advance(told)
+        self._credit -= size
+        self._readers.spent_us += size // BYTES_PER_US
+        self._leave_tails(left)
+        return len(told)
+
+    def _leave_tails(self, cursors: list[compiled.Cursor]) -> None:
+        """Have Python read for these again, from where they are."""
+        for cursor in cursors:
+            if self._cursors.pop(cursor.id, None) is None:
+                continue
+            item = self._touched[cursor.id] = self._subscriptions[cursor.id]
+            item.offset, item.told = cursor.offset, (cursor.told_end, cursor.told_start)
+            partition = item.partition
+            item.seen_bytes = partition.appended_bytes - partition.view.size_from(item.offset)
+            cursor.close()
+            self._readers.reads.join(partition, item.listener)
+
+    def _leave_touched_tails(self) -> None:
+        """While the task is at work, it reads for all that have news."""
+        if self._tails is not None and self._cursors:
+            _, _, told, left = self._tails.encode_frames(0)
+            self._tails.wants_news = True
+            self._leave_tails(told + left)
+
+    def _stop_listening(self, subscription: Subscription) -> None:
+        if (cursor := self._cursors.pop(subscription.id, None)) is None:
+            self._readers.reads.leave(subscription.partition, subscription.listener)
+        else:
+            subscription.offset = cursor.offset
+            cursor.close()
 
     def _end_linger(self) -> None:
         self._readers.add(self._push, self)
@@ -249,7 +325,7 @@ class FetchSession:
         if subscription is not None:
             self._touched.pop(subscription_id, None)
             self._behind.pop(subscription_id, None)
-            self._readers.reads.leave(subscription.partition, subscription.listener)
+            self._stop_listening(subscription)
 
     def end_refused(self, check: CheckPartition) -> None:
         """End each subscription for which `check` raises, also if it is idle or being read."""
@@ -275,9 +351,9 @@ class FetchSession:
 
     def close(self) -> None:
         """Give everything back; `next_frames` then returns an empty list at once."""
-        self._closed, self._offer = True, None
+        self._closed, self._offer, self._offer_encoded = True, None, None
         for subscription in self._subscriptions.values():
-            self._readers.reads.leave(subscription.partition, subscription.listener)
+            self._stop_listening(subscription)
         self._subscriptions.clear()
         self._touched.clear()
         self._behind.clear()
@@ -291,6 +367,7 @@ class FetchSession:
         """
         while not self._closed:
             self._wake.clear()
+            self._leave_touched_tails()
             frames, self._failed = self._failed, []
             if self._touched or self._behind:
                 # Those that move up in the place of ended ones are checked before they are read.

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from logd_wire import iter_headers
-from logd_wire.errors import StorageFullError
+from logd_wire.errors import OutcomeUnknownError, StorageFullError
 from logd_wire.limits import MIB
 
 from logd.runtime.records.disk_operations import Operation, QueuedAppend, QueuedCopy
@@ -70,6 +70,13 @@ def _uses_reserve(operation: Operation) -> bool:
         return False
     # Every control batch is a queue's decision or a transaction's marker.
     return all(header.is_control for _, header in iter_headers(operation.batches))
+
+
+def unwritten_error() -> OutcomeUnknownError:
+    return OutcomeUnknownError(
+        "the disk became full while this batch was written; it is kept if there is room in time",
+        hint="free space, and send it again; a producer id makes that safe",
+    )
 
 
 def full_error(free_bytes: int, free_bytes_min: int) -> StorageFullError:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, StorageFullError
 from logd_wire.words import counted
 
 from logd.runtime.ports import Disk, Spawn, Task
@@ -21,6 +21,8 @@ _logger = logging.getLogger("logd.partitions")
 #: Threads that a checkpoint syncs on. More would keep the syncs of the rounds waiting.
 CHECKPOINT_THREADS: Final = 2
 REPLAY_THREADS: Final = 16
+#: The pause after a checkpoint has found no room for what tails owe their segments.
+FULL_PAUSE_MS: Final = 1_000
 
 
 class JournalCheckpoints:
@@ -41,29 +43,55 @@ class JournalCheckpoints:
         self._on_writer = on_writer
         self._on_failure = on_failure
         self._task: Task | None = None
+        #: Set while the last checkpoint has failed for want of space.
+        self._retry: asyncio.TimerHandle | None = None
 
     def begin_if_due(self, spawn: Spawn) -> None:
-        if self._task is None and self._journal.needs_checkpoint:
-            self._task = spawn(self._run(), "journal checkpoint")
+        if self._task is None and self._retry is None and self._journal.needs_checkpoint:
+            self._task = spawn(self._run(spawn), "journal checkpoint")
 
     async def finish(self, spawn: Spawn) -> None:
-        """Run checkpoints until the journal is empty. LogdError: the writer has failed."""
+        """Run checkpoints until the journal is empty.
+
+        Raises StorageFullError, and any other LogdError if the writer has failed.
+        """
+        self.stop()
         while True:
             await self._on_writer(self._journal.seal)
             self.begin_if_due(spawn)
             if self._task is not None:
                 await self._task
+                if self._retry is not None:
+                    raise StorageFullError(
+                        "there is no space to write the journal's batches into their segments",
+                        hint="free space before the next start, which writes them",
+                    )
             # This is asked in a later round, because the one that has sealed may have been syncing
             # a frame, which `is_empty` sees only afterwards.
             elif await self._on_writer(lambda: self._journal.is_empty):
                 return
 
-    async def _run(self) -> None:
+    def stop(self) -> None:
+        """Forget a pause."""
+        if self._retry is not None:
+            self._retry.cancel()
+            self._retry = None
+
+    def _try_again(self, spawn: Spawn) -> None:
+        self._retry = None
+        self.begin_if_due(spawn)
+
+    async def _run(self, spawn: Spawn) -> None:
         journal = self._journal
         try:
             while journal.needs_checkpoint:
                 logs = await self._on_writer(journal.sealed_spans)
-                await _in_parallel(self._disk, _sync, logs, CHECKPOINT_THREADS)
+                try:
+                    await _in_parallel(self._disk, _sync, logs, CHECKPOINT_THREADS)
+                except StorageFullError:
+                    loop = asyncio.get_running_loop()
+                    self._retry = loop.call_later(FULL_PAUSE_MS / 1000, self._try_again, spawn)
+                    break
                 await self._disk.sync(journal.delete_sealed)
                 await self._on_writer(journal.forget_sealed)
         except OSError as error:
@@ -77,7 +105,7 @@ class JournalCheckpoints:
 
 def _sync(logs: Sequence[UnsyncedSpans]) -> None:
     for spans in logs:
-        spans.sync()
+        spans.log.sync.guarded(spans.sync)
 
 
 async def replay_journal(directory: DataDirectory, ledger: Ledger, disk: Disk) -> None:
@@ -98,6 +126,8 @@ async def _in_parallel(
     """Give each thread its share of `items`; raise the first error once all have ended."""
     shares = [items[first::threads] for first in range(min(len(items), threads))]
     running = [disk.sync(partial(work, share)) for share in shares]
-    for outcome in await asyncio.gather(*running, return_exceptions=True):
-        if isinstance(outcome, BaseException):
-            raise outcome
+    outcomes = await asyncio.gather(*running, return_exceptions=True)
+    errors = [each for each in outcomes if isinstance(each, BaseException)]
+    if errors:
+        # A lack of space may be tried again, so it must not hide another error.
+        raise min(errors, key=lambda error: isinstance(error, StorageFullError))

@@ -1,4 +1,4 @@
-"""Writes durable ends to the ledger beside planned rounds. See docs/internals/write-path.md."""
+"""Writes durable ends to the ledger beside compiled commits. See docs/internals/write-path.md."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from logd.storage import LogKey
 class LedgerWriter:
     """The background write of the ledger, of which at most one is under way.
 
-    The ledger has no lock. A planned round never touches it, but any work on the writer's thread
+    The ledger has no lock. A compiled commit never touches it, but any work on the writer's thread
     may, so that waits while this `is_busy`. `on_failure` gets an error before such work goes on.
     """
 
@@ -50,7 +50,7 @@ class LedgerWriter:
             await ended.wait()
 
     def _write(self, ends: dict[LogKey, int]) -> None:
-        # The loop plans only with a recent reading of the free space, and cannot take one itself.
+        # The loop commits only with a recent reading of the free space, and cannot take one itself.
         self._writing.free_bytes()
         if self._writing.write_ledger(ends):
             self._writing.ledger.sync()

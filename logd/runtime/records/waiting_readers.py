@@ -20,6 +20,9 @@ from logd.runtime.records.shared_reads import SharedReads
 #: The estimated costs of looking at one partition or reading it, and of an answer's bytes.
 PARTITION_US: Final = 4
 BYTES_PER_US: Final = 2 * KIB
+#: An answer also counts for the request that follows it. A pass thus brings no more requests than
+#: a slice reads, and a crowd waits here, where its answers grow, and not in front of producers.
+NEXT_REQUEST_US: Final = 100
 #: With more lengths of wait than this, one that nobody uses loses its timer at once.
 _IDLE_TIMERS_MAX: Final = 16
 #: A busy reader lingers for 1 ms for each so many partitions that it follows, within these bounds.
@@ -60,7 +63,8 @@ class WaitingReaders(CallbackQueue):
         """
         if answered < 2 or followed < LINGER_PARTITIONS_MIN:
             return False
-        self.set_deadline(end, self.now_ms, min(followed // _PARTITIONS_PER_MS, LINGER_MS_MAX))
+        wait_ms = min(followed // _PARTITIONS_PER_MS, LINGER_MS_MAX)
+        self.set_deadline(end, self._clock.monotonic_ms(), wait_ms)
         return True
 
     def set_deadline(self, expire: Callback, now_ms: int, wait_ms: int) -> None:

@@ -35,8 +35,6 @@ from logd.storage import Appended
 
 #: How long a write waits for the replicas, before its caller is told to ask again.
 COMMIT_MS_MAX: Final = 10_000
-#: A base offset at which no follower's feed keeps a batch, so that it reads the log.
-_NOT_KEPT: Final = -2
 
 
 class LogPart(NamedTuple):
@@ -117,11 +115,9 @@ class LogCopies:
             if written.cancelled():
                 return
             # Also after an error, which may leave some of the batches in the log.
-            appended = Appended(_NOT_KEPT, partition.view.written_end_offset, now_ms, False)
+            appended = Appended(-1, partition.view.written_end_offset, now_ms, False)
             for listener in tuple(partition.write_listeners):
                 listener(b"", appended, None)
-            for told in partition.run_listeners:
-                told(b"", _NOT_KEPT, appended.next_offset, now_ms)
             partition.published()
             partition.written()
 

@@ -130,7 +130,7 @@ class Partitions:
         self._high_watermarks = HighWatermarkCheckpoint(directory.files, driver, clock)
         self._nodes: dict[NodeId, int] = {}
         self._evicted: frozenset[NodeId] = frozenset()
-        self._ticks = Ticks(clock)
+        self._ticks = Ticks(clock, driver.tails, config.replication.lag_ms_max)
         self._config_of: tuple[TopicImage, TopicConfig] | None = None
         #: The newest image: a log that took long to open is led as it says.
         self._newest = ClusterImage()

@@ -18,7 +18,7 @@ from logd_wire import CODEC
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import WrittenLog
 
-#: So many logs spill in one round. A round with a call cannot be planned on the loop, so the calls
+#: So many logs spill in one round. A round with a call needs the writer's thread, so the calls
 #: share few rounds. They sync nothing.
 _STEP_LOGS: Final = 64
 #: The idlest producers are estimated from about so many.

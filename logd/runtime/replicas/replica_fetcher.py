@@ -7,6 +7,9 @@
 A link connects when it has something to copy, and again when its stream broke. Nothing that
 arrives from a leadership that is over reaches the log: its `_Copying` is stopped, and what it had
 queued at the writer was queued before anything of the next leadership.
+
+While small chunks only continue a log, its machine rests, and its tail takes them. Every event for
+the machine is preceded by `wake`, which brings it up to date.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 from logd_wire.shield import shield
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
+from logd.native import compiled
 from logd.replication import (
     Alarm,
     AppendChunk,
@@ -31,6 +35,7 @@ from logd.replication import (
     Begin,
     Chunk,
     Connected,
+    Copied,
     Disconnected,
     Diverges,
     FollowerEvent,
@@ -49,7 +54,6 @@ from logd.replication import (
 from logd.runtime.peers import PeerTransport
 from logd.runtime.ports import Clock, Spawn, Task
 from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.disk_operations import QueuedCopy
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.replica import ReportsDamage
 from logd.runtime.replica_frames import (
@@ -70,12 +74,6 @@ BACKOFF_MS_MAX: Final = 1_000
 RETRY_MS: Final = 250
 #: Between two warnings of one copy about the same: it is tried again many times a second.
 WARNING_MS: Final = 60_000
-
-#: A chunk without a refusal, a divergence or earlier times has its defaults behind so many fields.
-_PLAIN_FIELDS: Final = 8
-_NOTHING_ELSE: Final = tuple(
-    ReplicaChunk._field_defaults[name] for name in ReplicaChunk._fields[_PLAIN_FIELDS:]
-)
 
 #: Makes a partition's log anew, empty, at an offset.
 Restart = Callable[[Partition, int], asyncio.Future[None]]
@@ -175,6 +173,16 @@ class _LeaderLink:
         #: The node's epoch, as it is read once for those positions.
         self._node_epoch = 0
         self._wake = Wake(context.clock)
+        #: None without the compiled path.
+        self.receiver: compiled.Receiver | None = None
+        if (tails := context.driver.tails) is not None:
+            self.receiver = compiled.Receiver(
+                tails=tails,
+                position_type=ReplicaPosition,
+                positions=self._positions,
+                node_epoch=context.node_epoch,
+                on_positions=self._on_first_position,
+            )
         self._connected = False
         self._task: Task = spawn(self._run(), f"copy from {leader}")
 
@@ -203,12 +211,15 @@ class _LeaderLink:
         positions, partition = self._positions, copying.partition
         key, epoch, start = partition.id, copying.leader_epoch, partition.log.start_offset
         if not positions:
-            self._node_epoch = self._context.node_epoch()
-            self._wake.set()
+            self._on_first_position()
         elif again and key in positions:
             again = positions[key].again
         fields = (key, epoch, self._node_epoch, end_offset, last_epoch, start, again, stop)
         positions[key] = tuple.__new__(ReplicaPosition, fields)
+
+    def _on_first_position(self) -> None:
+        self._node_epoch = self._context.node_epoch()
+        self._wake.set()
 
     async def close(self) -> None:
         self._task.cancel()
@@ -251,22 +262,27 @@ class _LeaderLink:
             if not self._positions:
                 await self._wake.wait(None)
                 continue
-            positions, self._positions = self._positions, {}
-            await stream.write(list(positions.values()))
+            positions = list(self._positions.values())
+            self._positions.clear()
+            await stream.write(positions)
 
     async def _read(self, stream: ReplicaStream) -> None:
         while True:
             chunks = await stream.read()
             if chunks is None:
                 raise NetworkError(f"node {self._leader} ended the stream")
-            now_ms = self._clock.monotonic_ms()
-            for count, chunk in enumerate(chunks, 1):
-                copying = self._copying.get(chunk.partition)
-                if copying is not None and not copying.take_next(chunk):
-                    copying.take(chunk, now_ms)
+            rows, at, taken = list(chunks), 0, 0
+            while at < len(rows):
+                if self.receiver is not None:
+                    at = self.receiver.take_chunks(rows, at)
+                if at == len(rows):
+                    break
+                chunk, at, taken = rows[at], at + 1, taken + 1
+                if (copying := self._copying.get(chunk.partition)) is not None:
+                    copying.take(chunk, self._clock.monotonic_ms())
                     if len(chunk.records) > BASE_BATCH_BYTES_MAX:
                         await copying.written()
-                if not count % STEP_PARTITIONS:
+                if not taken % STEP_PARTITIONS:
                     await self._clock.sleep_ms(0)
 
 
@@ -309,7 +325,33 @@ class _Copying:
         #: What cannot be done, and when that was said last.
         self._warned_ms: dict[str, int] = {}
 
+    def _rest(self) -> None:
+        """Let the tail take the next chunks, if it has taken the last and the machine allows it."""
+        partition, machine, receiver = self.partition, self._machine, self.link.receiver
+        tail = partition.tail
+        if tail is None or machine is None or receiver is None or not tail.has_memory:
+            return
+        if partition.sync_before_ack and (ends := machine.may_rest()) is not None:
+            end_offset, start_offset, leader_high_watermark = ends
+            partition.high_watermark = machine.high_watermark
+            known = machine.high_watermark, leader_high_watermark
+            partition.wake_follower = self._wake
+            tail.follow(
+                receiver, self._appended, self.leader_epoch, end_offset, start_offset, *known
+            )
+
+    def _wake(self) -> None:
+        tail, machine = self.partition.tail, self._machine
+        if tail is None or machine is None or self._stopped or not tail.follows:
+            return
+        end_offset, leader_high_watermark, is_writing, chunk = tail.stop_following()
+        machine.handle(Copied(end_offset, leader_high_watermark, is_writing))
+        assert machine.high_watermark == self.partition.high_watermark, "both commit the same"
+        if chunk is not None:
+            self._append(chunk, 0)
+
     def stop(self) -> None:
+        self._wake()
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()
@@ -327,6 +369,7 @@ class _Copying:
     def repair(self) -> None:
         """Begin again, with a look at the damage, unless that is under way."""
         if self._machine is not None:
+            self._wake()
             self._machine = None
             self._look()
 
@@ -369,28 +412,9 @@ class _Copying:
     def _own_end_offset_for(self, epoch: int) -> tuple[int, int]:
         return self.partition.view.end_offset_for_epoch(epoch)
 
-    def take_next(self, chunk: ReplicaChunk) -> bool:
-        """Take a chunk that only continues the log. False: it needs `take`."""
-        _, epoch, records, time_ms, committed, start, replicated, forgotten = chunk[:_PLAIN_FIELDS]
-        machine, partition, size = self._machine, self.partition, len(records)
-        if (
-            machine is None
-            or size > BASE_BATCH_BYTES_MAX
-            or chunk[_PLAIN_FIELDS:] != _NOTHING_ELSE
-            or not machine.take_chunk(epoch, size, committed, start, forgotten)
-        ):
-            return False
-        partition.high_watermark, partition.told_replicated_end = machine.high_watermark, replicated
-        if size:
-            of_queue, waits = partition.config.queue is not None, partition.sync_before_ack
-            reply = self._appended
-            self._driver.submit(
-                QueuedCopy(partition, records, time_ms, (), 0, of_queue, waits, reply, size)
-            )
-        return True
-
     def take(self, chunk: ReplicaChunk, now_ms: int) -> None:
         """What the leader sent."""
+        self._wake()
         error, ends = chunk.error, chunk.diverging
         if error is not None:
             _logger.debug("%s cannot be copied now: %s", self.partition.name, error)
@@ -423,6 +447,7 @@ class _Copying:
         """Have the machine decide, and do what it says."""
         if self._machine is None or self._stopped:
             return
+        self._wake()
         for effect in self._machine.handle(event):
             if isinstance(effect, HighWatermarkMoved):
                 self.partition.high_watermark = effect.offset
@@ -489,13 +514,11 @@ class _Copying:
     def _appended(self, end_offset: int | LogdError) -> None:
         if self._stopped:
             return
-        machine, log = self._machine, self.partition.log
-        if not isinstance(end_offset, int):
-            self._refused(end_offset)
-        elif machine is not None and machine.take_appended(end_offset, log.leader_epoch):
-            self.link.send(self, end_offset, log.leader_epoch)
+        if isinstance(end_offset, int):
+            self.handle(Appended(end_offset, self.partition.log.last_epoch()))
+            self._rest()
         else:
-            self.handle(Appended(end_offset, log.last_epoch()))
+            self._refused(end_offset)
 
     def _trimmed(self, done: asyncio.Future[None]) -> None:
         if done.cancelled():
@@ -524,6 +547,7 @@ class _Copying:
 
     def _refused(self, error: BaseException) -> None:
         self._warn("cannot be written to", error)
+        self._wake()
         if self._machine is None or self.partition.log.closed:
             self._machine = None
             self._call_later(RETRY_MS, self._look)

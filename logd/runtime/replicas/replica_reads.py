@@ -20,7 +20,7 @@ CHUNK_BYTES: Final = MIB
 #: Records of one frame; a batch may exceed them. From 2 MiB on, each copy of a frame costs a memory
 #: mapping and its page faults.
 FRAME_BYTES: Final = 2 * MIB - 128 * KIB
-#: Partitions read from their logs at a time; those with kept batches come on top.
+#: Partitions read from their logs at a time; those that tails ship come on top.
 FRAME_READS_MAX: Final = 64
 
 

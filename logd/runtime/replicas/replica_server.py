@@ -22,6 +22,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, NotLeaderError
 
 from logd.model.ids import NodeId, TopicPartitionId
+from logd.native import compiled
 from logd.replication import Diverges, Fits, check_position
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.fetch_session import RECENT_MS
@@ -56,7 +57,16 @@ FindPartition = Callable[[TopicPartitionId], Partition | None]
 class ReplicaService:
     """Implements `ReplicaServer` over the partitions of this node."""
 
-    def __init__(self, find: FindPartition, disk: Disk, clock: Clock, limit: MoveLimit) -> None:
+    def __init__(
+        self,
+        find: FindPartition,
+        disk: Disk,
+        clock: Clock,
+        limit: MoveLimit,
+        *,
+        tails: compiled.Tails | None = None,
+    ) -> None:
+        self._tails = tails
         self._find = find
         self._disk = disk
         self._clock = clock
@@ -71,7 +81,9 @@ class ReplicaService:
         """
         if earlier := self._sessions.get(follower):
             earlier.close()
-        session = ReplicaSession(follower, self._find, self._disk, self._clock, self._limit)
+        session = ReplicaSession(
+            follower, self._find, self._disk, self._clock, self._limit, tails=self._tails
+        )
         self._sessions[follower] = session
         return session
 
@@ -102,7 +114,14 @@ class ReplicaSession:
     """One follower's stream. All methods are called on the event loop."""
 
     def __init__(
-        self, follower: NodeId, find: FindPartition, disk: Disk, clock: Clock, limit: MoveLimit
+        self,
+        follower: NodeId,
+        find: FindPartition,
+        disk: Disk,
+        clock: Clock,
+        limit: MoveLimit,
+        *,
+        tails: compiled.Tails | None = None,
     ) -> None:
         self._follower = follower
         self._find = find
@@ -113,11 +132,21 @@ class ReplicaSession:
         self._due: dict[Feed, None] = {}
         #: Feeds that may have news, and since when.
         self._news: dict[Feed, int] = {}
-        self._shared = Feeds(self._note_due, self._news, self._note_news)
         #: When records were looked for last.
         self._looked_ms = -RECENT_MS
         self._ready: list[ReplicaChunk] = []
         self._wake = Wake(clock)
+        self._shipper: compiled.Shipper | None = None
+        if tails is not None:
+            self._shipper = compiled.Shipper(
+                tails=tails,
+                chunk_type=ReplicaChunk,
+                on_due=self._wake.set,
+                on_news=self._note_shipped_news,
+            )
+        #: When the news of the shipped partitions is due; None: they have none.
+        self._shipped_news_ms: int | None = None
+        self._shared = Feeds(follower, self._shipper, self._note_due, self._news, self._note_news)
         self._reads = FeedReads(disk, self._wake.set)
         #: For partitions in which the follower is out of sync; the sizes of their chunks that it
         #: has not answered, and when the last of them left.
@@ -149,18 +178,16 @@ class ReplicaSession:
 
     def take_all(self, positions: Sequence[ReplicaPosition]) -> None:
         """Take positions in: each is an acknowledgement, and a request for what comes next."""
-        feeds, find, follower = self._feeds, self._find, self._follower
-        now_ms = self._clock.monotonic_ms()
-        for position in positions:
-            feed = feeds.get(key := position[0])
-            if (
-                feed is None
-                or find(key) is not feed.partition
-                or not feed.ask_next(position, follower, now_ms)
-            ):
-                self._take(position)
-            elif self._unanswered or self._chunk_size.timed:
-                self._note_answered(key)
+        rows, at = list(positions), 0
+        while at < len(rows):
+            if self._shipper is not None:
+                first, at = at, self._shipper.take_positions(rows, at)
+                if self._unanswered or self._chunk_size.timed:
+                    for position in rows[first:at]:
+                        self._note_answered(position.partition)
+            if at < len(rows):
+                self._take(rows[at])
+                at += 1
 
     def _note_answered(self, key: TopicPartitionId) -> None:
         if key == self._chunk_size.timed:
@@ -173,6 +200,8 @@ class ReplicaSession:
             return
         key = position.partition
         feed = self._feeds.get(key)
+        if feed is not None:
+            feed.partition.wake()
         if position.again:
             # Nothing is new but where the log starts. What was sent meanwhile is answered with
             # another position, which says it too.
@@ -180,7 +209,7 @@ class ReplicaSession:
                 self._acknowledge(feed.partition, position)
             return
         if feed is not None:
-            feed.asked = feed.early = None
+            feed.forget_position()
         if position.stop:
             self._drop(key)
         else:
@@ -249,37 +278,68 @@ class ReplicaSession:
             self._wake.set_by(now_ms + NEWS_DELAY_MS)
         self._news[feed] = now_ms
 
+    def _note_shipped_news(self) -> None:
+        self._shipped_news_ms = self._clock.monotonic_ms() + NEWS_DELAY_MS
+        self._wake.set_by(self._shipped_news_ms)
+
     # --- chunks ------------------------------------------------------------------------------
 
     async def next_chunks(self) -> Sequence[ReplicaChunk]:
         """Wait for records, news or refusals; an empty list means that the session is closed."""
-        reads, backlog, moves = self._reads, self._backlog, self._moves
+        reads, shipper = self._reads, self._shipper
         while not self._closed:
-            chunks = self._records() if self._due or reads.waiting or reads.under_way else []
-            if backlog.waiting or backlog.under_way:
-                chunks += self._backlog_records(backlog, FRAME_BYTES)
-            if moves.waiting or moves.under_way:
-                chunks += self._moved_records()
-            if self._ready:
-                chunks, self._ready = self._ready + chunks, []
-            if self._news:
-                chunks += self._due_news(joins=bool(chunks))
-            if chunks and not self._closed:
-                self._chunk_size.sent(chunks, self._clock.monotonic_ms())
+            if (chunks := self._chunks_at_hand()) and not self._closed:
                 return chunks
-            if not (self._due or (reads.waiting and not reads.under_way)):
-                await self._wake.wait(self._news_deadline_ms() if self._news else None)
+            is_due = self._due or (shipper is not None and shipper.is_due)
+            if not (is_due or (reads.waiting and not reads.under_way)):
+                await self._wake.wait(self._next_news_ms())
         return []
 
-    def _records(self) -> list[ReplicaChunk]:
+    def _chunks_at_hand(self) -> list[ReplicaChunk]:
+        reads, backlog, moves = self._reads, self._backlog, self._moves
+        shipped, room = self._shipped_records()
+        chunks = self._records(room) if self._due or reads.waiting or reads.under_way else []
+        if backlog.waiting or backlog.under_way:
+            chunks += self._backlog_records(backlog, FRAME_BYTES)
+        if moves.waiting or moves.under_way:
+            chunks += self._moved_records()
+        if self._ready:
+            chunks, self._ready = self._ready + chunks, []
+        if self._news:
+            chunks += self._due_news(joins=bool(shipped or chunks))
+        if chunks:
+            self._chunk_size.sent(chunks, self._clock.monotonic_ms())
+        # A partition that was woken in this step may be in both, and its tail's chunk is older.
+        shipped += chunks
+        if self._shipped_news_ms is not None and self._shipper is not None:
+            early_ms = NEWS_DELAY_MS - NEWS_JOINS_MS if shipped else 0
+            if self._clock.monotonic_ms() + early_ms >= self._shipped_news_ms:
+                self._shipped_news_ms = None
+                shipped += self._shipper.take_news()
+        return shipped
+
+    def _shipped_records(self) -> tuple[list[ReplicaChunk], int]:
+        """Return the chunks that tails have for this follower, and the room left in the frame."""
+        if self._shipper is None or not self._shipper.is_due:
+            return [], FRAME_BYTES
+        now_ms = self._clock.monotonic_ms()
+        # Reads always get their part, however busy the tails are.
+        chunks, room, unshipped = self._shipper.take_chunks(FRAME_BYTES - CHUNK_BYTES, now_ms)
+        for partition in unshipped:
+            partition.wake()
+        if chunks:
+            self._paced_until_ms = now_ms + PACED_MS
+        return chunks, room + CHUNK_BYTES
+
+    def _records(self, room: int) -> list[ReplicaChunk]:
         """Return the chunks that are at hand, other than the backlog's, and begin the next read."""
         reads, now_ms = self._reads, self._clock.monotonic_ms()
         looked_ms, self._looked_ms = self._looked_ms, now_ms
-        chunks, room = [], FRAME_BYTES
+        chunks = []
         if was_reading := reads.under_way is not None:
             chunks = reads.chunks()
             room -= sum(len(chunk.records) for chunk in chunks)
-        room = self._look(chunks, room)
+        self._look(chunks)
         if reads.waiting and not was_reading and room >= CHUNK_BYTES // 2:
             reads.begin(room, self._chunk_size.bytes, is_prompt=now_ms - looked_ms <= RECENT_MS)
             chunks += reads.chunks()
@@ -320,8 +380,8 @@ class ReplicaSession:
             self._backlog_ms = now_ms
         return chunks
 
-    def _look(self, chunks: list[ReplicaChunk], room: int) -> int:
-        """Add the kept batches that are due, and queue the reads. Returns the room left."""
+    def _look(self, chunks: list[ReplicaChunk]) -> None:
+        """Add the refusals that are due, and queue the reads."""
         due, self._due = self._due, {}
         for feed in due:
             if feed.early is not None:
@@ -333,15 +393,8 @@ class ReplicaSession:
                 feed.asked = None
                 error = NotLeaderError(f"{feed.partition.name} is not led here any more")
                 chunks.append(refusal_of(asked, error))
-            elif not feed.kept_bytes:
-                self._queue_read(feed, asked)
-            elif feed.kept_bytes > room:
-                self._due[feed] = None
             else:
-                room -= feed.kept_bytes
-                chunks.append(feed.kept_chunk())
-                self._news.pop(feed, None)
-        return room
+                self._queue_read(feed, asked)
 
     def _queue_read(self, feed: Feed, asked: ReplicaPosition) -> None:
         if self._is_limited(feed.partition, asked):
@@ -366,6 +419,11 @@ class ReplicaSession:
             and asked.end_offset < partition.high_watermark
             and len(state.isr) >= partition.min_isr
         )
+
+    def _next_news_ms(self) -> int | None:
+        if not self._news:
+            return self._shipped_news_ms
+        return min(self._news_deadline_ms(), self._shipped_news_ms or self._news_deadline_ms())
 
     def _news_deadline_ms(self) -> int:
         return next(iter(self._news.values())) + NEWS_DELAY_MS

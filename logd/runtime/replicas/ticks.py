@@ -3,6 +3,7 @@
 A partition is ticked from its last activity until it has no deadline left, so an idle one costs
 nothing. Two things come without activity. A node that is out of service ticks all its partitions.
 Damage may be met by any thread: each tick looks at a few replicated partitions in turn.
+A partition whose machine rests is woken once a follower lags.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final
 
+from logd.native import compiled
 from logd.runtime.ports import Clock
-from logd.runtime.records.replica import Replica
+from logd.runtime.records.replica import RESTING_LAG_PARTS, Replica
 from logd.runtime.replicas.replica_fetcher import ReplicaFetcher
 from logd.runtime.signal import Signal
 
@@ -25,8 +27,12 @@ PATROL_PARTITIONS: Final = 64
 class Ticks:
     """The timer of all partitions of a node."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(
+        self, clock: Clock, tails: compiled.Tails | None = None, lag_ms_max: int = 0
+    ) -> None:
         self._clock = clock
+        self._tails = tails
+        self._lag_ms = lag_ms_max // RESTING_LAG_PARTS
         #: Partitions with other replicas, in the order of the patrol; and those to be ticked next.
         self._replicated: dict[Replica, None] = {}
         self._active: dict[Replica, None] = {}
@@ -56,6 +62,9 @@ class Ticks:
                 await self._changed.next.wait()
             await self._clock.sleep_ms(TICK_MS)
             self._patrol()
+            if self._tails is not None:
+                for lagging in self._tails.lagging(self._clock.monotonic_ms() - self._lag_ms):
+                    lagging.wake()
             due = list(self._active)
             for first in range(0, len(due), TICK_PORTION):
                 if first:

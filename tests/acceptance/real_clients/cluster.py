@@ -28,6 +28,8 @@ _SETTINGS = {
     "LOGD__NODE__SESSION_MS": f"{SESSION_S}s",
     "LOGD__NODE__EVICTION": "false",
     "LOGD__DISK__FREE_BYTES_MIN": "0",
+    # A delay must be long enough to collect four batches, and the producers' beat is slow.
+    "LOGD__REPLICATION__COMMIT_INTERVAL_MS": "100ms",
     # Without it, the addresses of the namespaces would need logins.
     "LOGD__SECURITY__INSECURE": "true",
 }

@@ -5,7 +5,7 @@ import math
 import time
 from collections import Counter
 
-from tests.acceptance.real_clients.seed import COMPILED, DELAYED
+from tests.acceptance.real_clients.seed import COMPILED, DELAYED, IN_TAILS, SHIPPED
 
 _EXAMPLES = 3
 
@@ -28,6 +28,8 @@ def describe(plan, result):
         f"  transactions: {_counted(each.outcome for each in transactions)}",
         f"  failed sends: {_counted(s.error.partition(':')[0] for s in sends if s.error)}",
         f"  nodes: {counters[COMPILED]} batches on the compiled path, "
+        f"{counters.get(IN_TAILS, 'no')} appended by tails, "
+        f"{counters.get(SHIPPED, 'no')} chunks shipped, "
         f"{counters.get(DELAYED, 'uncounted')} runs held by the commit delay, "
         f"{counters['logd_produced_duplicates_total']} retries deduplicated",
     ]

@@ -22,6 +22,7 @@ from tests.support.quorum import PATIENCE_S, wait_for
 
 LIBRARIES = (Librdkafka, java.Java, Logd)
 COMPILED, DELAYED = "logd_compiled_path_batches_total", "logd_commit_delay_runs_total"
+IN_TAILS, SHIPPED = "logd_tail_batches_total", "logd_shipped_chunks_total"
 #: Less than the limited producers send in a rush, and more than they send on average.
 _QUOTA = "6KiB/s"
 #: Longer than Java's delivery timeout, so that a stuck record comes with its error.
@@ -129,16 +130,17 @@ def _wait_until_all_write(history, count):
 
 
 def _wait_for_fast_paths(cluster, before, plan, result):
-    """The load goes on until both were in use, which takes longer only on a starved machine."""
+    """The load goes on until all were in use, which takes longer only on a starved machine."""
 
     def were_in_use():
         result.counters = cluster.counters()
         result.counters.subtract(before)
-        # Release 0.5.0 has the commit delay without its metric.
-        names = [name for name in (COMPILED, DELAYED) if name in before or not plan.python]
+        # Earlier releases lack some of these metrics.
+        wanted = (COMPILED, DELAYED, IN_TAILS, SHIPPED)
+        names = [name for name in wanted if name in before or not plan.python]
         return all(result.counters[name] > 0 for name in names)
 
-    wait_for("the compiled path and the commit delay are in use", were_in_use)
+    wait_for("the compiled path, the commit delay, tails and shipping are in use", were_in_use)
 
 
 def _read_everything(cluster, history, places, readers, result):

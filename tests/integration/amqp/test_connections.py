@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import ssl
 from contextlib import contextmanager
-from dataclasses import replace
 
 import pytest
 from logd_wire.limits import MIB
@@ -36,15 +35,12 @@ async def amqp(tmp_path):
 
 @contextmanager
 def full_disk(amqp):
-    driver = amqp.node._driver
-    before, driver._rounds.writing = (
-        driver._rounds.writing,
-        replace(driver._rounds.writing, free_bytes_min=2**60),
-    )
+    writing = amqp.node._driver._rounds.writing
+    before, writing.free_bytes_min = writing.free_bytes_min, 2**60
     try:
         yield
     finally:
-        driver._rounds.writing = before
+        writing.free_bytes_min = before
 
 
 async def code(client, what="connection"):

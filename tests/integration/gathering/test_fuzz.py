@@ -1,4 +1,4 @@
-"""The compiled produce path reads what Python reads, and touches no memory beyond its own."""
+"""Compiled code reads and writes what Python does, and touches no memory beyond its own."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from tests.support import codec_build
+from tests.support import codec_build, produce_fuzz, tail_fuzz
 from tests.support.needs import compiled_only, need_linux, need_program
 from tests.support.produce_fuzz import fuzz
 
@@ -20,14 +20,21 @@ CPU_SECONDS = int(os.environ.get("FUZZ_CPU_SECONDS", "1800"))
 
 
 def test_a_sample_of_seeds():
-    counts = fuzz(range(1_000))
+    counts = fuzz(produce_fuzz.FUZZERS, range(1_000))
     for kind in ("batches_taken", "inputs_left_to_python", "frames_read", "runs_stamped"):
         assert counts[kind] > 50, kind
 
 
+def test_a_sample_of_seeds_for_the_tails():
+    counts = fuzz(tail_fuzz.FUZZERS, range(640))
+    for kind in ("fetches", "frames", "chunks", "positions", "appends", "copies", "reads"):
+        assert counts[f"{kind}_compared"] > 50 and counts[f"{kind}_left_to_python"] > 10, kind
+
+
 @pytest.mark.proof
 @pytest.mark.timeout(7_000)
-def test_the_sanitizers_find_nothing(tmp_path, record_figure):
+@pytest.mark.parametrize("module", ["produce_fuzz", "tail_fuzz"])
+def test_the_sanitizers_find_nothing(tmp_path, record_figure, module):
     need_linux("LD_PRELOAD")
     need_program("gcc")
     copy = codec_build.copy_client(tmp_path / "client")
@@ -38,7 +45,7 @@ def test_the_sanitizers_find_nothing(tmp_path, record_figure):
         codec_build.build(copy, flags=codec_build.SANITIZERS),
     ]
     done = subprocess.run(
-        [sys.executable, "-m", "tests.support.produce_fuzz", f"--cpu-seconds={CPU_SECONDS}"],
+        [sys.executable, "-m", f"tests.support.{module}", f"--cpu-seconds={CPU_SECONDS}"],
         cwd=tmp_path,
         env=codec_build.sanitized(copy),
         capture_output=True,

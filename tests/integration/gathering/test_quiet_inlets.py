@@ -37,10 +37,8 @@ class Crowd(Rig):
         return inlet
 
     def end_round(self):
-        self.open_runs.clear()
-        for _, run in self.runs:
+        for _, run in self.take_runs():
             run.settle(ProduceOutcome(0, 4, 0, True, 1, 0, False, -1))
-        self.runs.clear()
 
 
 @pytest.fixture(params=PORTS)
@@ -76,8 +74,7 @@ def test_a_pass_is_short_while_a_few_quiet_inlets_wait(crowd, quiet, answered):
 def test_reads_are_short_only_for_a_while():
     crowd = Crowd(PORTS["kafka"])
     crowd.connect("quiet", 1)
-    _unsettled = crowd.runs.pop()
-    crowd.open_runs.clear()
+    _unsettled = crowd.take_runs()
     with ExitStack() as stack:
         pairs = [[*map(stack.enter_context, socket.socketpair())] for _ in range(20)]
         for near, _ in pairs:

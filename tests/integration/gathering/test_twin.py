@@ -41,6 +41,7 @@ class Outcome(NamedTuple):
     traffic: list
     gathered_share: float
     lent_requests: int
+    tail_share: float
 
 
 class Twin:
@@ -48,21 +49,28 @@ class Twin:
 
     def __init__(self, monkeypatch, *, is_compiled):
         self._is_full = False
+        #: What the writers take for the time.
+        self.now_ms = NOW_MS
         #: Those of simulated listeners.
         self.meters = RequestMeters()
         monkeypatch.setattr("logd.testing.process.Edge", partial(Edge, requests=self.meters))
-        for module in ("logd.node.records", "logd.kafka.produce_codec"):
-            monkeypatch.setattr(f"{module}.IS_COMPILED", is_compiled)
+        for module in ("node.records", "kafka.produce_codec", "runtime.records.disk_driver"):
+            monkeypatch.setattr(f"logd.{module}.IS_COMPILED", is_compiled)
         monkeypatch.setattr("logd.runtime.records.disk_driver.Writing", self._writing)
         monkeypatch.setattr("logd.node.node.DiskDriver", self._driver)
 
     def _driver(self, **named):
-        return DiskDriver(**named | {"calendar_ms": lambda: NOW_MS})
+        return DiskDriver(**named | {"calendar_ms": lambda: self.now_ms})
 
     def _writing(self, *parts, **named):
         real = Writing(*parts, **named)
-        free = lambda: real.free_bytes_min if self._is_full else real.free_bytes()  # noqa: E731
-        return replace(real, wall_ms=lambda: NOW_MS, free_bytes=free)
+
+        def free():
+            # What tails owe would have taken space on the other side already.
+            return real.free_bytes_min + made.owed_bytes() if self._is_full else real.free_bytes()
+
+        made = replace(real, wall_ms=lambda: self.now_ms, free_bytes=free)
+        return made
 
     async def play(self, seed, nodes, connect, meter):
         self._nodes, self._node = nodes, nodes[0]
@@ -88,7 +96,9 @@ class Twin:
         gathering = self._node.services.records.gathering
         share = gathering.hub.batches / sent if gathering else 0
         lent = sum(each.requests for each in inlets)
-        return Outcome(answers, (meter.ok, meter.failures), self._traffic(), share, lent)
+        tails = self._node.broker.driver.tails
+        in_tails = 0 if tails is None else tails.appended_batches / sent
+        return Outcome(answers, (meter.ok, meter.failures), self._traffic(), share, lent, in_tails)
 
     def _copies(self, name, node):
         found = (each for each in node.broker.local_partitions() if each.topic == name)
@@ -142,8 +152,8 @@ def assert_alike(defined, compiled):
     assert (compiled.metered, compiled.traffic) == (defined.metered, defined.traffic)
     succeeded, failures = compiled.metered
     assert succeeded > sum(failures.values()) and len(failures) >= 5
-    assert (defined.gathered_share, defined.lent_requests) == (0, 0)
-    assert compiled.gathered_share > 0.5
+    assert (defined.gathered_share, defined.lent_requests, defined.tail_share) == (0, 0, 0)
+    assert compiled.gathered_share > 0.5 and compiled.tail_share > 0.25
 
 
 @asynccontextmanager
@@ -174,7 +184,7 @@ async def test_on_kafkas_port(tmp_path, monkeypatch, has_tls, seed):
         async with _listening(folder, authority) as (node, connect):
             meter = node.meters.requests.of("kafka.Produce")
             outcomes.append(await twin.play(2 * seed + has_tls, [node], connect, meter))
-        files = (each for each in folder.rglob("*.log") if _is_written(str(each)))
+        files = (each for each in folder.rglob("*.*") if _is_written(str(each)))
         segments.append({each.relative_to(folder): each.read_bytes() for each in files})
     assert_alike(*outcomes)
     assert has_tls or outcomes[1].lent_requests > REQUESTS
@@ -198,6 +208,8 @@ def test_in_a_cluster_whose_leaders_change(monkeypatch, connect, api, seed):
         outcome = await twin.play(
             100 + seed, nodes, partial(connect, cluster, meters), meters.of(api)
         )
+        tails = nodes[0].broker.driver.tails
+        await until(lambda: tails is None or not tails.owed_bytes)
         return outcome, dict(_segments_in(cluster.files, ""))
 
     (defined, expected), (compiled, found) = (
@@ -219,15 +231,16 @@ def _segments_in(files, folder):
         path = f"{folder}/{entry.name}".lstrip("/")
         if entry.is_dir:
             yield from _segments_in(files, path)
-        elif path.endswith(".log") and _is_written(path):
+        elif _is_written(path):
             file = files.open(path, read_only=True)
             yield path, file.pread(file.size(), 0)
             file.close()
 
 
 def _assert_same_segments(expected, found):
+    """Their indexes and the snapshots of producers count too."""
     sizes = [{name: len(data) for name, data in each.items()} for each in (expected, found)]
     assert sizes[1] == sizes[0]
     logs = (len(TOPICS) - 1) * PARTITIONS
-    assert len(found) > logs, "segments have rolled"
+    assert sum(str(name).endswith(".log") for name in found) > logs, "segments have rolled"
     assert not [name for name in found if found[name] != expected[name]]

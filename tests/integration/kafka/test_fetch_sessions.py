@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import random
+import struct
 
 import pytest
 from kafka import KafkaConsumer, TopicPartition
 
+from logd.kafka.codec import codec_of
 from logd.kafka.errors import Code
+from logd.kafka.fetch import _Fetching
 from logd.kafka.fetch_cache import STALE_MS
+from logd.kafka.fetch_codec import FETCH
 from logd.kafka.fetch_table import FetchTable
 from tests.integration.kafka.test_records import fetched
 from tests.support.kafka import batch, fetching, producing
+from tests.support.needs import compiled_only
 from tests.support.rpc_server import eventually
 
 
@@ -106,17 +111,22 @@ async def test_remembered_answers_equal_those_of_a_new_connection(kafka, version
     assert codes >= {0, Code.OFFSET_OUT_OF_RANGE, Code.UNKNOWN_TOPIC_OR_PARTITION}
 
 
-@pytest.mark.parametrize("has_session", [False, True])
-async def test_idle_partitions_are_not_looked_at(kafka, monkeypatch, has_session):
+@pytest.mark.parametrize(
+    ("has_session", "by_tails"),
+    [(False, False), (True, False), pytest.param(True, True, marks=compiled_only)],
+)
+async def test_idle_partitions_are_not_looked_at(kafka, monkeypatch, has_session, by_tails):
+    if not by_tails:
+        monkeypatch.setattr("logd.kafka.fetch.FIRST_VERSION", 99)
     broker, writer, reader = kafka.node.broker, await kafka.connect(), await kafka.connect()
     await broker.topics.create_topic("wide", partitions=50)
     await writer.call("Produce", 9, **producing("wide", *[batch(b"a")] * 50))
     session, offsets = FetchSession(reader), {("wide", number): 1 for number in range(50)}
     await session.fetch(offsets)
-    touched, find, put = set(), broker.find, FetchTable._put
+    touched, find, put = set(), broker.find, FetchTable.put
     monkeypatch.setattr(broker, "find", lambda *args: touched.add(args[0].partition) or find(*args))
     monkeypatch.setattr(
-        FetchTable, "_put", lambda *args: touched.add((row := put(*args)).number) or row
+        FetchTable, "put", lambda *args: touched.add((row := put(*args)).number) or row
     )
     for number in (7, 31):
         if has_session:
@@ -130,7 +140,7 @@ async def test_idle_partitions_are_not_looked_at(kafka, monkeypatch, has_session
         assert [key for key, each in told.items() if each["records"]] == [("wide", number)]
         assert len(told) == (1 if has_session else 50)
         offsets["wide", number] = 2
-    assert touched == {7, 31}
+    assert touched == ({7} if by_tails else {7, 31})
 
 
 async def test_a_request_outside_the_session_is_refused(kafka):
@@ -221,10 +231,15 @@ async def test_a_session_cannot_grow_beyond_the_limit_of_a_request(kafka):
 
 
 async def test_kafka_python_reads_in_one_session(kafka, monkeypatch):
-    calls = []
-    for name in ("replace", "update"):
-        method = getattr(FetchTable, name)
-        monkeypatch.setattr(FetchTable, name, lambda *a, n=name, m=method: calls.append(n) or m(*a))
+    epochs, start = [], _Fetching.start
+
+    def noting_the_epoch(self, data, reply):
+        version, id_bytes = struct.unpack_from(">h4xh", data, 6)
+        at = 14 + id_bytes + (version in FETCH.flexible)
+        epochs.append(codec_of(FETCH, "request", version).read(data, at)["session_epoch"])
+        return start(self, data, reply)
+
+    monkeypatch.setattr(_Fetching, "start", noting_the_epoch)
     writer = await kafka.connect()
     consumer = await asyncio.to_thread(
         KafkaConsumer, bootstrap_servers=kafka.address, auto_offset_reset="earliest"
@@ -235,7 +250,6 @@ async def test_kafka_python_reads_in_one_session(kafka, monkeypatch):
             await produce(writer, "t", count % 3, b"%d" % count)
             record = await asyncio.to_thread(next, consumer)
             assert (record.partition, record.value) == (count % 3, b"%d" % count)
-        assert calls.count("update") >= 8
-        assert "replace" not in calls[-8:]
+        assert len(epochs) > 8 and min(epochs[-8:]) > 0, "they are incremental"
     finally:
         await asyncio.to_thread(consumer.close)

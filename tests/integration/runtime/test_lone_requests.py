@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
+from logd.native import IS_COMPILED
 from logd.queues.queue import LAZY_MS
 from logd.runtime import relay_frames as calls
 from logd.runtime.messages.local_queues import LocalQueues
@@ -102,7 +103,8 @@ def test_messages_without_a_consumer_get_their_turn():
 def test_a_high_watermark_wakes_no_stream_of_a_follower():
     made, took_ms = run(lone_messages, nodes=3)
     # The profiler counts a coroutine when it starts and when it resumes: twice for each frame.
-    assert made["ReplicaSession._look"] == 2 * COUNT
+    # Tails ship without it.
+    assert made["ReplicaSession._look"] == (0 if IS_COMPILED else 2 * COUNT)
     assert made["ReplicaSession.next_chunks"] <= 2 * (2 * COUNT + 2 + took_ms // NEWS_DELAY_MS)
 
 

@@ -412,6 +412,8 @@ def test_a_disk_that_is_full_in_mid_batch_costs_nothing_that_was_acknowledged() 
                 await producer.send_and_wait("t", b"%d " % kept * 8_000)
                 kept += 1
             await all_alike(cluster)
+            # A start needs room for what only the journal has.
+            found.log.write_owed()
 
             def fill(operation: str, path: str) -> None:
                 """Room for a part of the batch, though there was enough when it was asked for."""

@@ -38,7 +38,7 @@ async def by_starting_over(_cluster, partitions, partition):
     "remove", [by_retention, by_trim, by_deletion, by_truncation, by_starting_over]
 )
 def test_the_writer_removes_a_long_log_in_steps(remove, monkeypatch):
-    removals, steps, perform = [], [], Writing.perform
+    removals, steps, perform = [], [], Writing.write
 
     def note(operation, path):
         if operation in ("rename", "unlink") and ".log" in path:
@@ -49,7 +49,7 @@ def test_the_writer_removes_a_long_log_in_steps(remove, monkeypatch):
         perform(*arguments)
         steps.append(len(removals) - before)
 
-    monkeypatch.setattr(Writing, "perform", counted)
+    monkeypatch.setattr(Writing, "write", counted)
 
     async def scenario(cluster):
         await cluster.create_topic("t", config=CONFIG)

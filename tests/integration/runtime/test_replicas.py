@@ -7,11 +7,11 @@ import asyncio
 from logd.storage import remove_tree
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
-from tests.sim.watch import read_segments
 from tests.support.loops import until
+from tests.support.replicated_topic import segments_on
 
 
-async def all_alike(cluster: MemoryCluster, topic_id: bytes) -> bytes:
+async def all_alike(cluster: MemoryCluster) -> bytes:
     """The bytes of partition 0, once every node has them and counts as in sync."""
     async with asyncio.timeout(30):
         while True:
@@ -21,13 +21,11 @@ async def all_alike(cluster: MemoryCluster, topic_id: bytes) -> bytes:
                 for each in process.node._partitions.all()
             ]
             ends = {(each.view.durable_end_offset, each.high_watermark) for each in found}
-            if len(ends) == 1 and all(len(each.state.isr) == 3 for each in found):
+            owes = any(it.tail and it.tail.owed(it.log.active_segment)[1] for it in found)
+            if len(ends) == 1 and not owes and all(len(each.state.isr) == 3 for each in found):
                 break
             await asyncio.sleep(0.1)
-    copies = [
-        b"".join(read_segments(process.files, topic_id, 0))
-        for process in cluster.processes.values()
-    ]
+    copies = [b"".join(segments_on(cluster, node)) for node in cluster.processes]
     assert copies[0] == copies[1] == copies[2]
     return copies[0]
 
@@ -39,14 +37,14 @@ def test_a_replica_whose_folder_is_gone_is_copied_anew() -> None:
         async with cluster.producer() as producer:
             for number in range(50):
                 await producer.send_and_wait("t", b"%d" % number)
-        before = await all_alike(cluster, topic_id)
+        before = await all_alike(cluster)
         await cluster.stop(2)
         files = cluster.processes[2].files
         hook, files.before = files.before, None
         remove_tree(files, f"partitions/{topic_id.hex()}-0")
         files.before = hook
         await cluster.restart(2)
-        assert await all_alike(cluster, topic_id) == before
+        assert await all_alike(cluster) == before
 
     run(scenario, nodes=3)
 
@@ -105,8 +103,7 @@ def test_a_node_that_closes_its_logs_copies_from_no_new_leader() -> None:
 
 def test_planned_transfers_lose_nothing_while_a_producer_writes() -> None:
     async def scenario(cluster: MemoryCluster) -> None:
-        topic = await cluster.create_topic("t")
-        topic_id = bytes.fromhex(topic.id)
+        await cluster.create_topic("t")
         stop = asyncio.Event()
         sent: list[int] = []
         gaps: list[float] = []
@@ -133,6 +130,6 @@ def test_planned_transfers_lose_nothing_while_a_producer_writes() -> None:
         await writing
         assert sent == list(range(len(sent))), "every record once, in order"
         assert max(gaps) < 0.3, "a transfer is hardly noticed"
-        await all_alike(cluster, topic_id)
+        await all_alike(cluster)
 
     run(scenario, nodes=3)

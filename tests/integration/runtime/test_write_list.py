@@ -14,24 +14,24 @@ import pytest
 from logd.platform.write_thread import HAS_WRITE_THREAD
 from logd.runtime.adapters import ThreadDisk
 from logd.runtime.write_list import WriteList
-from logd.storage import Frame, PlannedRun, RealFiles, read_all
+from logd.storage import Frame, PlannedWrite, RealFiles, read_all
 
 
 class Rig:
-    """A list with a run for each of the files `a` and `b`, and a frame for `journal`."""
+    """A list with a write for each of the files `a` and `b`, and a frame for `journal`."""
 
     def __init__(self, root):
         self.synced = []
         self.disk = ThreadDisk("test")
         self.files = files = RealFiles(root, synced=lambda path, _: self.synced.append(path))
-        writes = [(files.open(name, create=True), b"run", 1) for name in "ab"]
-        self.runs = [PlannedRun(each[1], (), [], 0, (), files, each) for each in writes]
+        opened = [files.open(name, create=True) for name in "ab"]
+        self.writes = [PlannedWrite(each, b"run", 1, lambda: None) for each in opened]
         self.journal = SimpleNamespace(file=files.open("journal", create=True), position=2, size=9)
-        self.frame = Frame(SimpleNamespace(sequence=0), self.journal, b"frame", ())
+        self.frame = Frame(SimpleNamespace(sequence=0), self.journal, b"frame")
 
     def start(self):
         ended = asyncio.get_running_loop().create_future()
-        job = WriteList(self.runs, self.frame, lambda _, error: ended.set_result(error))
+        job = WriteList(self.writes, self.frame, lambda _, error: ended.set_result(error))
         self.disk.write_then_sync(job)
         return ended
 
@@ -57,11 +57,14 @@ async def test_a_list_is_written_and_synced_without_the_python_writer(rig):
     assert not thread.is_alive()
 
 
-async def test_no_frame_follows_a_run_that_failed(rig):
-    rig.runs[0].write[0].close()
+async def test_a_write_that_fails_keeps_its_error_to_itself(rig):
+    rig.writes[0].file.close()
     assert await rig.start() is None
-    assert (rig.runs[0].written.errno, rig.runs[0].written.filename) == (errno.EBADF, "a")
-    assert (rig.contents(), rig.frame.done) == ([b"", b"\0run", b""], False)
+    with pytest.raises(OSError) as raised:
+        rig.writes[0].finish()
+    assert (raised.value.errno, raised.value.filename) == (errno.EBADF, "a")
+    assert rig.writes[1].finish()
+    assert (rig.contents(), rig.frame.done) == ([b"", b"\0run", b"\0\0frame"], True)
 
 
 # On Linux, the null device takes writes and refuses a sync.

@@ -138,6 +138,7 @@ class Rig:
         target = self.targets.setdefault(key, Target(b"x"))
         handles = HandleCache(self.files, budget=self.driver.handles)
         target.key, target.checks_records = key, False
+        target.tail = target.tail or self.driver.new_tail(target)
         target.log = open_partition(
             self.directory, self.ledger, key, LOG_CONFIG, now_ms=NOW_MS, handles=handles
         )

@@ -10,11 +10,11 @@ from logd.storage.memory_files import UNBOUNDED
 
 #: None, one that fills, and the default.
 JOURNAL_SIZES = ("0", "4KiB", "32MiB")
-#: Each is reached when its method returns None.
+#: Each is reached when its method returns None or False.
 _METHODS = {
     "journal checkpoint": (Journal, "forget_sealed"),
     "journal floor written": (Ledger, "append_floor"),
-    "journal full": (Journal, "_file_with_room"),
+    "journal full": (Journal, "make_room"),
     "journal replayed": (Replay, "restore"),
 }
 JOURNAL_STATES = tuple(_METHODS)
@@ -26,7 +26,7 @@ def noting_journal_states(sometimes):
     def noting(state, method):
         def noted(*arguments):
             result = method(*arguments)
-            if result is None:
+            if result is None or result is False:
                 sometimes(state)
             return result
 

@@ -57,8 +57,9 @@ async def test_large_appends_are_written_once(sizes):
     rig = await Rig(journal_bytes=1 << 20).start()
     synced = rig.note_syncs()
     await asyncio.gather(*[rig.send(A, size) for size in sizes])
-    assert synced[-1] == rig.segment(A)
-    assert (format_of(rig.files), journal_files(rig.files)) == (1, [])
+    assert (synced[-1], rig.journal.sequence) == (rig.segment(A), 0)
+    if len(sizes) == 1:
+        assert (format_of(rig.files), journal_files(rig.files)) == (1, [])
 
 
 @on_virtual_time
@@ -139,8 +140,8 @@ async def test_a_full_journal_keeps_its_size_and_rounds_sync_directly_until_the_
 @on_virtual_time
 async def test_a_round_that_no_file_has_room_for_syncs_directly():
     rig = await Rig(journal_bytes=TINY).start()
-    await rig.append(A, size=TINY // 2)
-    assert journal_files(rig.files) == []
+    await rig.append(A, size=TINY // 2, rounds=2)
+    assert rig.journal.sequence == 0
     await rig.survive_power_loss()
 
 

@@ -157,8 +157,9 @@ async def test_a_batch_that_meets_a_full_disk_does_not_come_back():
     rig = await warm()
     limits = iter([1_000, 10, 0])
     rig.files.write_limit = lambda path, size: next(limits, size)
+    # These calls keep the batches from the tail, and give each a write of its own.
+    rig.driver.call(lambda: None, rig.targets[A])
     first = rig.send(A)
-    # This call gives each batch of the round a write of its own.
     rig.driver.call(lambda: None, rig.targets[A])
     answers = await asyncio.gather(first, rig.send(A), return_exceptions=True)
     assert [type(answer) for answer in answers] == [type(None), StorageFullError]
@@ -287,6 +288,7 @@ async def test_no_damaged_frame_brings_truncated_records_back():
         await rig.append(A, rounds=2)
         await rig.truncate(A, 1)
         await rig.append(B)
+        rig.log(B).write_owed()
         await rig.kill()
         damage_frame(rig.files, journal_files(rig.files)[0], number)
         await rig.start()
@@ -300,6 +302,7 @@ async def test_a_record_that_imitates_a_frame_is_not_replayed():
     imitation = encode_frame(bytes(8), 2, [ENTRY.pack(*B, 0, 0, 1, len(batch)), batch])
     await rig.send(A, suffix=imitation)
     await rig.append(A)
+    rig.log(A).write_owed()
     await rig.kill()
     damage_frame(rig.files, journal_files(rig.files)[0], 1, at=20)
     await rig.start()

@@ -8,7 +8,6 @@ import pytest
 from logd_wire import read_header
 from logd_wire.batch import TRANSACTIONAL_BIT
 
-from logd.runtime.records.disk_writing import Writing
 from logd.runtime.replicas import producer_cache
 from logd.runtime.replicas.producer_cache import bound_cached_producers, cached_max_of
 from logd.storage.idle_producers import IdleProducers
@@ -49,24 +48,21 @@ def test_the_default_keeps_300_producers_on_1000_partitions_after_a_spill():
 
 @compiled_only
 @on_virtual_time
-async def test_each_new_set_of_producers_stays_on_planned_rounds(monkeypatch):
+async def test_each_new_set_of_producers_needs_no_search_and_enters_the_tails(monkeypatch):
     # As 300 producers on 1 000 partitions with the default bound, which are sampled too.
     driver, targets, task = await bounded(500)
     monkeypatch.setattr(producer_cache, "_SAMPLES", 160)
-    counts, plan, take = Counter(), Writing.plan, IdleProducers.take
+    counts, take, call = Counter(), IdleProducers.take, driver.call
 
-    def counted_plan(writing, written, operations):
-        runs = plan(writing, written, operations)
-        if operations:
-            has_call = not all(each.is_append for each in operations)
-            counts["spilling" if has_call else "on the thread" if runs is None else "planned"] += 1
-        return runs
+    def counted_call(*arguments, **named):
+        counts["spills"] += 1
+        return call(*arguments, **named)
 
     def counted_take(idle, ids):
         counts["searches"] += 1
         return take(idle, ids)
 
-    monkeypatch.setattr(Writing, "plan", counted_plan)
+    monkeypatch.setattr(driver, "call", counted_call)
     monkeypatch.setattr(IdleProducers, "take", counted_take)
     rng, first = random.Random(0), {}
     for run in range(5):
@@ -75,14 +71,17 @@ async def test_each_new_set_of_producers_stays_on_planned_rounds(monkeypatch):
         pairs = [(target, each) for target in targets for each in ids]
         for sequence in range(2):
             rng.shuffle(pairs)
+            before = driver.tails.appended_batches
             for at in range(0, len(pairs), 20):
                 answers = [send(driver, *pair, sequence) for pair in pairs[at : at + 20]]
                 first.setdefault(pairs[at], (sequence, await answers[0]))
                 await asyncio.gather(*answers)
                 assert sum(cached(targets)) <= 500 + 2 * 20
-    assert (counts["searches"], counts["on the thread"]) == (0, 0)
-    assert 0 < counts["spilling"] <= 8
-    assert counts["planned"] >= 5 * 30 - counts["spilling"]
+            # After a spill, a producer's first batch for a log is Python's.
+            if sequence or not run:
+                assert driver.tails.appended_batches - before >= len(pairs) - 20
+    assert counts["searches"] == 0
+    assert 0 < counts["spills"] <= 8 * len(targets)
 
     for pair, (sequence, stored) in first.items():
         again = await send(driver, *pair, sequence)

@@ -1,9 +1,11 @@
-"""Reads at the end of a log, which copies in memory serve."""
+"""Reads at the end of a log, which its tail serves."""
 
 from __future__ import annotations
 
-from logd.storage.tail_cache import RECENT_BATCHES, RECENT_BYTES_MAX
-from tests.sim.journal.rig import A, Rig, on_virtual_time
+from tests.sim.journal.rig import LARGE, A, Rig, on_virtual_time
+from tests.support.needs import compiled_only
+
+pytestmark = compiled_only
 
 
 def every_read(view):
@@ -27,7 +29,7 @@ def reads_file(rig, offset):
 @on_virtual_time
 async def test_memory_answers_as_the_file_does():
     rig = await Rig(journal_bytes=1 << 20).start()
-    for size in (0, 0, RECENT_BYTES_MAX, 0, 100, 0):
+    for size in (0, 0, LARGE, 0, 100, 0):
         await rig.send(A, size)
     from_memory = every_read(rig.targets[A].log.view)
     assert not reads_file(rig, 3)
@@ -38,16 +40,13 @@ async def test_memory_answers_as_the_file_does():
 
 
 @on_virtual_time
-async def test_a_log_keeps_few_and_small_batches_of_its_active_segment():
+async def test_a_tail_keeps_small_batches_of_the_active_segment():
     rig = await Rig(journal_bytes=1 << 20).start()
-    for _ in range(RECENT_BATCHES + 1):
-        await rig.send(A)
+    await rig.append(A, rounds=3)
     assert (reads_file(rig, 0), reads_file(rig, 1)) == (True, False)
-    await rig.send(A, RECENT_BYTES_MAX)
-    assert reads_file(rig, RECENT_BATCHES) and reads_file(rig, RECENT_BATCHES + 1)
+    await rig.send(A, LARGE)
+    assert reads_file(rig, 2) and reads_file(rig, 3)
     await rig.send(A)
-    log = rig.targets[A].log
-    (segment,) = log.cleaning_inputs().segments
-    assert segment.recent
-    await rig.driver.call(log.roll, rig.targets[A], sync=True)
-    assert not segment.recent
+    assert rig.driver.tails.memory_bytes
+    await rig.roll(A)
+    assert not rig.driver.tails.memory_bytes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.sim.journal.states import JOURNAL_STATES
+from tests.sim.replicas.shipping import SHIPPING_STATES
 
 STATES = (
     "acknowledged by all in sync",
@@ -42,6 +43,7 @@ STATES = (
     "replica moved away",
     "replica moved in",
     "replicas reassigned",
+    *SHIPPING_STATES,
     "slow disk",
     "stored range damaged",
 )

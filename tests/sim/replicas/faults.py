@@ -18,6 +18,7 @@ from logd.testing.rng import SimRng
 from logd.testing.trace import Trace
 from tests.sim.coverage import Sometimes
 from tests.sim.older_disk import roll_back
+from tests.sim.replicas import trimmed
 from tests.sim.replicas.damage import damage_one
 from tests.sim.replicas.operator import Operator
 from tests.sim.seeds import draw_few
@@ -221,6 +222,7 @@ class Nemesis:
             found.id
             for found in process.node._partitions.all()
             if not found.config.compacts
+            and found.topic != trimmed.NAME
             and found.id not in damaged
             and node_id in (isr := states[found.id].isr)
             and len(isr) > 1

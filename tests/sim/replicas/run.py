@@ -23,6 +23,7 @@ COMMAND = Command(
     {
         "acks": "acknowledgements",
         "checked_acks": "of them held against a power loss of all in sync",
+        "shipped": "chunks shipped",
         "faults": "faults",
     },
 )

@@ -39,6 +39,8 @@ from tests.sim.replicas.copies import KeyedCopies
 from tests.sim.replicas.coverage import RARE, STATES
 from tests.sim.replicas.faults import Nemesis, draw_plan
 from tests.sim.replicas.operator import Operator
+from tests.sim.replicas.shipping import noting_shipping_states
+from tests.sim.replicas.trimmed import TrimmedWorker
 from tests.sim.replicas.watch import MIN_ISR, ReplicaWatch
 from tests.sim.seeds import FEW_FROM
 from tests.sim.silence import silenced
@@ -61,6 +63,13 @@ ACKS_MIN = 5
 TOPICS = {"orders": 2, "events": 1}
 #: A pass is due soon, and needs several readings for a map so small.
 CLEANER = {"log.cleaner.backoff.ms": "300", "log.cleaner.dedupe.buffer.size": "64KiB"}
+
+
+class ReplicaOutcome(Outcome):
+    @property
+    def shipped(self) -> int:
+        """The chunks that tails have sent."""
+        return self.counts.get("chunk shipped", 0)
 
 
 class ReplicaSimulation:
@@ -139,12 +148,15 @@ class ReplicaSimulation:
     def run(self) -> Outcome:
         """Run to the end; whatever goes wrong is in the outcome's `problems`."""
         try:
-            with noting_journal_states(self.sometimes):
+            with (
+                noting_journal_states(self.sometimes),
+                noting_shipping_states(self.sometimes, self.problems),
+            ):
                 self.loop.run(self._main(), limit_s=self.phase_s + 6 * DRAIN_S)
             self._judge()
         except Exception as error:
             self.problems.append(f"{type(error).__name__}: {error}")
-        outcome = Outcome(
+        outcome = ReplicaOutcome(
             self.seed,
             self.trace.digest(),
             self.problems,
@@ -175,6 +187,8 @@ class ReplicaSimulation:
         producing = [loop.create_task(each.run(), name="producer") for each in workers]
         keyed = KeyedWorker(world)
         producing.append(loop.create_task(keyed.run(), name="keyed"))
+        trimmed = TrimmedWorker(world)
+        producing.append(loop.create_task(trimmed.run(), name="trimmed"))
         copies = KeyedCopies(world, keyed, self.processes)
         readers = [ConsumerWorker(world, f"c{n}") for n in range(self.plan.consumers)]
         reading = [loop.create_task(each.run(), name="consumer") for each in readers]
@@ -203,6 +217,8 @@ class ReplicaSimulation:
         await self._within("everything is read", drain(world))
         await self._within("keys are read", keyed.check())
         await self._within("copies are compacted", copies.check())
+        await self._within("all are in sync at the end", self.nodes.wait_in_sync(partitions))
+        trimmed.check(self.nodes)
         for task in (*supervisors, *observers):
             task.cancel()
         for process in self.processes.values():

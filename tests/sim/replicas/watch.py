@@ -103,7 +103,9 @@ class ReplicaWatch:
             """In front of the batch in its file there may be bytes that went bad."""
             files = self._processes[node_id].files
             damaged = (node_id, key) in self._damaged
-            return damaged or survives_power_loss(files, batch, result.base_offset)
+            # A retry on a stalled connection may be answered after its batch was trimmed.
+            is_trimmed = result.base_offset < found.log.start_offset
+            return damaged or is_trimmed or survives_power_loss(files, batch, result.base_offset)
 
         isr = found.state.isr
         if len(isr) < MIN_ISR and sum(map(has, self._processes)) < MIN_ISR:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from logd.model.ids import NodeId
-from logd.replication import Chunk, FollowerEvent, PartitionFollower, PartitionLeader, ProposeIsr
+from logd.replication import Chunk, FollowerEvent, ProposeIsr
 from tests.unit.replication.keys import Record
+from tests.unit.replication.resting import RestingFollower, RestingLeader
 from tests.unit.replication.rig import epochs
 
 
@@ -52,8 +53,8 @@ class Node:
     is_up: bool = True
     #: How much of the controller's history it knows.
     known: int = 0
-    leader: PartitionLeader | None = None
-    follower: PartitionFollower | None = None
+    leader: RestingLeader | None = None
+    follower: RestingFollower | None = None
     leader_epoch: int = -1
     stream: int = 0
     answers: list[Answer] = field(default_factory=list)

@@ -210,6 +210,17 @@ def test_followers_copy_a_long_log() -> None:
     assert len(history.world.committed) == 300
 
 
+def test_the_machines_of_a_calm_history_rest() -> None:
+    history = Replication()
+    history.begin(min_isr=2)
+    for _ in range(4):
+        history.produce(1, durable=True)
+        history.copy(NodeId(2), 2)
+        history.copy(NodeId(3), 2)
+    assert all((node.leader or node.follower).spared for node in history.world.nodes.values())
+    history.teardown()
+
+
 @pytest.mark.proof
 def test_long_runs() -> None:
     run_state_machine_as_test(

@@ -7,6 +7,8 @@ taken at any time, and twice. A crash keeps what was durable, and any part of wh
 A record puts one of a few keys, or deletes it. Any node may compact what is committed in its log:
 that takes older records of a key away, and deletes that every replica has. A disk may be rolled
 back, as far as its replica is not among those that may lead.
+
+The machines rest whenever they may, and `resting` compares them with machines that do not.
 """
 
 from __future__ import annotations
@@ -53,8 +55,8 @@ from logd.replication.divergence import TooLow
 from logd.replication.effects import FollowerEffect, TrimHolds
 from tests.unit.replication.keys import CHUNK_RECORDS, Record, check_deleted, check_kept, compacted
 from tests.unit.replication.node import Answer, Copy, Node, Position
+from tests.unit.replication.resting import RestingFollower, RestingLeader
 from tests.unit.replication.rig import LAG_MS, nodes
-from tests.unit.replication.shortcuts import told_follower, told_leader
 
 
 class World:
@@ -174,7 +176,7 @@ class World:
         if state.leader_id == node.node_id:
             self._lead(node, assignment)
         elif state.leader_id != NO_NODE:
-            node.follower = PartitionFollower(
+            follower = PartitionFollower(
                 state.leader_epoch,
                 end_offset=node.durable,
                 last_epoch=node.last_epoch,
@@ -182,6 +184,7 @@ class World:
                 start_offset=node.start,
                 end_offset_for=node.end_offset_for,
             )
+            node.follower = RestingFollower(follower)
             node.high_watermark = node.follower.high_watermark
             self.to_follower(node, Begin(self.now_ms))
             self.connect(node)
@@ -189,7 +192,7 @@ class World:
     def _lead(self, node: Node, assignment: Assignment) -> None:
         assert len(node.log) >= len(self.committed), "a leader lacks what is committed"
         self._agrees(node, len(self.committed))
-        node.leader = PartitionLeader(
+        leader = PartitionLeader(
             node.node_id,
             assignment,
             start_offset=len(node.log),
@@ -198,6 +201,7 @@ class World:
             lag_ms_max=LAG_MS,
             now_ms=self.now_ms,
         )
+        node.leader = RestingLeader(leader)
         self.to_leader(node, OwnStart(node.start))
         self.to_leader(node, Tick(self.now_ms))
 
@@ -270,7 +274,7 @@ class World:
     def to_leader(self, node: Node, event: LeaderEvent) -> None:
         if node.leader is None:
             return
-        for effect in told_leader(node.leader, event):
+        for effect in node.leader.handle(event):
             match effect:
                 case HighWatermarkMoved():
                     assert effect.offset <= node.durable
@@ -354,7 +358,7 @@ class World:
     def to_follower(self, node: Node, event: FollowerEvent) -> None:
         if node.follower is None:
             return
-        effects = told_follower(node.follower, event)
+        effects = node.follower.handle(event)
         for number, effect in enumerate(effects):
             if isinstance(effect, HighWatermarkMoved) and effect.offset <= node.high_watermark:
                 assert isinstance(effects[number + 1], RestartAt), "the high watermark went back"

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from logd_wire import empty_batch, read_header
 from logd_wire.errors import (
     OutcomeUnknownError,
     StorageFailedError,
@@ -17,7 +16,6 @@ from logd_wire.errors import (
 
 from logd.runtime.records.control_types import QUEUE_TURN, ControlType
 from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
-from logd.runtime.records.disk_operations import QueuedAppend
 from logd.runtime.records.disk_rounds import SYNC_GROUPS_MAX
 from logd.runtime.records.work_apart import CALLS_MAX
 from tests.support.driver_bench import Bench, Target
@@ -506,17 +504,3 @@ async def test_a_disk_that_fails_a_call_apart_is_fatal(bench: Bench) -> None:
     with pytest.raises(StorageFailedError):
         await calls[1]
     assert bench.driver.failed and len(bench.fatal) == 1
-
-
-@pytest.mark.parametrize("names_log", [True, False])
-async def test_no_work_on_a_log_passes_its_held_run(bench: Bench, names_log: bool) -> None:
-    target, other = Target(b"a"), Target(b"b")
-    target.has_followers, bench.driver.on_held = True, lambda: None
-    entry = (b"x", read_header(empty_batch(0, 1, 0)), -1, lambda _: None, None)
-    bench.driver.submit_gathered(QueuedAppend(target, 0, entry, None))
-    await bench.finish(bench.append(other))
-    assert (target.log.written, bench.driver.waiting) == (0, 1)
-    queue = bench.driver.between_rounds if names_log else bench.driver.call
-    seen = queue(lambda: target.log.written, target if names_log else None)
-    await bench.finish(seen)
-    assert seen.result() == 1

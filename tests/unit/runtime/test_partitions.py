@@ -46,10 +46,11 @@ def partitions(**defaults: str) -> Looking:
             topic_defaults=defaults,
             node=SimpleNamespace(id=NodeId(1)),
             log=SimpleNamespace(producer_ids_cached=1, free_bytes_min=0),
+            replication=SimpleNamespace(lag_ms_max=1),
         ),
         directory=files,  # type: ignore[arg-type]
         ledger=rest,
-        driver=SimpleNamespace(producers=SimpleNamespace()),
+        driver=SimpleNamespace(producers=SimpleNamespace(), tails=None),
         disk=rest,
         clock=rest,
         steady=rest,

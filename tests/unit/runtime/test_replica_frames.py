@@ -11,7 +11,6 @@ from logd_wire import read_header
 from logd.model.ids import LeaderEpoch, TopicPartitionId
 from logd.runtime.records.fetch_session import RECENT_MS
 from logd.runtime.replica_frames import STEP_PARTITIONS, ReplicaPosition
-from logd.runtime.replicas.replica_feed import KEPT_BYTES_MAX, KEPT_MS_MAX, STREAM_KEPT_BYTES_MAX
 from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FRAME_READS_MAX
 from logd.runtime.replicas.replica_server import (
     BACKLOG_WAIT_MS,
@@ -22,6 +21,22 @@ from logd.runtime.replicas.replica_server import (
 from tests.support.loops import settle
 from tests.support.partitions import batch_of, led_by
 from tests.support.replica_sessions import KEY, Rig, offsets
+
+#: Too large for a tail.
+LARGE = 64 * 1024
+
+
+class _ManyFeeds(dict):
+    """Lets one partition stand for several on the same stream."""
+
+    def __setitem__(self, _follower, feed):
+        super().__setitem__(feed.key, feed)
+
+
+@pytest.fixture
+def rig(rig: Rig) -> Rig:
+    rig.partition.feeds = _ManyFeeds()
+    return rig
 
 
 def ask(rig: Rig, *numbers: int) -> None:
@@ -91,7 +106,7 @@ async def test_only_what_was_just_written_is_read_on_the_event_loop(rig: Rig) ->
     assert rig.disk.recent[2:] == [False], "a stream that stood still"
 
 
-# --- batches that are kept -----------------------------------------------------------------------
+# --- a follower that keeps up --------------------------------------------------------------------
 
 
 def stored(rig: Rig, offset: int) -> bytes:
@@ -99,7 +114,7 @@ def stored(rig: Rig, offset: int) -> bytes:
     return view.read(offset, bytes_max=CHUNK_BYTES, limit_offset=view.written_end_offset).records
 
 
-async def test_a_follower_that_keeps_up_gets_the_stored_bytes_without_a_read(rig: Rig) -> None:
+async def test_a_follower_that_keeps_up_gets_the_stored_bytes(rig: Rig) -> None:
     rig.at(0, -1)
     await rig.wrote(2, 1)
     first = await rig.chunk()
@@ -108,7 +123,7 @@ async def test_a_follower_that_keeps_up_gets_the_stored_bytes_without_a_read(rig
     await rig.wrote(3)
     rig.at(3)
     assert (await rig.chunk()).records == stored(rig, 3), "written while a chunk was on its way"
-    assert rig.disk.recent == []
+    assert rig.disk.recent[0], "from memory or the page cache"
 
 
 async def test_a_follower_that_asks_again_gets_the_same_records(rig: Rig) -> None:
@@ -120,20 +135,9 @@ async def test_a_follower_that_asks_again_gets_the_same_records(rig: Rig) -> Non
     assert (await rig.chunk()).records == stored(rig, 0)
 
 
-async def test_a_follower_that_has_caught_up_needs_no_more_reads(rig: Rig) -> None:
-    await rig.wrote(1)
-    rig.at(0, -1)
-    await rig.wrote(1)
-    assert offsets(await rig.chunk()) == [0, 1]
-    await rig.wrote(1)
-    rig.at(2)
-    assert offsets(await rig.chunk()) == [2]
-    assert len(rig.disk.recent) == 1
-
-
 async def test_batches_around_a_large_one_are_read_with_it(rig: Rig) -> None:
     rig.at(0, -1)
-    for size in (10, KEPT_BYTES_MAX, 10):
+    for size in (10, LARGE, 10):
         await rig.wrote(1, size=size)
     assert offsets(await rig.chunk()) == [0, 1, 2]
     assert len(rig.disk.recent) == 1
@@ -143,10 +147,9 @@ async def test_batches_of_different_times_are_read_with_their_times(rig: Rig) ->
     rig.at(0, -1)
     await rig.wrote(1)
     batch, partition = batch_of(), rig.partition
-    later_ms = 1_000 + KEPT_MS_MAX
-    appended = partition.log.append(batch, read_header(batch), leader_epoch=4, now_ms=later_ms)
-    for listener in partition.run_listeners:
-        listener(appended.as_stored(batch, 4), 1, 2, later_ms)
+    later_ms = 2_000
+    partition.log.append(batch, read_header(batch), leader_epoch=4, now_ms=later_ms)
+    partition.written()
     chunk = await rig.chunk()
     assert (chunk.append_time_ms, chunk.earlier_times) == (later_ms, ((1, 1_000),))
 
@@ -162,31 +165,11 @@ async def test_a_batch_of_the_next_leadership_is_sent_with_its_epoch(rig: Rig) -
     assert chunk.leader_epoch == read_header(chunk.records).leader_epoch == 5
 
 
-async def test_kept_batches_of_any_number_of_partitions_share_a_frame(rig: Rig) -> None:
-    ask(rig, *range(10 * FRAME_READS_MAX))
-    await rig.wrote(1)
-    assert await next_frame(rig) == list(range(10 * FRAME_READS_MAX))
-
-
-async def test_a_stream_keeps_a_bounded_amount_and_reads_the_rest(rig: Rig) -> None:
-    size = KEPT_BYTES_MAX // 2
-    count = 2 * STREAM_KEPT_BYTES_MAX // size
+async def test_a_write_reaches_the_feeds_of_any_number_of_partitions(rig: Rig) -> None:
+    count = 3 * FRAME_READS_MAX
     ask(rig, *range(count))
-    await rig.wrote(1, size=size)
-    assert STREAM_KEPT_BYTES_MAX // 2 < rig.session._shared.kept_bytes <= STREAM_KEPT_BYTES_MAX
-    sent: list[int] = []
-    while len(sent) < count:
-        sent += await next_frame(rig)
-    assert sorted(sent) == list(range(count))
-    assert rig.session._shared.kept_bytes == 0
-
-
-async def test_a_partition_that_is_not_followed_any_more_gives_its_bytes_back(rig: Rig) -> None:
-    rig.at(0, -1)
     await rig.wrote(1)
-    assert rig.session._shared.kept_bytes
-    rig.at(0, -1, stop=True)
-    assert rig.session._shared.kept_bytes == 0
+    assert [number for _ in range(3) for number in await next_frame(rig)] == list(range(count))
 
 
 async def test_news_that_has_waited_joins_the_records_of_another_partition(rig: Rig) -> None:
@@ -209,6 +192,7 @@ async def test_news_that_has_waited_joins_the_records_of_another_partition(rig: 
 async def behind(rig: Rig):
     """The log of partitions 1 to 5: a chunk that the follower lacks. It keeps up in partition 0."""
     other = Rig()
+    other.partition.feeds = _ManyFeeds()
     other.bench.free_bytes = 1 << 30
     await other.bench.lead(led_by(1, isr=(1, 3)))
     await other.wrote(*[1] * 20, size=CHUNK_BYTES // 20)
@@ -232,7 +216,7 @@ async def sent_now(rig: Rig) -> list[int]:
         sent += [chunk.partition.partition for chunk in waiting.result() if chunk.records]
 
 
-@pytest.mark.parametrize("size", [10, KEPT_BYTES_MAX], ids=["kept", "read"])
+@pytest.mark.parametrize("size", [10, LARGE], ids=["small", "large"])
 async def test_a_partition_in_sync_does_not_wait_for_the_read_of_a_backlog(rig, behind, size):
     rig.disk.held = held = []
     assert await sent_now(rig) == []

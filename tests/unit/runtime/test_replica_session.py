@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from types import SimpleNamespace
+import errno
 from typing import Any
 
 from logd_wire.errors import ErrorCode, NotLeaderError, StorageFailedError
@@ -96,7 +96,7 @@ async def test_who_comes_early_and_goes_is_forgotten(rig: Rig) -> None:
     await rig.wrote(1)
     await settle()
     assert not waiting.done()
-    assert rig.partition._listeners == {}
+    assert rig.partition.feeds == {}
 
 
 async def test_the_newest_of_early_positions_counts(rig: Rig) -> None:
@@ -191,33 +191,15 @@ async def test_a_late_position_of_a_broken_stream_puts_nobody_out_of_sync(rig: R
 
 async def test_what_cannot_be_read_is_told(rig: Rig) -> None:
     await rig.wrote(1)
-    broken: Any = SimpleNamespace(
-        view=SimpleNamespace(
-            start_offset=0,
-            written_end_offset=1,
-            end_offset_for_epoch=rig.partition.view.end_offset_for_epoch,
-            read=_raise,
-        ),
-        state=rig.partition.state,
-        high_watermark=0,
-        leader_epoch=4,
-        led_epoch=4,
-        may_begin_to_lead=rig.partition.may_begin_to_lead,
-        listen=lambda _, to_writes: None,
-        run_listeners=[],
-        appended_bytes=0,
-        unlisten=lambda _: None,
-        follower_at=lambda *_: None,
-        follower_gone=lambda _: None,
-    )
-    rig.found[KEY] = broken
+    rig.bench.files.before = _fail_reads
     rig.at(0, -1)
     assert isinstance((await rig.chunk()).error, StorageFailedError)
     await rig.quiet()
 
 
-def _raise(*_: Any, **__: Any) -> None:
-    raise StorageFailedError("segment 0 is damaged")
+def _fail_reads(operation: str, *_: Any) -> None:
+    if "read" in operation:
+        raise OSError(errno.EIO, "segment 0 is damaged")
 
 
 # --- news ----------------------------------------------------------------------------------------
@@ -384,7 +366,7 @@ async def test_a_partition_that_is_not_followed_any_more_is_left_alone(rig: Rig)
     await rig.wrote(1)
     await settle()
     assert not waiting.done()
-    assert rig.partition._listeners == {}
+    assert rig.partition.feeds == {}
     rig.at(0, -1)
     assert offsets((await waiting)[0]) == [0]
 
@@ -394,7 +376,7 @@ async def test_a_session_that_is_closed_ends_and_listens_to_nothing(rig: Rig) ->
     waiting = await rig.quiet()
     rig.session.close()
     assert await waiting == []
-    assert rig.partition._listeners == {} and rig.partition.run_listeners == []
+    assert rig.partition.feeds == {}
     rig.at(0, -1)
     assert await rig.session.next_chunks() == []
-    assert rig.partition._listeners == {}
+    assert rig.partition.feeds == {}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import os
 import random
 from dataclasses import replace
 
@@ -13,12 +12,10 @@ from logd_wire.batch import APPEND_TIME_BIT, CONTROL_BIT, HEADER, TRANSACTIONAL_
 from logd_wire.checksum import crc32c
 from logd_wire.control import encode_marker
 from logd_wire.errors import CorruptBatchError, LogdError, StorageFailedError, StorageFullError
-from logd_wire.runs import pure_pwrite_each, pwrite_each
 
-from logd.storage import MemoryFiles, RealFiles, append_copied, create_log, write_runs
+from logd.storage import MemoryFiles, append_copied, create_log
 from logd.storage.files import read_all
 from logd.storage.handles import HandleBudget, HandleCache
-from logd.storage.no_wait import WouldWait, without_waiting
 from tests.support.needs import compiled_only
 from tests.unit.storage.kit import (
     CONFIG,
@@ -56,8 +53,8 @@ def draw_batch(rng, log):
     return changed(batch, attributes=rng.choice([0] * 20 + [flag, APPEND_TIME_BIT]))
 
 
-def append_run(log, batches, epoch=0, now_ms=NOW_MS, plan=None):
-    results = log.append_run(batches, list(map(read_header, batches)), epoch, now_ms, plan)
+def append_run(log, batches, epoch=0, now_ms=NOW_MS):
+    results = log.append_run(batches, list(map(read_header, batches)), epoch, now_ms)
     return [type(each) if isinstance(each, LogdError) else each for each in results]
 
 
@@ -70,7 +67,7 @@ def closed_files(log):
 def in_memory(log):
     staged = log.journaling.sync.staged
     journaled = staged and (staged.position, staged.size, b"".join(staged.parts))
-    return journaled, log.cleaning_inputs().segments[-1].recent, log.view.written_end_offset
+    return journaled, log.view.written_end_offset
 
 
 @pytest.mark.parametrize("seed", range(24))
@@ -139,48 +136,32 @@ def test_a_run_is_one_write():
     assert (seen, log.written_end) == (["pwrite"] * 2, 10)
 
 
-def planned_logs(files, batches):
-    logs = [create_log(files, name, CONFIG) for name in "ab"]
-    for log in logs:
-        append(log, make_batch())
-    return logs, [log.plan_run(batches, 0, 0, NOW_MS) for log in logs]
-
-
 @compiled_only
 @pytest.mark.parametrize("room", [0, 150])
-def test_a_full_disk_refuses_a_whole_run_and_no_other(room):
+def test_a_full_disk_refuses_a_whole_run(room):
     files, batches = MemoryFiles(), [make_batch(producer=(7, 0, at)) for at in range(2)]
-    (fits, full), plans = planned_logs(files, batches)
-    files.capacity += len(b"".join(batches)) + room - files.free_bytes()
-    write_runs(plans)
-    assert [each.base_offset for each in append_run(fits, batches, plan=plans[0])] == [1, 2]
-    assert append_run(full, batches, plan=plans[1]) == [StorageFullError] * 2
-    assert files.size(f"b/{0:020d}.log") == len(make_batch())
+    log = create(files)
+    append(log, make_batch())
+    files.capacity += room - files.free_bytes()
+    assert append_run(log, batches) == [StorageFullError] * 2
+    assert files.size(f"{DIRECTORY}/{0:020d}.log") == len(make_batch())
     files.capacity += 1000
-    assert append_run(full, batches) == [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False)]
+    assert append_run(log, batches) == [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False)]
 
 
-@compiled_only
-def test_a_failed_write_names_its_file_and_ends_its_log(tmp_path):
-    batches = [make_batch(fill=1)]
-    (broken, sound), plans = planned_logs(RealFiles(tmp_path), batches)
-    plans[0].write[0].close()
-    write_runs(plans)
-    with pytest.raises(OSError, match=r"a/0+\.log") as raised:
-        append_run(broken, batches, plan=plans[0])
-    assert raised.value is plans[0].written, "it is not tried again"
-    assert append_run(broken, batches) == [StorageFailedError]
-    append_run(sound, batches, plan=plans[1])
-    assert read_from(sound.view, 1)[0].data == stamp(batches[0], 1, 0)
+def test_a_failed_write_of_a_run_ends_its_log():
+    files, batches = MemoryFiles(), [make_batch(), make_batch()]
+    log = create(files)
+    append(log, make_batch())
 
+    def fail(_operation, path):
+        raise OSError(errno.EIO, "broken", path)
 
-@pytest.mark.parametrize("write", [pure_pwrite_each, pwrite_each], ids=["pure", "in use"])
-def test_each_write_has_its_own_result(write, tmp_path):
-    fd = os.open(tmp_path / "file", os.O_RDWR | os.O_CREAT)
-    assert write([(fd, b"abc", 2), (-1, b"x", 0), (fd, b"d", 0)]) == [3, -errno.EBADF, 1]
-    assert write([]) == []
-    os.close(fd)
-    assert (tmp_path / "file").read_bytes() == b"d\0abc"
+    files.before = fail
+    with pytest.raises(OSError, match="broken"):
+        append_run(log, batches)
+    files.before = None
+    assert append_run(log, batches) == [StorageFailedError] * 2
 
 
 def test_clean_logs_keep_few_pins_and_give_them_back():
@@ -195,19 +176,3 @@ def test_clean_logs_keep_few_pins_and_give_them_back():
     logs[0].roll()
     logs[1].close(clean=True)
     assert not budget.pinned
-
-
-@compiled_only
-def test_the_loop_plans_for_an_open_file_without_a_pin_and_not_for_a_closed_one():
-    files, budget = MemoryFiles(), HandleBudget(4)
-    logs = [
-        create_log(files, name, CONFIG, handles=HandleCache(files, 8, budget)) for name in "abcdef"
-    ]
-    for log in logs:
-        append(log, make_batch())
-        sync(log)
-    assert len(budget.pinned) == 2
-    assert without_waiting(logs[-1].plan_run, [make_batch()], 0, 0, NOW_MS)
-    assert len(budget.pinned) == 3
-    with pytest.raises(WouldWait):
-        without_waiting(logs[2].plan_run, [make_batch()], 0, 0, NOW_MS)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 from logd_wire import read_header
-from logd_wire.control import MarkerRecord, encode_marker, read_marker
+from logd_wire.control import MarkerRecord, read_marker
 from logd_wire.errors import FencedError, OutOfOrderSequenceError, TransactionStateError
 
 from logd.storage import MemoryFiles, Moment, RealFiles, Verdict
@@ -75,12 +75,6 @@ def test_a_marker_says_where_its_transaction_began_and_what_is_still_open():
     assert marker_at(log, end(log, 2, commit=False)) == MarkerRecord(False, 0, 1, 4)
     assert [log.stable_end(mark) for mark in range(5)] == [0, 0, 0, 1, 4]
     assert log.view.offset_for_time(-1, 4) == (0, 1000)
-
-
-def test_followers_get_a_marker_as_it_is_stored():
-    log, marker = create(), encode_marker(1, 1, False, 0)
-    send(log, 1)
-    assert append(log, marker).as_stored(marker, 0) == read_from(log.view, 1)[0].data
 
 
 def test_a_marker_without_a_transaction_changes_nothing_but_a_known_epoch():

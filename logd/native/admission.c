@@ -1,0 +1,117 @@
+/* What an inlet may take: its grant, its budgets, and the check of a batch.
+ *
+ * `Writer.start` and `verify_produced_batch` are the definition. */
+
+#include "native.h"
+
+/* A busy connection that runs empty now and then stays above half of this. */
+enum { PILING_MAX = 8 };
+
+/* Whether somebody waits for a `ByteBudget`. */
+static int is_awaited(PyObject *budget)
+{
+    PyObject *waiters = PyObject_GetAttr(budget, names._waiters);
+    const int result = waiters == NULL ? -1 : PyObject_IsTrue(waiters);
+    Py_XDECREF(waiters);
+    return result;
+}
+
+/* Of a `ByteBudget` or a `Bucket`. */
+static int64_t free_bytes_of(PyObject *budget)
+{
+    const int64_t bytes_max = number_of(PyObject_GetAttr(budget, names.bytes_max));
+    const int64_t held = PyErr_Occurred() ? 0 : number_of(PyObject_GetAttr(budget, names.held));
+    return PyErr_Occurred() ? -1 : Py_MAX(bytes_max - held, 0);
+}
+
+static int64_t room_of(PyObject *budget)
+{
+    const int awaited = is_awaited(budget);
+    if (awaited)
+        return awaited < 0 ? -1 : 0;
+    return free_bytes_of(budget);
+}
+
+static int has_bucket(const inlet *self)
+{
+    return self->bucket != NULL && self->bucket != Py_None;
+}
+
+int64_t inlet_room(const inlet *self)
+{
+    if (self->generation != self->hub->generation)
+        return 0;
+    const int64_t own = room_of(self->own_budget);
+    const int64_t node = own > 0 ? room_of(self->hub->budget) : own;
+    const int64_t quota = node > 0 && has_bucket(self) ? free_bytes_of(self->bucket) : node;
+    return Py_MIN(Py_MIN(own, node), quota);
+}
+
+void note_request(inlet *self, int32_t acks)
+{
+    const int is_lone = !self->held && !self->is_answered;
+    self->piling = is_lone ? Py_MAX(self->piling - 1, 0) : Py_MIN(self->piling + 1, PILING_MAX);
+    set_quiet(self, acks && self->piling < PILING_MAX / 2);
+}
+
+int charge_budgets(inlet *self)
+{
+    const int64_t taken = self->unmetered;
+    self->unmetered = 0;
+    if (taken && has_bucket(self) && add_number(self->bucket, names.held, taken) < 0)
+        return -1;
+    const int64_t more = self->held - self->charged;
+    if (!more)
+        return 0;
+    self->charged = self->held;
+    int awaited = more < 0 ? is_awaited(self->own_budget) : 0;
+    if (more < 0 && !awaited)
+        awaited = is_awaited(self->hub->budget);
+    if (awaited < 0)
+        return -1;
+    if (awaited)
+        return called(PyObject_CallMethod(self->budget, "release", "L", (long long)-more));
+    if (add_number(self->own_budget, names.held, more) < 0)
+        return -1;
+    return add_number(self->hub->budget, names.held, more);
+}
+
+/* A producer's batch that verifies, and that a run can take without a correction. */
+static int is_ordinary(span bytes, int64_t records_max)
+{
+    const uint8_t *at = bytes.at;
+    if (bytes.size < FIXED_BYTES || bytes.size > SMALL_BATCH_BYTES)
+        return 0;
+    const int64_t delta = signed_at(at + LAST_DELTA_AT, 4);
+    const int64_t base_ms = signed_at(at + BASE_TIME_AT, 8);
+    const int64_t producer = signed_at(at + PRODUCER_AT, 8), least = producer < 0 ? -1 : 0;
+    return signed_at(at + LENGTH_AT, 4) == bytes.size - LENGTH_PREFIX_BYTES
+           && at[MAGIC_AT] == MAGIC && get_be(at, 8) < (uint64_t)1 << 62
+           && signed_at(at + EPOCH_AT, 4) >= -1 && get_be(at + ATTRIBUTES_AT, 2) <= CODEC_LAST
+           && delta >= 0 && delta < records_max && signed_at(at + COUNT_AT, 4) == delta + 1
+           && base_ms >= -1 && signed_at(at + MAX_TIME_AT, 8) >= base_ms && producer >= -1
+           && signed_at(at + PRODUCER_EPOCH_AT, 2) >= least
+           && signed_at(at + SEQUENCE_AT, 4) >= least
+           && speed_short_crc(0, at + CRC_POSITION, bytes.size - CRC_POSITION)
+                  == get_be(at + CRC_FIELD_POSITION, 4);
+}
+
+int check_batch(const inlet *self, PyObject *topic_id, int32_t partition, checked_batch *into)
+{
+    const int is_allowed = PySet_Contains(self->streams, topic_id);
+    if (is_allowed <= 0 || !is_ordinary(into->bytes, self->hub->records_max))
+        return Py_MIN(is_allowed, 0);
+    PyObject *index = PyLong_FromLong(partition);
+    PyObject *key = index == NULL ? NULL : PyTuple_Pack(2, topic_id, index);
+    if (key != NULL)
+        into->partition = Py_XNewRef(PyDict_GetItemWithError(self->hub->partitions, key));
+    Py_XDECREF(index);
+    Py_XDECREF(key);
+    return into->partition != NULL ? 1 : PyErr_Occurred() ? -1 : 0;
+}
+
+void forget_batches(checked_batch *batches, Py_ssize_t count)
+{
+    for (checked_batch *each = batches; each < batches + count; each++)
+        Py_XDECREF(each->partition);
+}

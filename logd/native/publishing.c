@@ -1,0 +1,128 @@
+/* Moves the high watermark of a partition whose leader's machine rests, and tells who waits for it.
+ *
+ * `PartitionLeader._advanced` and `Partition.settle` are the definition. The in-sync set cannot
+ * change meanwhile, because only the machine proposes that, and news of it wakes the machine. */
+
+#include "tails.h"
+
+/* Whether a transaction may hold readers back at this high watermark. */
+static int has_transactions(const tail *it, int64_t high_watermark)
+{
+    PyObject *log = PyObject_GetAttr(it->owner, names.log);
+    PyObject *all = log == NULL ? NULL : PyObject_GetAttr(log, names.transactions);
+    PyObject *open = all == NULL ? NULL : PyObject_GetAttr(all, names.by_producer);
+    const int result = open == NULL || PyObject_IsTrue(open)
+                       || get_number(all, names.last_marker) >= high_watermark;
+    Py_XDECREF(open);
+    Py_XDECREF(all);
+    Py_XDECREF(log);
+    return result;
+}
+
+int show_committed(tail *it, int64_t high_watermark)
+{
+    it->terms.high_watermark = high_watermark;
+    if (it->cursors == NULL)
+        return 0;
+    if (it->has_terms && (it->terms.read_epoch < 0 || has_transactions(it, high_watermark)))
+        it->has_terms = 0;
+    return PyErr_Occurred() ? -1 : touch_cursors(it);
+}
+
+int note_watchers(tail *it)
+{
+    if (!it->is_watched)
+        return 0;
+    return collect(it->all->calls, PyObject_GetAttr(it->owner, names.committed));
+}
+
+static int enlist(tail *it, PyObject *list, PyObject *on_first)
+{
+    if (!PyList_GET_SIZE(list) && call_later(it->all, on_first) < 0)
+        return -1;
+    return PyList_Append(list, (PyObject *)it);
+}
+
+int note_due(tail *it, follower *to)
+{
+    if (to->sent_end != to->end_offset)
+        return 0;
+    shipper *by = to->shipper;
+    if (to->end_offset < it->shipped_end)
+        return to->is_due ? 0 : (to->is_due = 1, enlist(it, by->due, by->on_due));
+    if (to->told_high_watermark < it->high_watermark)
+        return to->has_news ? 0 : (to->has_news = 1, enlist(it, by->news, by->on_news));
+    return 0;
+}
+
+int note_shippable(tail *it)
+{
+    const int64_t before = it->shipped_end;
+    it->shipped_end = it->end.offset;
+    EACH_FOLLOWER(each, it) {
+        if (each->end_offset >= before)
+            each->caught_up_ms = it->all->monotonic_ms;
+        if (note_due(it, each) < 0)
+            return -1;
+    }
+    return 0;
+}
+
+static int settle(tail *it, run *durable, int skips_all_acks, settling *given)
+{
+    const int64_t outcome[OUTCOME_NUMBERS] = {
+        [BASE_OFFSET] = durable->base_offset,
+        [LEADER_EPOCH] = it->role_epoch,
+        [APPEND_TIME] = durable->append_ms + it->all->calendar_offset_ms,
+        [SYNCED] = 1,
+        [REPLICAS] = 1 + (int64_t)(it->followers.size / sizeof(follower)),
+        [LOG_START_OFFSET] = it->terms.start_offset,
+        [LOG_APPEND_TIME] = -1,
+    };
+    return settle_run(durable, outcome, NULL, skips_all_acks, given);
+}
+
+int settle_durable(tail *it, run *durable, settling *given)
+{
+    if (need_terms(it) < 0)
+        return -1;
+    add_number(it->traffic, names.produced_batches, claims_count(durable));
+    add_number(it->traffic, names.produced_bytes, (int64_t)durable->data.size);
+    const int64_t records = durable->next_offset - durable->base_offset;
+    if (add_number(it->traffic, names.produced_records, records) < 0)
+        return -1;
+    const int waits = durable->next_offset > it->high_watermark;
+    if (settle(it, durable, waits, given) < 0)
+        return -1;
+    return waits ? PyList_Append(it->waiting, (PyObject *)durable) : 0;
+}
+
+static int settle_waiting(tail *it, settling *given)
+{
+    Py_ssize_t count = 0;
+    for (; count < PyList_GET_SIZE(it->waiting); count++) {
+        run *each = (run *)PyList_GET_ITEM(it->waiting, count);
+        if (each->next_offset > it->high_watermark)
+            break;
+        if (settle(it, each, 0, given) < 0)
+            return -1;
+    }
+    return count ? PyList_SetSlice(it->waiting, 0, count, NULL) : 0;
+}
+
+int advance(tail *it, settling *given)
+{
+    int64_t end_offset = it->own_end;
+    EACH_FOLLOWER(each, it)
+        end_offset = Py_MIN(end_offset, each->end_offset);
+    if (end_offset <= it->high_watermark)
+        return 0;
+    it->high_watermark = end_offset;
+    if (set_number(it->owner, names.high_watermark, end_offset) < 0
+        || show_committed(it, end_offset) < 0 || settle_waiting(it, given) < 0)
+        return -1;
+    EACH_FOLLOWER(each, it)
+        if (note_due(it, each) < 0)
+            return -1;
+    return note_watchers(it);
+}

@@ -1,0 +1,357 @@
+/* Tails: the newest batches of each log, in memory. native.h has the rules of all these files.
+ *
+ * The journal alone makes a tail's batches durable, and their segment gets them later. Python's
+ * objects remain the truth: a tail copies their counters when it is armed, and writes them back
+ * with each append. `_compiled.pyi` describes the types. */
+#ifndef LOGD_TAILS_H
+#define LOGD_TAILS_H
+
+#include "native.h"
+
+enum {
+    /* `RUN_BYTES_MAX` of logd/runtime/records/disk_operations.py. */
+    RUN_BYTES_MAX = 256 * 1024,
+    /* `ENTRY` of logd/storage/journal_format.py begins with the key. */
+    KEY_BYTES = 20,
+    ENTRY_BYTES = 48,
+};
+
+typedef struct tail tail;
+typedef struct cursor cursor;
+
+/* Where a batch in memory begins. `trims` is how often the tails had been trimmed by then. */
+typedef struct {
+    int64_t offset, append_ms;
+    uint32_t position, trims;
+} mark;
+
+/* The numbers of `PartitionLog.tail_end`, in their order. */
+typedef struct {
+    int64_t offset, offset_max, position, position_max, indexed, interval, max_timestamp;
+    int64_t leader_epoch, append_ms, heads_crc;
+    int64_t version, base_offset, batches, roll_at_ms, ahead_ms_max, producers_max, stamps_time;
+} log_end;
+
+/* `TailTerms` of logd/runtime/records/tail_terms.py, in its order. */
+typedef struct {
+    int64_t write_epoch, batch_bytes_max, ahead_ms_max, checks_records, read_epoch;
+    int64_t high_watermark, start_offset, in_sync;
+} tail_terms;
+
+/* An append that the next frame makes durable. The objects are owned. */
+typedef struct {
+    tail *tail;
+    /* Its gathered run, the reply to its copy, or NULL for an operation of Python. */
+    PyObject *source;
+    int64_t next_offset;
+} unsynced;
+
+/* The collector visits the objects from first to last. */
+typedef struct {
+    PyObject_HEAD
+    PyObject *on_ready, *on_delayed, *on_evict, *track;
+    /* Lists of tails: with something to append now, or after `release`; with memory; and those
+     * that may have followers. */
+    PyObject *ready, *delayed, *kept, *resting;
+    /* What is called once the present call from Python has done its own work. */
+    PyObject *calls;
+    /* The commit under way: its entries for the frame, and an `unsynced` for each. */
+    buffer entries, unsynced;
+    long long room, now_ms, monotonic_ms, journal_file, new_producers;
+    long long open_bytes, open_batches, memory_bytes, memory_bytes_max, owed_bytes, records_max;
+    /* What makes a date of an append time, as of the last commit. */
+    long long calendar_offset_ms;
+    long long appended_batches, delayed_runs, shipped_chunks, reads;
+    uint32_t trims;
+    char is_committing;
+} tails;
+
+/* A leader's end of one follower's stream. The collector visits the objects from first to last. */
+typedef struct {
+    PyObject_HEAD
+    tails *all;
+    PyObject *chunk_type, *on_due, *on_news;
+    /* The shipped tails by their keys; lists of those with records to send, and with news. */
+    PyObject *by_key, *due, *news;
+} shipper;
+
+/* A follower's end of that stream. The collector visits the objects from first to last. */
+typedef struct {
+    PyObject_HEAD
+    tails *all;
+    PyObject *position_type, *positions, *node_epoch, *on_positions, *by_key;
+    /* What `node_epoch` has returned for the positions that wait. */
+    int64_t read_node_epoch;
+} receiver;
+
+/* A follower in sync of a shipped partition. */
+typedef struct {
+    shipper *shipper;
+    /* It has `end_offset`, and gets nothing further until it has reported `sent_end`. */
+    int64_t end_offset, sent_end, node_epoch, start_offset;
+    /* When it last had all that was written, if it lacks something; when its chunk was sent. */
+    int64_t caught_up_ms, sent_ms;
+    int64_t told_high_watermark;
+    char is_due, has_news;
+} follower;
+
+/* Whose work a tail does while the machine of its partition rests. */
+enum { NO_ROLE, LEADER, FOLLOWER };
+
+struct tail {
+    PyObject_HEAD
+    /* The collector visits the objects from `all` to `receiver`. */
+    tails *all;
+    PyObject *owner, *key, *traffic;
+    /* The gathered batches that no commit has taken, or a follower's chunk. */
+    run *open;
+    PyObject *chunk;
+    /* While it is armed: what `end` speaks of. */
+    PyObject *log, *end_segment, *producers, *open_transactions;
+    /* The segment of the batches in memory; NULL without any. */
+    PyObject *segment;
+    /* A leader's durable runs that wait for the high watermark; a follower's reply to a chunk. */
+    PyObject *waiting, *reply;
+    receiver *receiver;
+
+    tail_terms terms;
+    char has_terms, is_listed, is_kept, is_resting_listed, is_journaled, is_watched, is_writing;
+    char role;
+    /* The operations of Python for this log that no round has done yet. */
+    long long queued;
+    cursor *cursors;
+
+    buffer bytes, marks;
+    /* The file has all below `written`. From `plain_offset` on, each offset has a record that
+     * clients may see. */
+    int64_t next_offset, written, plain_offset;
+    log_end end;
+    /* The base offset of its last append. */
+    int64_t appended_from;
+
+    /* For a role. `own_end` is durable, and followers may get all below `shipped_end`. */
+    int64_t role_epoch, own_end, shipped_end, high_watermark, log_start, forgotten_end;
+    /* A leader's is whether it tells one; a follower's is what it was told, as is the other. */
+    int64_t replicated_end, leader_high_watermark;
+    buffer followers;
+    uint8_t key_bytes[KEY_BYTES];
+};
+
+/* The cursors of one connection or stream. */
+typedef struct {
+    PyObject_HEAD
+    PyObject *on_news;
+    /* Those that may have news, the oldest first. */
+    cursor *touched, **touched_end;
+    char wants_news;
+    /* The Fetch request under way: the cursors of a full one, in its order, and its terms. */
+    buffer listed;
+    long long requests, correlation_id, min_bytes, bytes_max, records_bytes, partitions_read;
+    int version;
+    char has_request, is_full, is_committed;
+} tail_reader;
+
+/* The longest entry of a Fetch request, without its tags. */
+enum { FETCH_ENTRY_BYTES_MAX = 32 };
+
+/* A reader's place in one tail. The objects are owned, and NULL once it is closed. */
+struct cursor {
+    PyObject_HEAD
+    tail *tail;
+    tail_reader *reader;
+    PyObject *topic;
+    cursor *next, **back, *next_touched, **back_touched;
+    long long id, offset, told_end, told_start;
+    /* Where it is once the frame that was encoded for it is sent. */
+    int64_t next_offset, next_start, next_bytes;
+    /* For Kafka's port: the last request that named it, and what that said. */
+    long long request;
+    int64_t leader_epoch, last_epoch, bytes_max;
+    uint8_t entry[FETCH_ENTRY_BYTES_MAX];
+    char entry_bytes, is_forgotten;
+};
+
+extern const speed_producer_functions *producers;
+
+static inline Py_ssize_t marks_count(const tail *it)
+{
+    return (Py_ssize_t)(it->marks.size / sizeof(mark));
+}
+
+static inline mark *mark_at(const tail *it, Py_ssize_t index)
+{
+    return (mark *)it->marks.at + index;
+}
+
+static inline follower *followers_end(const tail *it)
+{
+    return (follower *)it->followers.at + it->followers.size / sizeof(follower);
+}
+
+#define EACH_FOLLOWER(each, it) \
+    for (follower *each = (follower *)(it)->followers.at; \
+         (it)->followers.size && each < followers_end(it); each++)
+
+/* Fills a structure of nothing but numbers from a tuple of as many. */
+static inline int read_numbers(PyObject *tuple, void *into, size_t size)
+{
+    const Py_ssize_t count = (Py_ssize_t)(size / sizeof(int64_t));
+    if (!PyTuple_Check(tuple) || PyTuple_GET_SIZE(tuple) != count)
+        return PyErr_Format(PyExc_TypeError, "a tuple of %zd numbers is needed", count), -1;
+    for (Py_ssize_t i = 0; i < count; i++) {
+        const int64_t number = PyLong_AsLongLong(PyTuple_GET_ITEM(tuple, i));
+        if (number == -1 && PyErr_Occurred())
+            return -1;
+        memcpy((int64_t *)into + i, &number, sizeof number);
+    }
+    return 0;
+}
+
+/* A named tuple of `type`. It takes the references to the items, which may be NULL. */
+static inline PyObject *named_tuple(PyObject *type, Py_ssize_t count, PyObject *const *items)
+{
+    PyTypeObject *of = (PyTypeObject *)type;
+    PyObject *made = PyErr_Occurred() ? NULL : of->tp_alloc(of, count);
+    for (Py_ssize_t i = 0; i < count; i++) {
+        if (made != NULL)
+            PyTuple_SET_ITEM(made, i, items[i]);
+        else
+            Py_XDECREF(items[i]);
+    }
+    return made;
+}
+
+/* Returns the items of a list as a new one, and leaves it empty. */
+static inline PyObject *take_all(PyObject *list)
+{
+    PyObject *all = PyList_GetSlice(list, 0, PY_SSIZE_T_MAX);
+    if (all != NULL && PyList_SetSlice(list, 0, PY_SSIZE_T_MAX, NULL) < 0)
+        Py_CLEAR(all);
+    return all;
+}
+
+/* Raises AssertionError unless an invariant holds. */
+static inline int require(int holds, const char *invariant)
+{
+    if (!holds)
+        PyErr_SetString(PyExc_AssertionError, invariant);
+    return holds ? 0 : -1;
+}
+
+/* tail_memory.c */
+/* Makes room for so many bytes and batches of `end_segment`. 0: the budget has none. */
+int reserve_memory(tail *it, size_t size, size_t batches);
+/* Whole batches from the one that holds `offset`, below `limit`: one, and more within `bytes_max`.
+ * Empty if that one is not in memory. `first` and `last` get their marks. */
+span read_memory(const tail *it, int64_t offset, int64_t limit, int64_t bytes_max,
+                 int64_t *next_offset, const mark **first, const mark **last);
+int forget_memory(tail *it);
+PyObject *tail_read(tail *self, PyObject *args);
+PyObject *tail_owed(tail *self, PyObject *args);
+PyObject *tail_note_written(tail *self, PyObject *args);
+PyObject *tail_forget(tail *self, PyObject *none);
+PyObject *tails_trim(tails *self, PyObject *trims_kept);
+PyObject *tails_owing(tails *self, PyObject *bytes_min);
+
+/* tail_state.c */
+/* Has `terms` hold, which may call Python. */
+int need_terms(tail *it);
+/* Lists a tail that has something to append, unless operations of Python precede that. */
+int note_open(tail *it);
+/* Counts what has been opened or taken. */
+void count_open(tail *it, int64_t bytes, int64_t batches);
+/* Has Python queue what is open. */
+int evict(tail *it);
+/* A callable without arguments waits in `calls` for `call_back`. */
+int call_later(tails *all, PyObject *callable);
+int call_back(tails *all);
+int touch_cursor(cursor *it);
+void untouch_cursor(cursor *it);
+int touch_cursors(tail *it);
+
+/* tail_append.c */
+void disarm(tail *it);
+/* These append all the batches or none. 1: they are appended; 0: Python has to. `source` is that
+ * of `unsynced`. A producer's batches are stamped, and a leader's are verified. */
+int append_produced(tail *it, span batches, int64_t leader_epoch, int is_journaled,
+                    PyObject *source);
+int append_gathered(tail *it, run *gathered, int is_journaled, PyObject *source);
+int append_copied(tail *it, span batches, int64_t append_ms, int is_journaled, PyObject *source);
+
+/* publishing.c */
+/* The partition's high watermark has moved. */
+int show_committed(tail *it, int64_t high_watermark);
+/* Has a leader's follower get the records that it lacks, once it has reported its last chunk. */
+int note_due(tail *it, follower *to);
+/* A leader has appended. */
+int note_shippable(tail *it);
+/* Moves a leader's high watermark as far as all replicas in sync have come. */
+int advance(tail *it, settling *given);
+/* A leader's run is durable here. */
+int settle_durable(tail *it, run *durable, settling *given);
+int note_watchers(tail *it);
+
+/* shipping.c */
+extern PyTypeObject shipper_type;
+PyObject *tail_lead(tail *self, PyObject *args);
+PyObject *tail_stop_leading(tail *self, PyObject *none);
+PyObject *tails_lagging(tails *self, PyObject *since_ms);
+
+/* receiving.c */
+extern PyTypeObject receiver_type;
+PyObject *tail_follow(tail *self, PyObject *args);
+PyObject *tail_stop_following(tail *self, PyObject *none);
+/* 1: a follower's chunk is appended; 0: Python has to. */
+int append_chunk(tail *it);
+/* That chunk is durable. */
+int report_position(tail *it);
+
+/* cursors.c */
+extern PyTypeObject cursor_type;
+PyObject *reader_follow(tail_reader *self, PyObject *args);
+/* 1: `found` has all that a cursor lacks, which may be nothing; 0: Python has to read for it. */
+int read_news(cursor *it, span *found);
+/* Moves a cursor behind `size` bytes that end at `next_offset`. */
+int count_read(cursor *it, int64_t next_offset, int64_t size);
+
+/* kafka_fetch.c */
+PyObject *reader_take_fetch(tail_reader *self, PyObject *args);
+PyObject *reader_answer_fetch(tail_reader *self, PyObject *args);
+
+/* stream_fetch.c */
+PyObject *reader_encode_frames(tail_reader *self, PyObject *room);
+PyObject *reader_advance(tail_reader *self, PyObject *cursors);
+
+/* tail_reader.c */
+extern PyTypeObject tail_reader_type;
+
+/* tail.c */
+extern PyTypeObject tail_type;
+
+/* commit.c */
+extern PyTypeObject tails_type;
+
+/* gathering.c */
+/* Adds a batch to the open run of its partition, or gives it to Python in a run of its own. */
+int gather_batch(inlet *from, const checked_batch *it, request *request, uint64_t id,
+                 int64_t arrived_ns);
+
+/* kafka_requests.c */
+/* Returns how many bytes it has taken. */
+Py_ssize_t take_kafka_requests(inlet *self, span received, int64_t now_ns);
+PyObject *inlet_take_kafka(inlet *self, PyObject *received);
+
+/* stream_requests.c */
+PyObject *inlet_take_message(inlet *self, PyObject *args);
+
+/* sockets.c */
+PyObject *hub_sort_out(hub *self, PyObject *events);
+PyObject *hub_read(hub *self, PyObject *time_ns);
+
+/* hub.c */
+extern PyTypeObject hub_type;
+
+/* inlet.c */
+extern PyTypeObject inlet_type;
+
+#endif
