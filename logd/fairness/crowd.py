@@ -15,6 +15,8 @@ SENDERS_MIN: Final = 32
 CENSUS_MS: Final = 100
 #: A pause is worth its wait only if it collects so many batches.
 _BATCHES_MIN: Final = 4
+#: Fewer are enough where a longer pause follows anyway, so that this one adds little.
+_BATCHES_MIN_BEFORE_DELAY: Final = 2
 #: It is at most this part of the time between two batches of one producer.
 _GAP_PARTS: Final = 4
 
@@ -38,7 +40,7 @@ class Crowd:
         # The producers of a census that is long over may have gone.
         self._senders = senders if took_ms < 10 * CENSUS_MS else 0
 
-    def pause_ms(self, longest_ms: int, unanswered: int) -> float:
+    def pause_ms(self, longest_ms: int, unanswered: int, *, before_delay: bool = False) -> float:
         """How long work may wait for more of its kind; 0: not at all.
 
         It does not wait while half of the producers do, because their next batches follow their
@@ -48,4 +50,5 @@ class Crowd:
         if self._senders < SENDERS_MIN or 2 * unanswered >= self._senders or not rate:
             return 0
         pause_ms = min(longest_ms, self._senders / rate / _GAP_PARTS)
-        return pause_ms if pause_ms >= 1 and pause_ms * rate >= _BATCHES_MIN else 0
+        batches_min = _BATCHES_MIN_BEFORE_DELAY if before_delay else _BATCHES_MIN
+        return pause_ms if pause_ms >= 1 and pause_ms * rate >= batches_min else 0

@@ -30,6 +30,9 @@ class Tick:
         self._crowd = Crowd(clock.monotonic_ms())
         self._released_ms = 0
         self._is_delaying = False
+        #: Whether replicated runs were held between the last two censuses.
+        self._delays_runs = False
+        self._delayed_runs = 0
 
     @cached_property
     def _loop(self) -> asyncio.AbstractEventLoop:
@@ -43,14 +46,19 @@ class Tick:
             self._crowd.count(now_ms, hub.take_senders(), hub.batches)
             delays = self._pause_ms(self._interval_ms) > 0
             self._tails.on_delayed = self._on_delayed if delays else None
+            delayed = self._tails.delayed_runs
+            self._delays_runs, self._delayed_runs = delayed > self._delayed_runs, delayed
 
-    def _pause_ms(self, longest_ms: int) -> float:
-        return self._crowd.pause_ms(longest_ms, self._hub.batches - self._hub.settled)
+    def _pause_ms(self, longest_ms: int, *, before_delay: bool = False) -> float:
+        unanswered = self._hub.batches - self._hub.settled
+        return self._crowd.pause_ms(longest_ms, unanswered, before_delay=before_delay)
 
     def poll_pause_ms(self) -> float:
         """How long the sockets may wait for their next poll; 0: each request wakes the loop."""
         # Whoever has turned the wait of replicated writes off wants none of any kind.
-        if not self._interval_ms or not (pause_ms := self._pause_ms(self._tick_ms)):
+        if not self._interval_ms:
+            return 0
+        if not (pause_ms := self._pause_ms(self._tick_ms, before_delay=self._delays_runs)):
             return 0
         # No request may come that would begin the next census.
         self.count()

@@ -32,6 +32,11 @@ def test_a_pause_must_collect_several_batches(batches, pause_ms):
     assert counted(100, batches).pause_ms(2, 0) == pause_ms
 
 
+@pytest.mark.parametrize(("batches", "pause_ms"), [(99, 0), (100, 2)])
+def test_fewer_batches_are_enough_before_a_delay(batches, pause_ms):
+    assert counted(100, batches).pause_ms(2, 0, before_delay=True) == pause_ms
+
+
 @pytest.mark.parametrize(("batches", "pause_ms"), [(500, 5), (2_500, 1), (2_600, 0)])
 def test_a_pause_is_at_most_a_quarter_of_a_producers_gap(batches, pause_ms):
     assert counted(100, batches).pause_ms(50, 0) == pause_ms
