@@ -45,6 +45,8 @@ RELEASE: tuple[str, ...] = (
     "cluster",
 )
 
+_FUZZ = "tests/integration/gathering/test_fuzz.py::test_the_sanitizers_find_nothing"
+
 PROOFS: tuple[Proof, ...] = (
     Proof(
         "codec",
@@ -67,17 +69,13 @@ PROOFS: tuple[Proof, ...] = (
         "produce-fuzz",
         "in 30 minutes of fuzzing under gcc's sanitizers, the parsers of the compiled produce path "
         "accept only what Python accepts, and read it alike",
-        tests(
-            "tests/integration/gathering/test_fuzz.py::test_the_sanitizers_find_nothing[produce_fuzz]"
-        ),
+        tests(f"{_FUZZ}[produce_fuzz]"),
     ),
     Proof(
         "tail-fuzz",
         "in 30 minutes of fuzzing under gcc's sanitizers, the tails append, ship and answer "
         "readers as Python does",
-        tests(
-            "tests/integration/gathering/test_fuzz.py::test_the_sanitizers_find_nothing[tail_fuzz]"
-        ),
+        tests(f"{_FUZZ}[tail_fuzz]"),
     ),
     Proof(
         "machines",

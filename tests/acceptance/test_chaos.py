@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.chaos import NUMBERS, Chaos, why_not
 from tests.support.needs import lacking
+from tests.support.path_counter import SHIPPED, shipped_chunks
 from tests.support.samples import in_proof
 
 pytestmark = [pytest.mark.acceptance]
@@ -53,7 +54,9 @@ def _disturb(chaos: Chaos, fault: Fault, number: int) -> None:
 
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("name", [in_proof("cut off"), "power of all"])
-def test_nothing_is_lost(chaos: Chaos, name: str) -> None:
+def test_nothing_is_lost(chaos: Chaos, name: str, record_figure: RecordFigure) -> None:
+    chaos.write()
+    record_figure(f"before {name}: {SHIPPED}", shipped_chunks(*chaos.cluster.nodes.values()))
     _disturb(chaos, FAULTS[name], chaos.cluster.controller())
     verdict = chaos.judge(acknowledged_min=600)
     assert verdict.valid, str(verdict)

@@ -19,7 +19,13 @@ from logd.storage.inspect import verify_directory
 from tests.support.load import Load, find_losses, read_all, value_of, without_collections
 from tests.support.needs import lacking
 from tests.support.nodes import RealNode
-from tests.support.path_counter import FIGURE, compiled_batches
+from tests.support.path_counter import (
+    FIGURE,
+    IN_TAILS,
+    compiled_batches,
+    produced_batches,
+    tail_batches,
+)
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
 from tests.support.quorum import wait_for
 from tests.support.samples import in_proof
@@ -56,7 +62,7 @@ def _rounds(
     partitions: int = PARTITIONS,
 ) -> int:
     """Load the node, interrupt it again and again, and look for everything acknowledged."""
-    compiled = 0
+    compiled = in_tails = produced = 0
     with node.with_metrics():
         _create_topic(node.address, partitions)
         loads = [
@@ -78,6 +84,7 @@ def _rounds(
             # A stream's first request is Python's. These records need several more.
             loads[1].wait_for(200)
             compiled += compiled_batches(node)
+            in_tails, produced = in_tails + tail_batches(node), produced + produced_batches(node)
             interrupt()
             node.start()
         loads[0].wait_for(200)
@@ -87,6 +94,7 @@ def _rounds(
         assert find_losses(loads, read_all(node.address, TOPIC, partitions)) == []
         assert node.stop() == 0
         record_figure(FIGURE, compiled)
+        record_figure(IN_TAILS, f"{in_tails} of {produced}")
         return sum(load.count for load in loads)
 
 

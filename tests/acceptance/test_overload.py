@@ -23,7 +23,7 @@ from bench.crowd.writers import PORTS, add_writers
 from bench.runs import Running
 from tests.acceptance.bystanders import standing_by
 from tests.support.needs import need_linux
-from tests.support.path_counter import FIGURE, compiled_batches
+from tests.support.path_counter import FIGURE, compiled_batches, tail_figures
 from tests.support.quorum import LONG_SESSIONS, PATIENCE_S, RealCluster, wait_for
 from tools.processes import Processes
 
@@ -120,6 +120,7 @@ class Overload:
         self._record("records acknowledged", crowd.acknowledged)
         self._record("records stored", stored := self._stored())
         self._record(FIGURE, compiled_batches(*nodes))
+        self._record("tails", tail_figures(*nodes))
         self._record("changes of leaders or in-sync sets", changes)
         self._record("evictions", logs.count("is evicted"))
         self._record("largest growth of a node's memory, MiB", growth // MIB)

@@ -16,7 +16,7 @@ from tests.acceptance.sick.cluster import FAULTS, cluster_for
 from tests.acceptance.sick.mixed import mixed_load
 from tests.acceptance.sick.writes import steady_writes
 from tests.support.load import without_collections
-from tests.support.path_counter import FIGURE, compiled_batches
+from tests.support.path_counter import FIGURE, compiled_batches, tail_figures
 from tests.support.quorum import wait_for
 
 pytestmark = pytest.mark.acceptance
@@ -50,6 +50,7 @@ def test_trial(tmp_path, fault, trial, record_figure):
             record_figure(f"{fault}: in sync again after, s", round(time.monotonic() - healed))
             writes.wait_answered()
         record_figure(f"{fault}, trial {trial}: {FIGURE}", compiled_batches(cluster.nodes[sick]))
+        record_figure(f"{fault}, trial {trial}: tails", tail_figures(*cluster.nodes.values()))
     longest, late = writes.waits(began)[-1], writes.waits(began + SETTLED_S, began + FAULT_S)
     quick = sum(wait < QUICK_S for wait in late) / len(late)
     record_figure(

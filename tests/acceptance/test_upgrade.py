@@ -23,6 +23,7 @@ from tests.acceptance.upgrade_load import KeyedLoad
 from tests.support.kafka import RawClient
 from tests.support.load import Load, find_losses, read_all
 from tests.support.nodes import START_S, RealNode, free_port, installed_environment
+from tests.support.path_counter import SHIPPED, shipped_chunks
 from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
 from tests.support.registry_http import Rest, record
 from tests.support.releases import RELEASES, install_release
@@ -331,6 +332,20 @@ def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path)
                     old_cli(earlier, cluster, *health)
                     load.wait_for_progress()
         assert load.acknowledged
+
+
+def test_a_leader_ships_to_followers_of_the_last_release(without_defaults, tmp_path, record_figure):
+    cluster = RealCluster(tmp_path)
+    for node in cluster.nodes.values():
+        node.installation = without_defaults
+    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
+        new = cluster.nodes[1].with_metrics()
+        restart(cluster, 1, None)
+        first = partial(cluster.ask, lambda admin: admin.describe_topic("orders").partitions[0])
+        wait_for("the new node is in sync", lambda: len(first().isr) == 3)
+        cluster.ask(lambda admin: admin.transfer_leader("orders", 0, 1))
+        load.wait_for_progress()
+        record_figure(SHIPPED, shipped_chunks(new))
 
 
 def test_a_cluster_is_upgraded_and_raised_as_health_advises(without_eviction, tmp_path):

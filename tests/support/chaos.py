@@ -101,6 +101,8 @@ class Chaos:
             settings={"LOGD__DISK__FREE_BYTES_MIN": "0"},
             switch=self._switch if self._isolated else None,
         )
+        for node in self.cluster.nodes.values():
+            node.with_metrics()
         enter(self.cluster)
         with self.cluster.admin() as admin:
             for topic in self._topics:
