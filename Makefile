@@ -38,7 +38,7 @@ CHECK_WORKERS ?= $(if $(filter file,$(origin WORKERS)),2,$(WORKERS))
 QUICK := tests/unit tests/scenarios tests/architecture
 # What runs on Windows, and the parts of it that serve a local node.
 ON_WINDOWS := client/logd_client client/logd_wire \
-	$(addprefix logd/,__main__.py backups cli console definitions mirror platform reports tls)
+	$(addprefix logd/,__main__.py backups buckets cli console definitions mirror platform reports tls)
 NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_process node_for_tests) \
 	$(addprefix logd/platform/,boot children inner_sockets polling processes resources)
 COSTS := build/test-costs

@@ -90,6 +90,7 @@ nav:
       - operating/operations.md
       - operating/nodes.md
       - operating/retention.md
+      - operating/tiered-storage.md
       - operating/compression.md
       - operating/disks.md
       - operating/runbook.md
@@ -170,6 +171,7 @@ nav:
       - internals/replication.md
       - internals/node-failures.md
       - internals/storage.md
+      - internals/tier.md
       - internals/groups.md
       - internals/backups.md
       - internals/mirror.md

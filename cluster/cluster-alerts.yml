@@ -172,6 +172,21 @@ groups:
         annotations:
           runbook: docs/operating/runbook.md#clients-cannot-connect
           summary: "The node cannot use its renewed TLS files. Its log says why."
+      - alert: LogdTierIsBlocked
+        expr: logd_tier_blocked > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: docs/operating/runbook.md#the-tier-is-blocked-or-damaged
+          summary: "The node cannot use the tier's bucket, so its disk fills up. See `logd cluster health`."
+      - alert: LogdTierIsDamaged
+        expr: logd_tier_damaged_ranges > 0
+        labels:
+          severity: critical
+        annotations:
+          runbook: docs/operating/runbook.md#the-tier-is-blocked-or-damaged
+          summary: "Objects of the tier are missing or damaged. See `logd cluster health`."
       - alert: LogdGroupLostRecords
         expr: sum by (job, group) (logd_group_lost_records) > 0
         labels:

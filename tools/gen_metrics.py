@@ -121,6 +121,8 @@ add up all clusters that a Prometheus scrapes. The annotation `runbook` names th
 | `LogdIssuerHasNoKeys` | critical | a node has no keys of an issuer, so its tokens fail | 1m |
 | `LogdCertificateExpires` | warning | a node's certificate expires within two weeks | |
 | `LogdCertificateIsRefused` | warning | a node cannot use its renewed TLS files | |
+| `LogdTierIsBlocked` | warning | a node cannot use the bucket of its tiered topics | 5m |
+| `LogdTierIsDamaged` | critical | an object of the tier is missing or damaged | |
 | `LogdGroupLostRecords` | critical | records were removed before a group had read them | |
 | `LogdGroupFallsBehind` | warning | a group's lag is above five minutes | 5m |
 

@@ -15,6 +15,7 @@ from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting
+from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import TOPIC_SETTINGS
 
 TARGET = Path(__file__).resolve().parent.parent / "docs/reference/settings.md"
@@ -82,6 +83,7 @@ def render() -> str:
         for setting in (
             *TOPIC_SETTINGS,
             COMPRESSION_ENFORCED,
+            *TOPIC_TIER_SETTINGS.values(),
             PROTECTION,
             RESTORE_SOURCE,
             MIRROR_SOURCE,

@@ -212,6 +212,13 @@ PROOFS: tuple[Proof, ...] = (
         "the committed bytes that it may read",
     ),
     *of_seeds(
+        "tier",
+        "tests.sim.tier.run",
+        "a bucket whose puts fail, arrive late or have an unknown outcome, beside failovers and "
+        "trims: every retained record stays readable, and no live object is deleted",
+        parts=2,
+    ),
+    *of_seeds(
         "year",
         "tests.sim.year.run",
         "a year with default retention, idle weeks, machines that are off and wrong clocks: "

@@ -128,6 +128,13 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         trials=7,
     ),
     of_nodes(
+        "real-clients-tiered",
+        "as real-clients, in two seeds, with topics whose nodes keep 15 seconds and a real S3 "
+        "server the rest",
+        "real_clients/test_seeds.py",
+        "test_tiered_topics",
+    ),
+    of_nodes(
         "first-batches",
         "new librdkafka producers write to new topics while the leaders move: each first batch is "
         "stored once, and before the later ones",

@@ -121,6 +121,7 @@ from logd_client.values import (
     Partitioner,
     PartitionInfo,
     PartitionStatus,
+    PartitionTier,
     ProducerRecord,
     ProgressInfo,
     QuorumInfo,
@@ -134,6 +135,7 @@ from logd_client.values import (
     Serializer,
     TopicInfo,
     TopicPartition,
+    VerifiedObject,
     VoterInfo,
 )
 from logd_client.version import __version__
@@ -355,6 +357,7 @@ __all__ = [
     "PartitionCopy",
     "PartitionInfo",
     "PartitionStatus",
+    "PartitionTier",
     "Partitioner",
     "PolicyInfo",
     "ProcessError",
@@ -405,6 +408,7 @@ __all__ = [
     "UnknownTopicError",
     "UnsupportedCompressionError",
     "UserInfo",
+    "VerifiedObject",
     "VhostPermission",
     "VirtualHost",
     "VoterInfo",

@@ -333,6 +333,33 @@ class PartitionCopy:
 
 
 @dataclass(frozen=True, slots=True)
+class PartitionTier:
+    """What the bucket has of a tiered partition.
+
+    Its objects have `size_bytes`, and end before `end_offset`. The records from
+    `local_start_offset` on are on the nodes' disks, and about `waiting_bytes` of them only there.
+    """
+
+    size_bytes: int
+    end_offset: int
+    local_start_offset: int
+    waiting_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedObject:
+    """The result of `Admin.verify_tier`.
+
+    `offsets` are those that were checked, and are empty at the end of the tier. `damage` names
+    what is missing or damaged.
+    """
+
+    offsets: range
+    size_bytes: int
+    damage: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class PartitionInfo:
     """A partition's leader, replicas, offsets and size.
 
@@ -347,6 +374,8 @@ class PartitionInfo:
     During a reassignment, `adding` has the new replicas and `target` the final ones. `progress`
     describes the replicas that are catching up. If `copies` were requested, there is one for each
     replica that responded.
+
+    `size_bytes` are those on the leader's disk. `tier` is None unless the topic is tiered.
     """
 
     partition: int
@@ -368,6 +397,13 @@ class PartitionInfo:
     damaged: tuple[int, ...] = ()
     progress: tuple[ReplicaProgress, ...] = ()
     copies: tuple[PartitionCopy, ...] = ()
+    tier: PartitionTier | None = None
+
+    @property
+    def total_bytes(self) -> int:
+        """The size of all its records, whether they are local, in the tier, or in both."""
+        tier = self.tier
+        return self.size_bytes if tier is None else tier.size_bytes + tier.waiting_bytes
 
     @property
     def removing(self) -> tuple[int, ...]:

@@ -6,6 +6,7 @@ assembly       the node on real files, threads and sockets
 listeners      its servers, and the limits that they share
 tls            their certificates, and when those are reread
 issuer         the requests and files that bring the issuers' keys
+tier_bucket    the requests to the bucket of tiered topics
 announcements  what the log says about their addresses
 socket_file    the place of `listeners.local`, whose callers are super users
 """

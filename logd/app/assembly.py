@@ -23,16 +23,20 @@ from logd.app.listeners import (
     peer_listener,
 )
 from logd.app.tls import NodeTls
+from logd.buckets.errors import without_flags
+from logd.buckets.locations import parse_target, prepare_variables
 from logd.http.sync_times import SyncTimes
 from logd.http.watch import NodeWatch
 from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.model.tier_settings import TierSection
+from logd.model.usage import UsageProblem
 from logd.node.node import Node
 from logd.node.sockets import Reserved, reserved_ports
 from logd.rpc.memory import share_heaps
 from logd.rpc.peers.network import PeerNetwork
 from logd.rpc.peers.transport import RpcPeerTransport
 from logd.runtime.adapters import ChildCleaning, SystemClock, SystemRng, TaskSpawn, ThreadDisk
-from logd.runtime.ports import Disk, Ports
+from logd.runtime.ports import Bucket, Disk, Ports
 from logd.storage import RealFiles
 
 if TYPE_CHECKING:
@@ -117,8 +121,24 @@ def _tokens(config: NodeConfig, ports: Ports, disk: Disk) -> Tokens | None:
     return tokens_of(config.oidc, ports.clock, ports.files, disk)
 
 
+def _bucket(tier: TierSection) -> Bucket | None:
+    if not tier.location:
+        return None
+    try:
+        if "://" not in tier.location or (location := parse_target(tier.location)) is None:
+            raise UsageProblem("write a bucket as s3://BUCKET/PREFIX")
+        allow_http = prepare_variables(machine_role=tier.machine_role)
+        # Only a node with a tier needs the extra.
+        from logd.app.tier_bucket import TierBucket
+
+        return TierBucket(*location, allow_http=allow_http)
+    except (UsageProblem, OSError) as error:
+        words = without_flags(str(error)).replace("a directory or ", "")
+        raise ConfigError(f"tier.location: {words}") from None
+
+
 def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) -> Ports:
-    root = Path(config.node.data_dir)
+    root, bucket = Path(config.node.data_dir), _bucket(config.tier)
     try:
         files = RealFiles(root, synced=syncs.record, free_bytes_min=config.log.free_bytes_min)
     except OSError as error:
@@ -139,4 +159,6 @@ def _ports(config: NodeConfig, syncs: SyncTimes, network: PeerNetwork | None) ->
         transport=None if network is None else RpcPeerTransport(network, clock, rng),
         cleaning=ChildCleaning(root.resolve(), config.cleaner.io_bytes_per_second),
         open_segments_max=file_shares(config).segments,
+        bucket=bucket,
+        data_path=str(root.resolve()),
     )

@@ -25,6 +25,5 @@ omissions                     what a backup lacks
 defaults                      the settings that keep a restored topic's records as long as before
 targets                       which store a path or URL names
 store, bucket                 objects in a directory, and in a bucket
-lease, bucket_errors          a bucket's one writer, and what its errors mean
-threads                       blocking calls that do not delay the exit
+lease                         a bucket's one writer
 """

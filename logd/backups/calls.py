@@ -14,7 +14,7 @@ from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
-from logd.backups.threads import on_thread
+from logd.buckets.threads import on_thread
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId
 from logd.model.node_settings import TOPIC_DEFAULTS_PREFIX

@@ -15,8 +15,9 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import DataLossError, ErrorCode, LogdError
 
-from logd.backups.store import DirectoryStore, Entry, Store
+from logd.backups.store import DirectoryStore, Store
 from logd.backups.sweeping import GRACE_MS
+from logd.buckets.objects import Entry
 from logd.metadata import ClusterImage
 from logd.reports.errors import NotFound, UsageProblem
 from logd.runtime.quorum.image_codec import decode_image, encode_image

@@ -14,12 +14,13 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 from logd_wire.errors import LogdError
 
-from logd.backups.bucket_errors import CONDITIONS_HINT
 from logd.backups.store import BusyError
+from logd.buckets.errors import CONDITIONS_HINT
+from logd.buckets.objects import Version
 
 LEASE_FOLDER: Final = "lease"
 LEASE_S: Final = 10.0
@@ -31,15 +32,6 @@ _ROUNDING_S: Final = 1.0
 
 class LeaseLostError(BusyError):
     """Another command has taken the lease, so this one must not write again."""
-
-
-class Version(NamedTuple):
-    """An object as it was read."""
-
-    data: bytes
-    tag: str
-    #: By the server's clock.
-    modified_s: float
 
 
 class Versions(Protocol):

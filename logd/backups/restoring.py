@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from hashlib import blake2b
 from typing import Final
@@ -12,7 +12,7 @@ from typing import Final
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire.errors import DataLossError, LogdError, TopicExistsError
+from logd_wire.errors import DataLossError, InvalidConfigError, LogdError, TopicExistsError
 from logd_wire.limits import KIB
 from logd_wire.words import counted
 
@@ -39,6 +39,7 @@ from logd.model.access import Secret
 from logd.model.ids import TopicId
 from logd.model.levels import RESTORE_LEVEL, level_notice
 from logd.model.names import RESTORE_TOPIC
+from logd.model.tier_settings import REMOTE_STORAGE, is_tiered
 from logd.model.topic_config import MIN_ISR
 from logd.reports.errors import UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
@@ -131,6 +132,8 @@ class Restoration:
         if backup.backup_id in target.deleted:
             return False
         check_factor(target, replication_factor)
+        new = (each for each in backup.image.topics_by_name() if each.topic_id not in target.topics)
+        await check_tier(self._calls, {each.name: each.config for each in new})
         self._defaults = await self._calls.topic_defaults()
         await self._begin(target)
         for note in notes_on_defaults(backup, self._defaults):
@@ -264,6 +267,18 @@ def check_factor(target: ClusterImage, factor: int | None) -> None:
     if factor and factor > len(target.nodes):
         nodes = counted(len(target.nodes), "node")
         raise UsageProblem(f"--replication-factor is {factor}, and the cluster has {nodes}")
+
+
+async def check_tier(calls: Calls, configs: Mapping[str, Mapping[str, str]]) -> None:
+    """Refuse to begin if a topic with these settings is tiered, and the cluster has no tier."""
+    if tiered := [name for name, config in configs.items() if is_tiered(config)]:
+        answer = await calls.anywhere(methods.DESCRIBE_CONFIG, admin_pb2.DescribeConfigRequest())
+        if not any(each.name == "tier.location" and each.value for each in answer.entries):
+            raise InvalidConfigError(
+                f"{tiered[0]} is a tiered topic, and this cluster has no tier",
+                hint="set tier.location on all nodes; or restore that topic alone, with "
+                f"-c {REMOTE_STORAGE.name}=false",
+            )
 
 
 def fitted_factor(backup: Backup, topic: TopicImage, target: ClusterImage, default: int) -> int:

@@ -8,11 +8,12 @@ import os
 import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
+from logd.buckets.objects import Entry
 from logd.platform.files import sync
 from logd.platform.folders import LOCK_FILE, NO_FOLLOW, forget_pages, locked, sync_names
 from logd.platform.system_files import is_system_file
@@ -23,15 +24,6 @@ _PARTIAL: Final = "partial"
 _READERS_FOLDER: Final = "backups"
 #: By default, Amazon archives no smaller object.
 _ARCHIVED_BYTES_MIN: Final = 128 * 1024
-
-
-class Entry(NamedTuple):
-    """One object of a listing."""
-
-    key: str
-    size: int
-    #: By the store's clock.
-    modified_ms: int
 
 
 def first_archived(entries: Iterable[Entry]) -> set[Entry]:

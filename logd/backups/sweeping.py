@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from logd.backups.store import Entry
 from logd.backups.thinning import DAY_MS, HOUR_MS
+from logd.buckets.objects import Entry
 
 #: A sweep reads every manifest and lists every chunk, so it is rare.
 SWEEP_MS: Final = 6 * HOUR_MS

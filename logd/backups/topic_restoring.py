@@ -27,6 +27,7 @@ from logd.backups.log_filling import LogFiller
 from logd.backups.restoring import (
     check_factor,
     check_sizes,
+    check_tier,
     continues,
     fitted_config,
     fitted_factor,
@@ -254,6 +255,7 @@ class _TopicRestoration:
         check_topic_name(stored_name)
         if stored_name != name:
             config[QUEUE_NAME] = name
+        await check_tier(calls, {name: config})
         await self._prepare(request)
         topic_id = calls.new_id()
         if not self._is_copy(stored_name):

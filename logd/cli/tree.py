@@ -37,6 +37,7 @@ _PLACES: Final = {
     "outbox": "logd.cli.commands.outbox:app",
     "cluster": "logd.cli.commands.cluster:app",
     "backup": "logd.cli.commands.backup:app",
+    "tier": "logd.cli.commands.tier:app",
     "mirror": "logd.cli.commands.mirror:app",
     "config": "logd.cli.commands.cluster:config_app",
     "user": "logd.cli.commands.user:app",

@@ -32,6 +32,7 @@ from logd.observe.meters import OK
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.pacing import Pausing, slices
 from logd.runtime.queues.watch import STATES, QueueGauges
+from logd.runtime.tier.keeper import TierGauges
 
 _NS: Final = 1_000_000_000
 _OPENMETRICS: Final = "application/openmetrics-text"
@@ -310,6 +311,18 @@ def _of_quotas(uses: Iterable[QuotaUse]) -> Iterator[_Sample]:
         yield "logd_quota_used", used, *labels
 
 
+def _of_tier(tier: TierGauges) -> Iterator[_Sample]:
+    yield "logd_tier_size_bytes", tier.size_bytes
+    yield "logd_tier_waiting_bytes", tier.waiting_bytes
+    yield "logd_tier_blocked", tier.is_blocked
+    yield "logd_tier_damaged_ranges", tier.damaged_ranges
+    yield "logd_tier_cache_bytes", tier.cache_bytes
+    yield "logd_tier_uploaded_bytes_total", tier.uploaded_bytes
+    yield "logd_tier_downloaded_bytes_total", tier.downloaded_bytes
+    for (kind, succeeded), count in tier.requests.items():
+        yield "logd_tier_requests_total", count, kind, "ok" if succeeded else "error"
+
+
 def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
     for name, of_gauges in _OF_GAUGES.items():
         yield name, of_gauges(gauges)
@@ -321,6 +334,7 @@ def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
     for name, of_recovery in _OF_RECOVERY.items():
         yield name, of_recovery(gauges.recovery)
     yield from _of_quotas(gauges.quotas)
+    yield from _of_tier(gauges.tier)
     yield from _of_groups(gauges.groups, gauges.label_of)
     for outcome in _OUTCOMES:
         yield "logd_transactions_total", gauges.transactions.outcomes.get(outcome, 0), outcome

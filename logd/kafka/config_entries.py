@@ -20,6 +20,7 @@ from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting, format_value
 from logd.model.throttle_rates import THROTTLE_RATES
+from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import (
     ALL_TOPIC_SETTINGS,
     BEFORE_MAX_MS,
@@ -189,5 +190,5 @@ def _type_of(setting: Setting) -> int:
 
 _IGNORED_DEFAULTS: Final = {
     each.name: ConfigInForce(each.name, _plain(each, each.default), _DEFAULT, each, read_only=False)
-    for each in LISTED_BY_KAFKA
+    for each in (*LISTED_BY_KAFKA, *TOPIC_TIER_SETTINGS.values())
 }

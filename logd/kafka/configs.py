@@ -17,6 +17,7 @@ from logd.kafka.edge import Api, KafkaCall, KafkaEdge
 from logd.model.group_config import GROUP_SETTINGS
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.throttle_rates import ALL_BROKERS, THROTTLE_RATES, check_rate_names
+from logd.model.tier_settings import REMOTE_STORAGE, TOPIC_TIER_SETTINGS
 from logd.model.topic_config import (
     ALL_TOPIC_SETTINGS,
     BEFORE_MAX_MS,
@@ -31,9 +32,13 @@ from logd.node.limits import TOPICS_MAX
 _TOPIC, _BROKER, _GROUP = 2, 4, 32
 _SET, _DELETE, _APPEND, _SUBTRACT = range(4)
 #: What AlterConfigs replaces; a queue keeps its own settings.
-_REPLACED: Final = (*(setting.name for setting in TOPIC_SETTINGS), *IGNORED_SETTINGS)
+_REPLACED: Final = (
+    *(setting.name for setting in TOPIC_SETTINGS),
+    *IGNORED_SETTINGS,
+    *TOPIC_TIER_SETTINGS,
+)
 _KNOWN: Final = frozenset(setting.name for setting in ALL_TOPIC_SETTINGS)
-_UNKNOWN_TO_OLDER_NODES: Final = frozenset({*IGNORED_SETTINGS, BEFORE_MAX_MS})
+_UNKNOWN_TO_OLDER_NODES: Final = frozenset({*IGNORED_SETTINGS, *TOPIC_TIER_SETTINGS, BEFORE_MAX_MS})
 _NAMING: Final = ("resource_type", "resource_name")
 
 #: The values to set, and the names to give back to their defaults.
@@ -104,6 +109,7 @@ def effective_settings(edge: KafkaEdge, configs: Sequence[Fields]) -> dict[str, 
 def _has_no_effect(name: str, value: str) -> bool:
     return (
         name in IGNORED_SETTINGS
+        or (name in TOPIC_TIER_SETTINGS and (name, value.lower()) != (REMOTE_STORAGE.name, "true"))
         or (name == "compression.type" and value != "producer")
         or (name == BEFORE_MAX_MS and value == str(INT64_MAX))
     )

@@ -16,15 +16,14 @@ from logd.node.new_partitions import PartitionWait
 from logd.runtime.pacing import Pacer
 from logd.runtime.records.offset_lookup import OffsetTarget
 
-#: -4 is the earliest offset on a local disk, where the whole log is.
 _PLACES: Final[dict[int, OffsetTarget]] = {
     -1: "latest",
     -2: "earliest",
     -3: "max_time",
-    -4: "earliest",
+    -4: "local",
+    -5: "uploaded",
+    -6: "waiting",
 }
-#: The last offset in tiered storage, and the first that waits for its upload: there is none.
-_TIERED: Final = (-5, -6)
 _FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE: Final = 5
 _NOT_TRIMMED: Final = {
     Code.INVALID_CONFIG: Code.POLICY_VIOLATION,
@@ -33,16 +32,24 @@ _NOT_TRIMMED: Final = {
 
 
 async def list_offsets(call: KafkaCall, request: Fields) -> Fields:
-    topics, pacer = [], Pacer(call.edge.clock)
-    wait = call.edge.services.records.partition_wait()
-    offset = partial(_offset, call, wait, bool(request["isolation_level"]))
-    async for topic in pacer.each(_topics(request)):
-        answers = [
-            {"partition_index": each["partition_index"], **await offset(topic["name"], each)}
-            async for each in pacer.each(topic["partitions"])
+    records, topics = call.edge.services.records, _topics(request)
+    offset = partial(_offset, call, records.partition_wait(), bool(request["isolation_level"]))
+    asked = (offset(topic["name"], each) for topic in topics for each in topic["partitions"])
+    times = (each["timestamp"] for topic in topics for each in topic["partitions"])
+    by_time = (_PLACES.get(each, "max_time") == "max_time" for each in times)
+    found, pacer = iter(await records.look_up_all(asked, by_time)), Pacer(call.edge.clock)
+    return {
+        "topics": [
+            {
+                "name": topic["name"],
+                "partitions": [
+                    {"partition_index": each["partition_index"], **next(found)}
+                    async for each in pacer.each(topic["partitions"])
+                ],
+            }
+            async for topic in pacer.each(topics)
         ]
-        topics.append({"name": topic["name"], "partitions": answers})
-    return {"topics": topics}
+    }
 
 
 async def _offset(
@@ -54,8 +61,6 @@ async def _offset(
         log = await call.edge.services.records.offsets(
             call.caller, name, asked["partition_index"], epoch, wait
         )
-        if timestamp in _TIERED:
-            return {}
         if timestamp < 0 and timestamp not in _PLACES:
             return {"error_code": Code.UNSUPPORTED_VERSION}
         place = _PLACES.get(timestamp, timestamp)

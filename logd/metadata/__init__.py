@@ -10,6 +10,7 @@ sickness    `triage`, `witnesses`
 security    `access`, `permissions`, `vhost_rights`
 AMQP        `topology`, `topology_replay`, `queue_topics`
 schemas     `schemas`, `schema_image`, `schema_replay`, `schema_records`
+the tier    `tier`, `tier_topics`, `tier_image`, `tier_records`
 clients     `group_configs`, `producer_ids`, `quotas`, `throttle_rates`
 disasters   `restore`, `recovery`
 retries     `requests`

@@ -26,6 +26,7 @@ from logd.metadata.records import (
     VoterImage,
 )
 from logd.metadata.schema_image import SchemaImage
+from logd.metadata.tier_image import TierImage
 from logd.model.access import (
     NO_GROUPS,
     NO_SECRET,
@@ -249,6 +250,7 @@ class ClusterImage:
     )
     #: Of the `removed` directories whose nodes had a rack. A snapshot of 0.5.0 lacks them.
     removed_racks: Mapping[DirectoryId, str] = field(default_factory=lambda: MappingProxyType({}))
+    tier: TierImage = field(default_factory=TierImage)
     _edits: Edits[TopicId] = field(default=(), init=False, repr=False, compare=False)
 
     @property

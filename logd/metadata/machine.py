@@ -94,6 +94,14 @@ from logd.metadata.schemas import (
 )
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.throttle_rates import SetThrottleRates, set_throttle_rates
+from logd.metadata.tier import (
+    ClaimTier,
+    MoveTier,
+    RetireTier,
+    TierCommand,
+    change_tier,
+    with_generations,
+)
 from logd.metadata.topics import alter_topic, create_topic, delete_topic
 from logd.metadata.topology import TopologyCommand, change_topology
 from logd.metadata.voters import add_voter, update_voter
@@ -136,6 +144,7 @@ AnyCommand = (
     | Restore
     | AlterMirror
     | SchemaCommand
+    | TierCommand
 )
 
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
@@ -165,11 +174,11 @@ class MetadataMachine:
     def handle(self, command: Command[R], now_ms: int) -> Outcome[R]:
         """Decide. Raises a LogdError to refuse; the image is the same afterwards either way.
 
-        `now_ms` is the time of the decision; no command of today depends on it.
+        `now_ms` is the time of the decision; it only names the generations of the tier.
         """
-        return cast("Outcome[R]", self._decide(cast("AnyCommand", command)))
+        return cast("Outcome[R]", self._decide(cast("AnyCommand", command), now_ms))
 
-    def _decide(self, command: AnyCommand) -> Outcome[Reply]:  # noqa: C901, PLR0912, PLR0915 - dispatch
+    def _decide(self, command: AnyCommand, now_ms: int) -> Outcome[Reply]:  # noqa: C901, PLR0912, PLR0915 - dispatch
         image, settings = self._image, self._settings
         if image.cluster_id is None and not isinstance(command, FormCluster):
             raise InvalidRequestError("the cluster is not formed yet", retriable=True)
@@ -231,9 +240,11 @@ class MetadataMachine:
                 outcome = change_access(image, command)
             case RegisterSchema() | DeleteSchemas() | ConfigureSubject() | SetNormalize():
                 outcome = change_schemas(image, command)
+            case MoveTier() | ClaimTier() | RetireTier():
+                outcome = change_tier(image, command)
             case _:
                 outcome = change_topology(image, settings, command)
-        return within_level(image, outcome)
+        return within_level(image, with_generations(image, settings, outcome, now_ms))
 
 
 def _shape_topic(

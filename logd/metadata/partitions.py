@@ -46,7 +46,7 @@ def change_partition(
     topic = image.topic(command.topic_id)
     state = topic.partition(command.partition)
     what = f"{topic.name}-{state.partition}"
-    _check_proposer(image, command, state, what)
+    check_proposer(image, command.leader, command.leader_epoch, state, what)
     _check_members(image, command, state, what)
     proposed = {member.node_id for member in command.isr}
     if proposed == {*state.isr}:
@@ -66,14 +66,14 @@ def change_partition(
     return partition_changed(settings, topic, completed(after, situation))
 
 
-def _check_proposer(
-    image: ClusterImage, command: ChangePartition, state: PartitionImage, what: str
+def check_proposer(
+    image: ClusterImage, leader: Member, leader_epoch: int, state: PartitionImage, what: str
 ) -> None:
-    leader = command.leader
-    if leader.node_id != state.leader_id or command.leader_epoch != state.leader_epoch:
+    """Refuse a command of a leader that is of an earlier leadership or an earlier process."""
+    if leader.node_id != state.leader_id or leader_epoch != state.leader_epoch:
         error = NotLeaderError(
             f"node {leader.node_id} does not lead partition {what} in epoch "
-            f"{command.leader_epoch}: node {state.leader_id} does in epoch {state.leader_epoch}",
+            f"{leader_epoch}: node {state.leader_id} does in epoch {state.leader_epoch}",
             code=ErrorCode.FENCED_LEADER_EPOCH,
         )
         error.leader_id = state.leader_id

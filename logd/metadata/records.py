@@ -18,6 +18,7 @@ from typing import ClassVar
 from logd_wire.deferred import dataclass
 
 from logd.metadata.schema_records import SchemaRecord
+from logd.metadata.tier_records import TierRecord
 from logd.model.access import GROUP_PREFIX, Mode, Rule, Secret, User
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.levels import (
@@ -595,4 +596,5 @@ MetadataRecord = (
     | VhostSet
     | DefaultsChosen
     | ThrottleRatesSet
+    | TierRecord
 )

@@ -47,6 +47,8 @@ from logd.metadata.records import (
 from logd.metadata.schema_records import SchemaRecord
 from logd.metadata.schema_replay import SchemaDraft
 from logd.metadata.table import Table
+from logd.metadata.tier_image import TierDraft
+from logd.metadata.tier_records import TierRecord
 from logd.metadata.topology_replay import TopologyDraft
 from logd.model.access import Permission
 from logd.model.ids import NodeId, TopicId, format_id
@@ -108,6 +110,8 @@ class _Draft:
         self._schemas = image.schemas
         #: None until a record is about schemas, so that other changes pay nothing for them.
         self._schema_draft: SchemaDraft | None = None
+        self._tier = image.tier
+        self._tier_draft: TierDraft | None = None
         #: New states of partitions by number, until something asks for their topic: one entry may
         #: change thousands of one topic.
         self._changed: dict[TopicId, dict[int, PartitionImage]] = {}
@@ -141,6 +145,7 @@ class _Draft:
             self._throttle_rates.now,
             self._unused_epochs.now,
             self._removed_racks.now,
+            self._tier_draft.freeze() if self._tier_draft else self._tier,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -212,11 +217,14 @@ class _Draft:
             self._quota_entries.own[key] = record.quota
         self._quotas = QuotaTable(self._quota_entries.now)
 
-    def _change_part(self, record: TopologyRecord | SchemaRecord) -> None:
+    def _change_part(self, record: TopologyRecord | SchemaRecord | TierRecord) -> None:
         try:
             if isinstance(record, SchemaRecord):
                 self._schema_draft = self._schema_draft or SchemaDraft(self._schemas)
                 self._schema_draft.apply(record)
+            elif isinstance(record, TierRecord):
+                self._tier_draft = self._tier_draft or TierDraft(self._tier)
+                self._tier_draft.apply(record)
             else:
                 self._topology.apply(record)
         except KeyError as error:

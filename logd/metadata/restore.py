@@ -27,6 +27,7 @@ from logd.metadata.replay import InconsistentLogError, replay
 from logd.metadata.requests import done_before, noted
 from logd.metadata.schema_records import SchemaIdsReserved
 from logd.metadata.settings import MetadataSettings
+from logd.metadata.tier_records import TierRecord
 from logd.metadata.topics import create_topic
 from logd.metadata.topology import ChangeBinding, change_binding
 from logd.model.access import Mode, Operation, Resource
@@ -89,7 +90,7 @@ class Restore(Command[TopologyChange]):
 
 def is_portable(record: MetadataRecord) -> bool:
     """Whether a record means the same in another cluster."""
-    return not isinstance(record, _LOCAL)
+    return not isinstance(record, (*_LOCAL, TierRecord))
 
 
 def check_not_restoring(image: ClusterImage, operation: Operation, resource: Resource) -> None:

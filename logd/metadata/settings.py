@@ -26,6 +26,8 @@ class MetadataSettings:
     #: A cluster that this process founds starts at this level, if that is above the base.
     founding_level: int = 0
     topic_defaults: Mapping[str, str] = field(default_factory=dict)
+    #: Empty: this node has no tier.
+    tier_location: str = ""
     #: So many replicas of a partition are possible.
     replication_factor_max: int = 32_767
     #: So many partitions change in one entry at most; the rest waits for `ElectLeaders`.

@@ -84,6 +84,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
     for topic in image.topics.values():
         yield from _of_topic(topic)
     yield from _of_topology(image.topology)
+    yield from image.tier.records()
 
 
 def _of_topology(topology: Topology) -> Iterator[MetadataRecord]:

@@ -16,8 +16,10 @@ from logd.model.levels import (
     BASE_LEVEL,
     KAFKA_TOPICS_LEVEL,
     QUEUE_LEVEL,
+    TIER_LEVEL,
 )
 from logd.model.names import INTERNAL_PREFIX
+from logd.model.tier_settings import REMOTE_STORAGE
 from logd.model.topic_config import ALL_TOPIC_SETTINGS, MIN_ISR, lags_contradict
 
 _YEAR_MS: Final = 365 * 86_400_000
@@ -31,6 +33,7 @@ _WAS_READ: Final[Mapping[int, Mapping[str, Callable[[str], object]]]] = {
         "min.cleanable.dirty.ratio": re.compile(r"[01](\.[0-9]{1,6})?").fullmatch,
         "retention.bytes": lambda text: int(text) >= -1,
     },
+    TIER_LEVEL: {REMOTE_STORAGE.name: lambda text: text != "true"},
 }
 _SETTING_LEVELS: Final = {
     setting.name: setting.level for setting in (*ALL_TOPIC_SETTINGS, *GROUP_SETTINGS.values())

@@ -42,6 +42,7 @@ from logd.metadata.refusals import check_id
 from logd.metadata.replay import replay
 from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings, min_isr_of
+from logd.metadata.tier_topics import check_tiered_topic
 from logd.metadata.topic_compression import altered_compression, initial_compression
 from logd.metadata.topic_levels import level_for
 from logd.metadata.vacancies import default_replicas, growing, unjoined, vacancies
@@ -110,6 +111,7 @@ def create_topic(
         placed = tuple(replace(state, leader_epoch=epoch) for state in placed)
     topic = TopicImage(command.topic_id, command.name, placed, overrides)
     check_queue_topic(image, topic, None)
+    check_tiered_topic(image, settings, topic, None)
     check_partitions(image, topic, partitions)
     created = TopicCreated(command.topic_id, command.name, placed, overrides)
     kind = () if is_declared else kept_kind(image, topic)
@@ -261,6 +263,7 @@ def alter_topic(
         after = replay(image, records).topics[topic.topic_id]
     check_queue_topic(image, after, topic)
     if overrides != topic.overrides:
+        check_tiered_topic(image, settings, after, topic, by_mirror=by_mirror)
         # A kept declaration needs a higher level than `level_for` asks for.
         records[:0] = kept_declaration(image, after) or level_for(image, settings, after)
     if command.validate_only:

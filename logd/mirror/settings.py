@@ -20,6 +20,7 @@ from logd.model.compression import (
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.mirror_source import MIRROR_SETTINGS
 from logd.model.protection import PROTECTION
+from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import BEFORE_MAX_MS, FLUSH, MIN_ISR, canonical_topic_config
 from logd.model.units import INT64_MAX, format_size
 
@@ -56,7 +57,7 @@ _REASONS: Final = {
     **dict.fromkeys(IGNORED_SETTINGS, "it has no effect in logd"),
     **dict.fromkeys((MIN_ISR, "flush.messages", "flush.ms"), "this cluster's durability applies"),
     COMPRESSION_TYPE.name: "the source does not enforce it",
-    "remote.storage.enable": "the whole log is kept on the nodes' disks",
+    **dict.fromkeys(TOPIC_TIER_SETTINGS, "set it on the copy to use this cluster's tier"),
 }
 
 

@@ -24,8 +24,6 @@ _REPLICA: Final = re.compile(r"([0-9]+:[0-9]+)?")
 _UNLIMITED: Final = str(INT64_MAX)
 
 _ONE_LEVEL: Final = "The node compresses at the codec's default level."
-_NO_TIERS: Final = "There is no tiered storage."
-_ALL_LOCAL: Final = "The whole log is local, and `retention.*` bounds it."
 _ONE_FORMAT: Final = "Batches are stored and served in format 2."
 
 
@@ -68,12 +66,7 @@ LISTED_BY_KAFKA: Final = (
         dynamic=True,
     ),
     *(_ignored(name, Kind.TEXT, "", "Each node limits all moves.") for name in THROTTLED_REPLICAS),
-    _ignored("local.retention.bytes", Kind.SIZE, "-2", _ALL_LOCAL, (-2, INT64_MAX)),
-    _ignored("local.retention.ms", Kind.DURATION, "-2", _ALL_LOCAL, (-2, INT64_MAX)),
     _ignored("preallocate", Kind.BOOLEAN, "false", "Segments grow as they are written."),
-    _ignored("remote.log.copy.disable", Kind.BOOLEAN, "false", _NO_TIERS),
-    _ignored("remote.log.delete.on.disable", Kind.BOOLEAN, "false", _NO_TIERS),
-    _ignored("remote.storage.enable", Kind.BOOLEAN, "false", f"{_NO_TIERS} `true` is refused."),
     _ignored("segment.index.bytes", Kind.SIZE, "10MiB", "Indexes grow as needed.", (4, INT32_MAX)),
     _ignored("segment.jitter.ms", Kind.DURATION, "0", "Segments are rolled without jitter."),
     _ignored(
@@ -114,9 +107,7 @@ _NOTICEABLE: Final = {
 
 def check_ignored_value(name: str, value: Value) -> None:
     """Raise InvalidConfigError for a value that is refused although it is within its bounds."""
-    if name == "remote.storage.enable" and value:
-        problem, hint = "true is not offered", "there is no tiered storage"
-    elif name == "compression.gzip.level" and value == 0:
+    if name == "compression.gzip.level" and value == 0:
         problem, hint = "0 is not a level", "choose from 1 to 9, or -1"
     elif name == "message.timestamp.difference.max.ms" and value != INT64_MAX:
         problem = "a limit is not offered"

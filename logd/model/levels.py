@@ -98,8 +98,11 @@ DEFAULTS_LEVEL: Final = 21
 #: Kafka's throttle rates of brokers.
 THROTTLE_RATES_LEVEL: Final = 21
 
+#: Tiered storage: its records, and the value `remote.storage.enable=true`.
+TIER_LEVEL: Final = 22
+
 #: The highest level, which this release's nodes report when they register.
-METADATA_VERSION: Final = 21
+METADATA_VERSION: Final = 22
 
 
 def level_notice(before: int, after: int) -> str:

@@ -37,6 +37,7 @@ from logd.model.oidc_settings import (
 )
 from logd.model.security_settings import SecuritySection, TlsSection, check_exposure, tls_section
 from logd.model.settings import Kind, Setting, did_you_mean, format_value
+from logd.model.tier_settings import TierSection
 from logd.model.topic_config import (
     TOPIC_SETTINGS,
     check_topic_setting,
@@ -198,6 +199,7 @@ class NodeConfig:
     cleaner: CleanerSection
     recovery_point: RecoveryPointSection
     scrub: ScrubSection
+    tier: TierSection
     topics: TopicsSection
     topic_defaults: Mapping[str, str]
     groups: GroupsSection
@@ -330,7 +332,7 @@ def _check_known(source: str, name: str) -> None:
         except InvalidConfigError as error:
             raise InvalidConfigError(f"{source}: {error.message}", hint=error.hint) from None
         raise InvalidConfigError(
-            f"{source}: {name}: queue settings have no node default, nor have ignored ones",
+            f"{source}: {name}: queue settings have no node default, nor have tier or ignored ones",
             hint="set it on each topic or queue",
         )
     known = [*SETTINGS_BY_NAME, *ALIASES]
@@ -372,6 +374,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
     listeners["kafka_is_default"] = not chosen & {"listeners.kafka", "listeners.kafka_advertised"}
     if listeners["local"].startswith("DATA_DIR/"):
         listeners["local"] = listeners["local"].replace("DATA_DIR", sections["node"]["data_dir"], 1)
+    sections["tier"]["location"] = sections["tier"]["location"].rstrip("/")
     listening = ListenersSection(**listeners)
     return NodeConfig(
         node=NodeSection(**sections["node"]),
@@ -386,6 +389,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
         cleaner=CleanerSection(**sections["cleaner"]),
         recovery_point=RecoveryPointSection(**sections["recovery_point"]),
         scrub=ScrubSection(**sections["scrub"]),
+        tier=TierSection(**sections["tier"]),
         topics=TopicsSection(**sections["topics"]),
         topic_defaults=MappingProxyType(_topic_defaults(given)),
         groups=GroupsSection(**sections["groups"]),

@@ -81,6 +81,7 @@ class NodeStatus(NamedTuple):
     open_files: int | None
     open_files_max: int | None
     listeners: tuple[ListenerStatus, ...]
+    tier_location: str = ""
 
 
 class QuorumMember(NamedTuple):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from logd.model.quotas import QUOTA_NEAR, QUOTA_REACHED
+from logd.model.tier_settings import TIER_UNREACHABLE
 
 
 class Shortage(NamedTuple):
@@ -50,4 +51,11 @@ SHARED: Final = {
 }
 
 #: These leave a node healthy: no stranger, other service or single team may hold up an upgrade.
-ADVICE: Final = ("logins_refused", "issuer_unreachable", QUOTA_NEAR, QUOTA_REACHED, *SHARED)
+ADVICE: Final = (
+    "logins_refused",
+    "issuer_unreachable",
+    TIER_UNREACHABLE,
+    QUOTA_NEAR,
+    QUOTA_REACHED,
+    *SHARED,
+)

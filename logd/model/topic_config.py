@@ -45,6 +45,14 @@ from logd.model.settings import (
     did_you_mean,
     format_value,
 )
+from logd.model.tier_settings import (
+    COPY_DISABLE,
+    LOCAL_BYTES,
+    LOCAL_MS,
+    REMOTE_STORAGE,
+    TOPIC_TIER_SETTINGS,
+    TierConfig,
+)
 from logd.model.topic_spellings import usual_spelling
 from logd.model.units import INT32_MAX, INT64_MAX, format_duration, format_size
 
@@ -247,6 +255,7 @@ ALL_TOPIC_SETTINGS: Final = (
     RESTORE_SOURCE,
     MIRROR_SOURCE,
     MIRROR_COMPLETE,
+    *TOPIC_TIER_SETTINGS.values(),
     *QUEUE_SETTINGS,
     *IGNORED_SETTINGS.values(),
 )
@@ -255,7 +264,13 @@ _BY_NAME: Final[dict[str, StoredSetting]] = {
     setting.name: setting for setting in ALL_TOPIC_SETTINGS
 }
 _OPTIONAL: Final = frozenset(
-    {*IGNORED_SETTINGS, *MIRROR_SETTINGS, PROTECTION.name, RESTORE_SOURCE.name}
+    {
+        *IGNORED_SETTINGS,
+        *TOPIC_TIER_SETTINGS,
+        *MIRROR_SETTINGS,
+        PROTECTION.name,
+        RESTORE_SOURCE.name,
+    }
 )
 
 _Items = tuple[tuple[str, str], ...]
@@ -298,6 +313,8 @@ class TopicConfig:
     is_mirrored: bool = False
     #: Either of the two, so that an append tests one field.
     refuses_writes: bool = False
+    #: None: the topic is not tiered.
+    tier: TierConfig | None = None
 
     @property
     def expires_early(self) -> bool:
@@ -400,6 +417,10 @@ def _parsed(overrides: _Items, defaults: _Items, replication_factor: int) -> Top
     values["is_restoring"] = bool(texts[RESTORE_SOURCE.name][0])
     values["is_mirrored"] = bool(texts[MIRROR_SOURCE.name][0])
     values["refuses_writes"] = values["is_restoring"] or values["is_mirrored"]
+    tier = {name: _parse_one(name, texts[name][0]) for name in TOPIC_TIER_SETTINGS}
+    if tier[REMOTE_STORAGE.name]:
+        uploads = not tier[COPY_DISABLE.name]
+        values["tier"] = TierConfig(tier[LOCAL_BYTES.name], tier[LOCAL_MS.name], uploads)
     return TopicConfig(**values, queue=parse_queue_config(dict(overrides)))
 
 

@@ -13,6 +13,7 @@ messages, parcels                  the same for publishing and consuming message
 security                           the same for users, access rules and the mode
 quotas, throttle_rates             the same for quotas, and for Kafka's throttle rates
 backups, mirrors                   the same for backups and restores, and for mirrored topics
+tier                               the same for tiered storage
 schemas, schema_intake             the same for the schema registry
 topology, policies                 the same for exchanges, bindings, declared queues and policies
 monitoring                         what monitoring tools may see of queues, exchanges and nodes

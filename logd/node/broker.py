@@ -6,6 +6,7 @@ rest is in its parts:
     topics    creates, changes and deletes topics
     logs      trims, compacts and measures this node's logs
     copies    reads and writes logs for backups
+    tier      the bucket of tiered topics
     groups    the consumer groups that this node coordinates
     transactions  the transactional ids that this node coordinates
     queues    the queues that this node leads
@@ -73,6 +74,7 @@ from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.tier.keeper import TierKeeper
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.transactions.gate import TransactionGate
 from logd.runtime.transactions.led_logs import LedLogs
@@ -106,6 +108,7 @@ class Broker:
         compressor: Compressor,
         cleaner: Cleaner,
         repairs: Repairs,
+        tier: TierKeeper,
         groups: GroupCoordinator,
         queues: QueueCoordinator,
         transactions: TransactionCoordinator,
@@ -131,6 +134,7 @@ class Broker:
         self.stall = stall
         self._consensus = consensus
         self.compressor = compressor
+        self.tier = tier
         self.groups = groups
         self.queues = queues
         self.transactions = transactions

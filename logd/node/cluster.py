@@ -171,6 +171,7 @@ class ClusterService:
         # Whoever may change the rules could allow itself to see every name.
         is_admin = self._access.may(caller, Operation.ALTER, Resource.CLUSTER, CLUSTER_NAME)
         problems = await paced(self._clock, shortages(self._broker, problems, with_names=is_admin))
+        problems += self._broker.tier.problems(with_names=is_admin)
         if self._access.may(caller, Operation.DESCRIBE_CONFIGS, Resource.CLUSTER, CLUSTER_NAME):
             leads = self._broker.quorum.leader_id == self._broker.identity.node_id
             problems += self._broker.quotas.shortages(of_cluster=leads)

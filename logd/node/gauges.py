@@ -29,6 +29,7 @@ from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.tier.keeper import TierGauges
 
 _COUNTED_AT_ONCE: Final = 1_000
 _MEMORY_QUEUES_SHOWN: Final = 10
@@ -97,6 +98,7 @@ class Gauges:
     partitions: tuple[PartitionGauges, ...]
     queues: QueueGauges
     quotas: list[QuotaUse]
+    tier: TierGauges
     #: Turns a topic's name into its label: a queue has the name that it was declared with.
     label_of: Callable[[str], str]
 
@@ -144,6 +146,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
         transactions=transactions,
         queues=broker.queues.watch.gauges(),
         quotas=broker.quotas.uses(),
+        tier=broker.tier.gauges(),
         label_of=image.shown_name,
         partitions=tuple(details),
     )
@@ -217,7 +220,7 @@ def _of_partition(partition: Partition, image: ClusterImage) -> PartitionGauges:
         leader_id=leader_id,
         replicas=replicas,
         in_sync=in_sync,
-        start_offset=view.start_offset,
+        start_offset=partition.start_offset,
         high_watermark=partition.high_watermark,
         end_offset=view.written_end_offset,
         size_bytes=view.size_bytes,

@@ -67,6 +67,7 @@ from logd.runtime.replicas.recovery_points import RecoveryPoints
 from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetcher
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.tier.keeper import Standing, TierKeeper
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.waiting import Waiting
 from logd.storage import MARKER_BYTES, DataDirectory, HandleBudget, Journal, Ledger, is_no_space
@@ -134,6 +135,7 @@ class Node:
         )
         self._points = self._spawn(points.run(self.config.recovery_point), "recovery points")
         self._cleaner.start(self._spawn)
+        self._tier.start()
         self._spawn(self._scrubber.run(), "scrubber")
         self.broker.quotas.follow()
         self._groups.start()
@@ -287,20 +289,24 @@ class Node:
             self.ports.transport.introduce(identity)
         return identity
 
-    async def _take_part(self, formation: Formation | None, *, founds: bool) -> None:
-        ports, config = self.ports, self.config
-        settings = MetadataSettings(
+    def _metadata_settings(self, formation: Formation | None, *, founds: bool) -> MetadataSettings:
+        config = self.config
+        return MetadataSettings(
             partitions=config.topics.partitions,
             replication_factor=config.topics.replication_factor,
             founders=frozenset(peer.node_id for peer in config.cluster.peers if founds),
             peers=frozenset(peer.node_id for peer in config.cluster.peers),
             founding_level=founding_level(formation),
             topic_defaults=config.topic_defaults,
+            tier_location=config.tier.location,
         )
+
+    async def _take_part(self, formation: Formation | None, *, founds: bool) -> None:
+        ports, config = self.ports, self.config
         member = self._membership = Membership(
             config=config,
             directory=self._directory,
-            machine=MetadataMachine(settings),
+            machine=MetadataMachine(self._metadata_settings(formation, founds=founds)),
             partitions=self._partitions,
             writer=self._driver,
             follow=self._follow,
@@ -315,6 +321,7 @@ class Node:
         self._coordinate(member)
         self._repair(member)
         self._replicate(member)
+        self._keep_tier(member)
         await member.begin(self.peers, self._introduce(member.incarnation_id), self.meters.repair)
         await member.register()
         self._founding.check(member.metadata.image)
@@ -341,6 +348,7 @@ class Node:
             compressor=self._compressor,
             cleaner=self._cleaner,
             repairs=self._repairs,
+            tier=self._tier,
             groups=self._groups,
             queues=self._queues,
             transactions=self._transactions,
@@ -424,6 +432,23 @@ class Node:
             meters,
             ports.disk,
             ports.clock,
+        )
+
+    def _keep_tier(self, member: Membership) -> None:
+        """Let the tiered partitions here be read from the bucket, and be uploaded where led."""
+        consensus = member.consensus
+        self._tier = TierKeeper(
+            config=self.config,
+            metadata=member.metadata,
+            partitions=self._partitions,
+            standing=Standing(
+                member.node_epoch,
+                lambda: consensus.term if consensus.leads else None,
+                member.addresses.has_left,
+            ),
+            ports=self.ports,
+            steady=self._steady,
+            spawn=self._spawn,
         )
 
     def _replicate(self, member: Membership) -> None:
@@ -511,6 +536,7 @@ class Node:
         self.broker.begin_stop()
         self._queues.stop()
         await self._cleaner.stop()
+        await self._tier.stop()
         # They would find logs closed, and take that for a failure.
         for task in (self._retention, self._points):
             task.cancel()

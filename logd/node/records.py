@@ -6,7 +6,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import Literal
+from typing import Literal, TypeVar
 
 from logd_wire import partition_for_key
 from logd_wire.errors import (
@@ -50,6 +50,7 @@ from logd.node.poller import PositionReader
 from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
 from logd.runtime.callbacks import ANSWERS, CallbackQueue
+from logd.runtime.pacing import Pacer, gather_paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.rates import Throttle
@@ -60,6 +61,8 @@ from logd.runtime.records.offset_lookup import OffsetLookup
 from logd.runtime.records.outcomes import Chunk, ProduceOutcome
 from logd.runtime.records.partition import Partition
 from logd.storage.producers import KnownProducer
+
+T = TypeVar("T")
 
 #: The start of a log, its end, or the first record at or after a time in ms.
 OffsetSpec = Literal["earliest", "latest"] | int
@@ -278,6 +281,19 @@ class RecordService:
     def partition_wait(self) -> PartitionWait:
         """The wait for new partitions, which the offset lookups of one request share."""
         return PartitionWait(self._broker, self._clock)
+
+    async def look_up_all(
+        self, lookups: Iterable[Awaitable[T]], by_time: Iterable[bool]
+    ) -> list[T]:
+        """The answers to the lazy lookups of one request. `by_time` says of each whether it is.
+
+        They take turns, because each may read from disk. With one by time and a tier they run side
+        by side, or their waits for the bucket would add up.
+        """
+        pacer = Pacer(self._clock)
+        if self._broker.image.tier.generations and any([it async for it in pacer.each(by_time)]):
+            return await gather_paced(self._clock, lookups)
+        return [await each async for each in pacer.each(lookups)]
 
     def _checked_topic(
         self, caller: Caller, operation: Operation, name_or_id: str | bytes, partition: int

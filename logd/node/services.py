@@ -23,6 +23,7 @@ from logd.node.schemas import SchemaService
 from logd.node.security import SecurityService
 from logd.node.status import StatusService
 from logd.node.throttle_rates import ThrottleRateService
+from logd.node.tier import TierService
 from logd.node.topics import TopicService
 from logd.node.topology import TopologyService
 from logd.node.transactions import TransactionService
@@ -66,6 +67,7 @@ class Services:
         self.monitoring = MonitoringService(broker, access, clock)
         self.backups = BackupService(broker, access, audit, clock)
         self.mirrors = MirrorService(broker, access, audit, clock)
+        self.tier = TierService(broker, access, audit)
         self.cluster = ClusterService(
             broker,
             access,

@@ -163,6 +163,7 @@ class StatusService:
             open_files=resources.open_files(),
             open_files_max=resources.open_files_max(),
             listeners=tuple(self.listeners),
+            tier_location=self._broker.config.tier.location,
         )
 
     # --- the cluster -------------------------------------------------------------------------

@@ -75,6 +75,7 @@ from logd.node.log_maintenance import CopyStats
 from logd.node.new_names import authorized_name
 from logd.node.new_partitions import wait_for_other_nodes
 from logd.node.protection import check_may_destroy
+from logd.node.tier import check_same_tier
 from logd.node.topic_checks import (
     Assigned,
     check_config,
@@ -193,6 +194,7 @@ class TopicService:
         check_config(config)
         check_queue_settings(self._access, caller, name, config)
         check_drawn_id("topic_id", topic_id)
+        await check_same_tier(self._broker, config, {})
         sent, _ = for_any_controller(self._broker.image, config)
         given = "".join(f", {setting}={value}" for setting, value in config.items())
         with self._audit.changing(caller, "" if validate_only else f"created topic {name}{given}"):
@@ -332,6 +334,7 @@ class TopicService:
             set_config, delete_config = await self._with_dead_letters(
                 caller, name, set_config, delete_config
             )
+        await check_same_tier(self._broker, set_config, self._stored_config(name))
         sent, deleted = for_any_controller(self._broker.image, set_config, delete_config)
         changes = settings_changes(self._stored_config(name), set_config, delete_config)
         if partitions:

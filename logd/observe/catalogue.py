@@ -266,6 +266,29 @@ _PARTITIONS: Final = (
     ),
 )
 
+_TIER: Final = (
+    _gauge("logd_tier_size_bytes", "Bytes in the tier, of the partitions that this node leads."),
+    _gauge(
+        "logd_tier_waiting_bytes",
+        "Committed bytes of those partitions that are not uploaded. Up to 16 MiB each is usual.",
+    ),
+    _gauge(
+        "logd_tier_blocked",
+        "1 while the bucket fails, another cluster owns the tier, or tier.location is wrong.",
+    ),
+    _gauge("logd_tier_damaged_ranges", "Ranges of offsets whose object is missing or damaged."),
+    _gauge("logd_tier_cache_bytes", "Memory for blocks of the tier, downloaded or under way."),
+    _counter("logd_tier_uploaded_bytes_total", "Bytes that were put into the bucket."),
+    _counter("logd_tier_downloaded_bytes_total", "Bytes that were read from the bucket."),
+    _counter(
+        "logd_tier_requests_total",
+        "Requests to the bucket: `get`, `put`, `list` or `delete`, and `ok` or `error`. A listing "
+        "counts once, however many pages it has.",
+        "kind",
+        "outcome",
+    ),
+)
+
 _CLEANER: Final = (
     _counter("logd_cleaner_passes_total", "Compaction passes that have ended, also over queues."),
     _counter("logd_cleaner_io_bytes_total", "Bytes that compaction has read and written."),
@@ -414,6 +437,7 @@ METRICS: Final[dict[str, Metric]] = {
         *_TRAFFIC,
         *_PARTITIONS,
         *_CLEANER,
+        *_TIER,
         *_RECOVERY,
         *_GROUPS,
         *_TRANSACTIONS,

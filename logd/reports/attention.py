@@ -11,6 +11,12 @@ from logd_wire.words import counted
 
 from logd.model.quotas import QUOTA_NEAR, QUOTA_REACHED, SEE_LIST
 from logd.model.shortages import SHARED
+from logd.model.tier_settings import (
+    TIER_DAMAGED,
+    TIER_MISCONFIGURED,
+    TIER_NOT_OWNED,
+    TIER_UNREACHABLE,
+)
 from logd.model.units import rough_size
 from logd.model.vitals import sickness_in_words
 from logd.reports.activity import DOWN, Activity, GroupFigures, NodeFigures, QueueFigures
@@ -59,12 +65,20 @@ _OF_PARTITIONS: Final = {
 }
 _SEE_QUOTAS: Final = ("See each limit with its use", ("quota", "list"))
 _SEE_DENIALS: Final = ("See who is refused, and why", ("security", "denied"))
+_SEE_HEALTH: Final = ("See what each node reports", ("cluster", "health"))
 #: For each advice of a node: title, remedy and command.
 _OF_ADVICE: Final = {
     QUOTA_NEAR: ("A quota is nearly reached", *_SEE_QUOTAS),
     QUOTA_REACHED: ("A quota is reached", *_SEE_QUOTAS),
     "logins_refused": ("Logins keep being refused", *_SEE_DENIALS),
     "issuer_unreachable": ("A node cannot get the identity provider's keys", *_SEE_DENIALS),
+    TIER_UNREACHABLE: ("A node cannot use the tier's bucket", *_SEE_HEALTH),
+}
+#: The titles of a node's problems with the tier.
+_OF_TIER: Final = {
+    TIER_NOT_OWNED: "The cluster does not own its tier",
+    TIER_MISCONFIGURED: "A node has another tier.location",
+    TIER_DAMAGED: "The tier is damaged",
 }
 _SERVE: Final = ("serve", "--config", "FILE")
 
@@ -259,8 +273,9 @@ def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
             name=name,
         )
     for kind, words in problems.items():
-        remedy, health = "Check the device, and then the cluster", command("cluster", "health")
-        yield Finding(kind, CRITICAL, f"{disk} fails", _sentence(words), remedy, health, name=name)
+        remedy = _SEE_HEALTH[0] if kind in _OF_TIER else "Check the device, and then the cluster"
+        title, health = _OF_TIER.get(kind, f"{disk} fails"), command("cluster", "health")
+        yield Finding(kind, CRITICAL, title, _sentence(words), remedy, health, name=name)
 
 
 def _way_to_room(seen: Activity, node: NodeFigures) -> tuple[str, str]:

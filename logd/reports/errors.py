@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from logd.model.usage import UsageProblem
+
+__all__ = ["NotFound", "UsageProblem"]
+
 
 class NotFound(Exception):
     """What was asked for is not there."""
-
-
-class UsageProblem(Exception):
-    """Something about the arguments that only shows after they were parsed."""

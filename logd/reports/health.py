@@ -14,6 +14,7 @@ from logd_wire.words import counted, printable
 from logd.model.clocks import SKEW_MS_MAX
 from logd.model.names import RESTORE_TOPIC
 from logd.model.shortages import ADVICE
+from logd.model.tier_settings import TIER_PROBLEMS
 from logd.model.units import rough_duration
 from logd.reports.advice import advice
 from logd.reports.clients import CONNECTIONS_FULL
@@ -165,7 +166,7 @@ def membership_health(cluster: ClusterInfo, own: Problems) -> Health:
     """Whether the node that described the cluster is in service. `own` is what it reports."""
     problems = [Problem(printable(name), printable(message)) for name, message in own]
     # A probe that took this node out of service would pass the load on to the next one.
-    problems = [each for each in problems if each.name not in SHORTAGES]
+    problems = [each for each in problems if each.name not in (*SHORTAGES, *TIER_PROBLEMS)]
     if cluster.controller_id is None:
         problems.append(Problem("no_controller", "no leader of the metadata quorum is known"))
     if not any(each.id == cluster.node_id and not each.fenced for each in cluster.members):

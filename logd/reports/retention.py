@@ -53,8 +53,8 @@ class RetentionCut:
         kept = [count, self.limits.get(_RECORDS, count)]
         if _AGE in self.limits:
             kept.append(max(each.end_offset - found.get(each.partition, each.end_offset), 0))
-        if _BYTES in self.limits and each.size_bytes:
-            kept.append(count * self.limits[_BYTES] // each.size_bytes)
+        if _BYTES in self.limits and each.total_bytes:
+            kept.append(count * self.limits[_BYTES] // each.total_bytes)
         return each.end_offset - min(kept)
 
     def in_words(

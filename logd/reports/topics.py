@@ -40,6 +40,7 @@ def topic_document(info: TopicInfo, states: Mapping[int, str]) -> dict[str, Any]
                 "partition_epoch": item.partition_epoch,
                 "copies": [asdict(copy) for copy in item.copies],
                 "problems": problems_of(info, item, states),
+                **({} if item.tier is None else {"tier": asdict(item.tier)}),
             }
             for item in sorted(info.partitions, key=lambda item: item.partition)
         ],
@@ -64,7 +65,13 @@ def summary_document(info: TopicInfo) -> dict[str, Any]:
         "replication_factor": max((len(item.replicas) for item in info.partitions), default=0),
         "records": records,
         "size_bytes": size_bytes,
+        **_tiered(info, is_measured=size_bytes is not None),
     }
+
+
+def _tiered(info: TopicInfo, *, is_measured: bool) -> dict[str, int | None]:
+    sizes = [item.tier.size_bytes for item in info.partitions if item.tier]
+    return {"tiered_bytes": sum(sizes) if is_measured else None} if sizes else {}
 
 
 def offsets_document(item: PartitionInfo, at: Mapping[int, int | None] | None) -> dict[str, Any]:

@@ -19,5 +19,5 @@ The handlers, by subject:
 records       `produce`, `produce_parts`, `fetch`, `plain`, `offsets`
 coordinators  `group`, `group_values`, `transaction`
 queues        `queue`, `queue_fields`, `work_frames`, `work_lanes`, `exchanges`, `policies`
-the cluster   `handshake`, `admin`, `quorum`, `access`, `backup`, `registry`, `quotas`
+the cluster   `handshake`, `admin`, `quorum`, `access`, `backup`, `registry`, `quotas`, `tier`
 """

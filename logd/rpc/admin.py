@@ -216,6 +216,8 @@ class AdminHandlers:
             described.size_bytes = stats.size_bytes
             described.segments = stats.segments
             described.damage.extend(str(damage) for damage in stats.damage)
+            if stats.tier is not None:
+                described.tier.CopyFrom(admin_pb2.TierDescription(**stats.tier._asdict()))
             described.retention = stats.retention
             described.compaction = stats.compaction
             described.progress.extend(

@@ -32,6 +32,7 @@ from logd.rpc.quorum import QuorumHandlers
 from logd.rpc.quotas import QuotaHandlers
 from logd.rpc.registry import RegistryHandlers
 from logd.rpc.stalling import unless_stalled
+from logd.rpc.tier import TierHandlers
 from logd.rpc.transaction import TransactionHandlers
 
 LOG_SERVICE: Final = log_pb2.DESCRIPTOR.services_by_name["Log"].full_name
@@ -107,7 +108,7 @@ def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:
 
 def _admin(edge: Edge) -> dict[str, UnaryMethod]:
     admin, quorum, exchanges = AdminHandlers(edge), QuorumHandlers(edge), ExchangeHandlers(edge)
-    policies, quotas = PolicyHandlers(edge), QuotaHandlers(edge)
+    policies, quotas, tier = PolicyHandlers(edge), QuotaHandlers(edge), TierHandlers(edge)
     return {
         "CreateTopic": UnaryMethod(admin_pb2.CreateTopicRequest, admin.create_topic),
         "DeleteTopic": UnaryMethod(admin_pb2.DeleteTopicRequest, admin.delete_topic),
@@ -119,6 +120,8 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
             admin_pb2.ReassignPartitionsRequest, admin.reassign_partitions
         ),
         "RepairPartition": UnaryMethod(admin_pb2.RepairPartitionRequest, admin.repair_partition),
+        "VerifyTier": UnaryMethod(admin_pb2.VerifyTierRequest, tier.verify_tier, waits=True),
+        "ClaimTier": UnaryMethod(admin_pb2.ClaimTierRequest, tier.claim_tier, waits=True),
         "TrimTopic": UnaryMethod(admin_pb2.TrimTopicRequest, admin.trim_topic),
         "DescribeCluster": UnaryMethod(admin_pb2.DescribeClusterRequest, quorum.describe_cluster),
         "DescribeQuorum": UnaryMethod(admin_pb2.DescribeQuorumRequest, quorum.describe_quorum),

@@ -32,11 +32,14 @@ class OffsetHandlers:
     async def list_offsets(
         self, request: log_pb2.ListOffsetsRequest, caller: Caller
     ) -> log_pb2.ListOffsetsResponse:
-        """Answer each query on its own, one after the other: each may read from disk."""
+        """Answer each query on its own."""
         check_count("queries", len(request.queries), OFFSET_QUERIES_MAX)
         response, wait = log_pb2.ListOffsetsResponse(), self._records.partition_wait()
-        async for query in Pacer(self._clock).each(request.queries):
-            response.answers.append(await self._answer(query, caller, wait))
+        asked = (self._answer(query, caller, wait) for query in request.queries)
+        by_time = (it.HasField("timestamp_ms") or it.HasField("search") for it in request.queries)
+        answers = await self._records.look_up_all(asked, by_time)
+        async for answer in Pacer(self._clock).each(answers):
+            response.answers.append(answer)
         return response
 
     async def _answer(

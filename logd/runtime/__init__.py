@@ -9,6 +9,7 @@ transactions  coordinates transactional ids, and admits and ends transactions in
 groups        has a machine for each partition of `__consumer_offsets` that this node leads
 queues        has a machine for each partition of a queue that this node leads
 machines      runs any machine whose log is a partition
+tier          keeps the older records of tiered topics in a bucket
 repair        finds damage in the partitions of this node, and repairs it from other replicas
 replicas      all partitions of this node: what copies, compacts and counts them
 records       one partition: its writer, its readers, and who waits for its records

@@ -77,6 +77,10 @@ class AddressBook:
         self._left_behind = addresses
         self._update()
 
+    def has_left(self, address: str) -> bool:
+        """Whether a node was at this address before the whole cluster moved."""
+        return any(each.address == address for each in self._left_behind)
+
     def is_left_behind(self, node: NodeImage) -> bool:
         """Whether another node is known only by a registration from before the cluster moved."""
         is_silent = node.node_id != self._own_id and node.node_id not in self._heard

@@ -6,7 +6,7 @@ else in the runtime may read a clock, draw a random number, start a thread or to
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol, TypeVar
 
@@ -136,6 +136,33 @@ class CleaningWorker(Protocol):
         ...
 
 
+class Bucket(Protocol):
+    """The objects of the tier, by keys such as `a/b`.
+
+    Every call raises LogdError if it fails. A change may take effect all the same, even later.
+    """
+
+    async def put(self, key: str, data: bytes) -> None: ...
+
+    async def read(self, key: str, start: int, size: int) -> memoryview | None:
+        """As much of the range as the object has; None: there is no such object."""
+        ...
+
+    async def read_tagged(self, key: str) -> tuple[bytes, str] | None:
+        """A whole object, and the tag of its version."""
+        ...
+
+    async def swap(self, key: str, data: bytes, tag: str | None) -> bool:
+        """Put if the object has this tag, or for None if it is absent."""
+        ...
+
+    async def list(self, folder: str) -> Sequence[tuple[str, int]]:
+        """The key and the size of each object at any depth below a folder."""
+        ...
+
+    async def delete(self, keys: Sequence[str]) -> None: ...
+
+
 class Rng(Protocol):
     """Randomness, seeded in tests."""
 
@@ -193,3 +220,7 @@ class Ports:
     hashing: Disk | None = None
     #: The CPU time that the process has used.
     cpu_ms: Callable[[], int] = lambda: 0
+    #: None: the node has no tier.
+    bucket: Bucket | None = None
+    #: The absolute path of the data directory; empty: `files` have none.
+    data_path: str = ""

@@ -13,6 +13,7 @@ opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `scan`, `recovery_p
 bad bytes       `damage`, `holes`, `scrubbing`, `rebuilding`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`,
                 `pinned_offsets`
+the tier        `tier_objects`, `tier_chain`
 small files     `layout`, `sidecar`, `checkpoint`, `snapshots`, `idle_producers`, `columns`
 the whole node  `data_dir`, `ledger`, `high_watermarks`, `handles`, `probe`
 file systems    `files` is the protocol; `real_files` and `memory_files` implement it

@@ -233,6 +233,12 @@ def _believed_ms(times: _Times, config: LogConfig, moment: Moment) -> int:
     return max(stamp_ms, moment.trusted_since_ms)
 
 
+def is_too_old(max_timestamp: int, append_ms: int, config: LogConfig, moment: Moment) -> bool:
+    """Whether `retention_ms` lets batches go that are in no segment, by their last append."""
+    born_ms = _believed_ms(_Times(max_timestamp, append_ms, append_ms), config, moment)
+    return not moment.brake and 0 <= config.retention_ms < moment.now_ms - born_ms
+
+
 def may_have_expired(
     segments: Sequence[Segment], config: LogConfig, bounds: Bounds, moment: Moment
 ) -> bool:

@@ -70,12 +70,18 @@ class RetentionCheck:
         bounds = self._bounds(limit_offset)._replace(needed_from=math.inf)
         return may_have_expired(self._segments.all, self._log.config, bounds, moment)
 
-    def expired(self, moment: Moment, limit_offset: int) -> list[DeletedSegment]:
+    def may_expire_under(self, config: LogConfig, moment: Moment, limit_offset: int) -> bool:
+        """Whether `expired` may find work under other settings than the log's. No I/O."""
+        return may_have_expired(self._segments.all, config, self._bounds(limit_offset), moment)
+
+    def expired(
+        self, moment: Moment, limit_offset: int, config: LogConfig | None = None
+    ) -> list[DeletedSegment]:
         """The oldest segments that may go in one step. OSError: a segment cannot be looked at."""
         segments, bounds = self._segments.all[: EXPIRED_MAX + 1], self._bounds(limit_offset)
         if len(segments) > EXPIRED_MAX:
             bounds = bounds._replace(needed_from=min(bounds.needed_from, segments[-1].base_offset))
-        return expired(self._context, segments, self._log.config, bounds, moment)
+        return expired(self._context, segments, config or self._log.config, bounds, moment)
 
     def status(self, moment: Moment, limit_offset: int) -> RetentionStatus:
         """What may go, and when the next segment may. Raises as `expired`."""

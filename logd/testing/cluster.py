@@ -46,6 +46,7 @@ from logd.model.node_config import load_node_config
 from logd.node.caller import Caller
 from logd.storage.memory_files import MemoryFiles
 from logd.testing.apps import ConnectedApp, working
+from logd.testing.bucket import MemoryBucket
 from logd.testing.clients import MemoryAdmin, MemoryConsumer, MemoryProducer, StrictConsumer
 from logd.testing.clock import SimClock
 from logd.testing.disk import DiskLatency
@@ -93,6 +94,8 @@ class MemoryCluster:
         self._isolated: dict[int, None] = {}
         self._made = 0
         self._skipper: IdleSkipper | None = None
+        #: The tier of the nodes that have a `tier.location`.
+        self.bucket = MemoryBucket()
         #: By node id.
         self.processes: dict[int, SimProcess] = {}
 
@@ -127,6 +130,7 @@ class MemoryCluster:
             config=config,
             config_entries=entries,
             latency=self._latency,
+            bucket=self.bucket,
         )
         return process
 

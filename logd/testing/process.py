@@ -15,7 +15,7 @@ from logd.rpc.edge import Edge
 from logd.rpc.methods import build_methods
 from logd.rpc.peers.handlers import build_peer_methods
 from logd.rpc.peers.transport import RpcPeerTransport
-from logd.runtime.ports import Ports
+from logd.runtime.ports import Bucket, Ports
 from logd.runtime.quorum.voters import voters_of
 from logd.storage.memory_files import MemoryFiles
 from logd.testing.clock import SimClock
@@ -61,7 +61,9 @@ class SimProcess:
         config: NodeConfig,
         config_entries: Sequence[NodeConfigEntry] = (),
         latency: DiskLatency | None = None,
+        bucket: Bucket | None = None,
     ) -> None:
+        self.bucket = bucket
         self.loop = loop
         self.network = network
         self.files = files
@@ -136,6 +138,7 @@ class SimProcess:
             rng=rng.child("node"),
             spawn=self._make_spawn,
             transport=self._transport,
+            bucket=self.bucket if self.config.tier.location else None,
         )
         self.node = Node(self.config, self._config_entries, ports, version=__version__)
         context = copy_context()

@@ -33,7 +33,7 @@ OPENS_FILES: dict[str, str] = {
     "client/logd_client/_oauth/token.py": "the token file that the application names",
     "client/logd_client/_transport/tls_files.py": "the certificates that the application names",
     "client/logd_wire/platform/secret_files.py": "`ssl` loads a key only from a file",
-    "logd/backups/bucket.py": "AWS_CA_BUNDLE names the certificates of the bucket's server",
+    "logd/buckets/bucket.py": "AWS_CA_BUNDLE names the certificates of the bucket's server",
     "logd/backups/store.py": "the directory of backups that the user names",
     "logd/testing/served.py": "the settings and the log of its child, in its own temporary folder",
     "logd/node/logins/founding.py": "security.admin_password_file lies outside the data directory",

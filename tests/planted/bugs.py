@@ -162,6 +162,23 @@ BUGS = (
         simulation("replicas.run", "1000000:1000010", "drain,kill"),
         "moved-away-early",
     ),
+    # Tiered storage
+    Bug(
+        "local-retention-is-ahead-of-the-commit",
+        "logd/runtime/tier/uploader.py",
+        "[end for end in self._expired if end <= pointer.end_offset]",
+        "list(self._expired)",
+        simulation("tier.run", "0:6"),
+        "local-ahead:",
+    ),
+    Bug(
+        "a-sweep-deletes-the-object-that-has-the-start",
+        "logd/runtime/tier/sweeping.py",
+        "if each.end_offset <= pointer.marked_start]",
+        "if each.base_offset <= pointer.marked_start]",
+        simulation("tier.run", "0:6"),
+        "live-deleted:",
+    ),
     # The consensus core
     Bug(
         "vote-given-twice-in-a-term",

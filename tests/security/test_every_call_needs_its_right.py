@@ -88,6 +88,8 @@ GRPC = {
     ),
     "Admin/DescribeTopics": needs("DESCRIBE topic t", names=["t"]),
     "Admin/RepairPartition": needs("ALTER topic t", name="t"),
+    "Admin/VerifyTier": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
+    "Admin/ClaimTier": needs("ALTER cluster", "INVALID_CONFIG"),
     "Admin/CompactTopic": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
     "Admin/TransferLeader": needs("ALTER cluster", name="t", node_id=1),
     "Admin/ReassignPartitions": needs("ALTER cluster", partitions=[{"name": "t", "replicas": [1]}]),

@@ -32,6 +32,7 @@ ROOT = Path(__file__).parents[2]
         in_proof("tests.sim.groups.run_concurrent", "100:102"),
         in_proof("tests.sim.transactions.run", "1000100:1000104"),
         in_proof("tests.sim.readers.run", "100:102"),
+        in_proof("tests.sim.tier.run", "100:102"),
         in_proof("tests.sim.queues.run", "100:130"),
         in_proof("tests.sim.queues.run_nodes", "100:103"),
         in_proof("tests.sim.queues.run_flows", "100:102"),

@@ -204,6 +204,7 @@ class FakeBroker:
         self._producer_id = 0
         self.topics = self.logs = self
         self.groups = FakeGroups(lambda: self.image)
+        self.tier = SimpleNamespace(problems=lambda with_names: [])
         self.compressor = Compressor(
             disk=None, driver=None, spawn=None, writable=None, held_bytes_max=0
         )
@@ -470,6 +471,7 @@ class FakeBroker:
             retention="nothing to delete",
             compaction="not compacted",
             progress=(),
+            tier=None,
         )
 
     async def describe_copy(self, topic_id: TopicId, partition: int) -> CopyStats | None:

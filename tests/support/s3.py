@@ -68,16 +68,16 @@ def loopback_only():
             _enter(before.fileno())
 
 
-def variables(port):
+def variables(port, host="127.0.0.1"):
     """What a client of the server on this port needs."""
     return {
         "AWS_ACCESS_KEY_ID": KEY,
         "AWS_SECRET_ACCESS_KEY": SECRET,
         "AWS_REGION": "us-east-1",
-        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
+        "AWS_ENDPOINT_URL": f"http://{host}:{port}",
         "AWS_ALLOW_HTTP": "true",
-        "no_proxy": "127.0.0.1",
-        "NO_PROXY": "127.0.0.1",
+        "no_proxy": host,
+        "NO_PROXY": host,
     }
 
 
@@ -90,9 +90,9 @@ def store_at(env, prefix, **options):
 class Server:
     """A running server with one bucket. `env` has the variables for a command."""
 
-    def __init__(self, process, port):
-        self.process = process
-        self.env = variables(port)
+    def __init__(self, process, port, host="127.0.0.1"):
+        self.process, self.port = process, port
+        self.env = variables(port, host)
 
     def url(self, prefix="backups"):
         return f"s3://{BUCKET}/{prefix}"
@@ -115,28 +115,29 @@ class Server:
 
 
 @contextlib.contextmanager
-def _serving(folder, command, env):
+def _serving(folder, command, env, host="127.0.0.1"):
     """The command ends with the option that takes its address."""
     (folder / "data" / BUCKET).mkdir(parents=True)
     with loopback_only(), (folder / "log").open("wb") as log:
-        with socket.create_server(("127.0.0.1", 0)) as free:
+        with socket.create_server((host, 0)) as free:
             port = free.getsockname()[1]
-        words = [*command, f"127.0.0.1:{port}", str(folder / "data")]
+        words = [*command, f"{host}:{port}", str(folder / "data")]
         env = env | {"HOME": str(folder), "PATH": os.defpath}
         with subprocess.Popen(words, env=env, stdout=log, stderr=log) as process:
             try:
-                server = Server(process, port)
+                server = Server(process, port, host)
                 wait_for("the S3 server answers", server.is_ready)
                 yield server
             finally:
                 process.kill()
 
 
-def minio(folder):
+def minio(folder, host="127.0.0.1"):
+    """`host` is an address within the namespace."""
     program = need_program("minio", "minio-server from conda-forge")
     env = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET}
     env |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
-    return _serving(folder, [program, "server", "--quiet", "--address"], env)
+    return _serving(folder, [program, "server", "--quiet", "--address"], env, host)
 
 
 def rclone(folder):

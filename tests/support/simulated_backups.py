@@ -11,8 +11,9 @@ from logd_wire import iter_headers, stamp
 from logd.backups import creating, pruning
 from logd.backups.calls import Progress
 from logd.backups.folder import Chunk, Folder, chunk_key
-from logd.backups.store import Entry, first_archived
+from logd.backups.store import first_archived
 from logd.backups.thinning import MINUTE_MS, Keep
+from logd.buckets.objects import Entry
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of, write
 

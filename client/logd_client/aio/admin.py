@@ -43,6 +43,7 @@ from logd_client.values import (
     RepairedPartition,
     TopicInfo,
     TopicPartition,
+    VerifiedObject,
 )
 
 if TYPE_CHECKING:
@@ -242,6 +243,20 @@ class Admin:
         """
         call = self._life.use().repair_partition(name, partition, give_up)
         return await self._life.arun(call)
+
+    async def verify_tier(self, name: str, partition: int, offset: int = 0) -> VerifiedObject:
+        """Have the leader of a tiered partition download and check the object that has `offset`.
+
+        To check all objects, begin at 0, and go on at `offsets.stop` until `offsets` is empty.
+        """
+        return await self._life.arun(self._life.use().verify_tier(name, partition, offset))
+
+    async def claim_tier(self) -> str:
+        """Make this cluster the owner of its tier, and return the tier's location.
+
+        A copy or the original that has owned it stops uploading, and may lose its objects.
+        """
+        return await self._life.arun(self._life.use().claim_tier())
 
     async def describe_cluster(self) -> ClusterInfo:
         """Return the cluster's id, nodes, controller and level."""

@@ -147,7 +147,7 @@ class TopicDescription(_message.Message):
     def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., name: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., internal: bool = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., config: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ..., durability: _Optional[str] = ..., queue_name: _Optional[str] = ...) -> None: ...
 
 class PartitionDescription(_message.Message):
-    __slots__ = ("partition", "leader_id", "leader_epoch", "replicas", "isr", "start_offset", "end_offset", "size_bytes", "segments", "damage", "retention", "compaction", "eligible", "partition_epoch", "adding", "target", "damaged", "progress", "copies")
+    __slots__ = ("partition", "leader_id", "leader_epoch", "replicas", "isr", "start_offset", "end_offset", "size_bytes", "segments", "damage", "retention", "compaction", "eligible", "partition_epoch", "adding", "target", "damaged", "progress", "copies", "tier")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -167,6 +167,7 @@ class PartitionDescription(_message.Message):
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
+    TIER_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader_id: int
     leader_epoch: int
@@ -186,7 +187,50 @@ class PartitionDescription(_message.Message):
     damaged: _containers.RepeatedScalarFieldContainer[int]
     progress: _containers.RepeatedCompositeFieldContainer[ReplicaProgress]
     copies: _containers.RepeatedCompositeFieldContainer[CopyDescription]
-    def __init__(self, partition: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., damage: _Optional[_Iterable[str]] = ..., retention: _Optional[str] = ..., compaction: _Optional[str] = ..., eligible: _Optional[_Iterable[int]] = ..., partition_epoch: _Optional[int] = ..., adding: _Optional[_Iterable[int]] = ..., target: _Optional[_Iterable[int]] = ..., damaged: _Optional[_Iterable[int]] = ..., progress: _Optional[_Iterable[_Union[ReplicaProgress, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyDescription, _Mapping]]] = ...) -> None: ...
+    tier: TierDescription
+    def __init__(self, partition: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., damage: _Optional[_Iterable[str]] = ..., retention: _Optional[str] = ..., compaction: _Optional[str] = ..., eligible: _Optional[_Iterable[int]] = ..., partition_epoch: _Optional[int] = ..., adding: _Optional[_Iterable[int]] = ..., target: _Optional[_Iterable[int]] = ..., damaged: _Optional[_Iterable[int]] = ..., progress: _Optional[_Iterable[_Union[ReplicaProgress, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyDescription, _Mapping]]] = ..., tier: _Optional[_Union[TierDescription, _Mapping]] = ...) -> None: ...
+
+class TierDescription(_message.Message):
+    __slots__ = ("size_bytes", "end_offset", "local_start_offset", "waiting_bytes")
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    WAITING_BYTES_FIELD_NUMBER: _ClassVar[int]
+    size_bytes: int
+    end_offset: int
+    local_start_offset: int
+    waiting_bytes: int
+    def __init__(self, size_bytes: _Optional[int] = ..., end_offset: _Optional[int] = ..., local_start_offset: _Optional[int] = ..., waiting_bytes: _Optional[int] = ...) -> None: ...
+
+class VerifyTierRequest(_message.Message):
+    __slots__ = ("name", "partition", "offset")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    partition: int
+    offset: int
+    def __init__(self, name: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
+
+class VerifyTierResponse(_message.Message):
+    __slots__ = ("checked", "size_bytes", "damage")
+    CHECKED_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DAMAGE_FIELD_NUMBER: _ClassVar[int]
+    checked: OffsetSpan
+    size_bytes: int
+    damage: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, checked: _Optional[_Union[OffsetSpan, _Mapping]] = ..., size_bytes: _Optional[int] = ..., damage: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ClaimTierRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ClaimTierResponse(_message.Message):
+    __slots__ = ("location",)
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    location: str
+    def __init__(self, location: _Optional[str] = ...) -> None: ...
 
 class CopyDescription(_message.Message):
     __slots__ = ("node_id", "size_bytes", "segments", "compaction")

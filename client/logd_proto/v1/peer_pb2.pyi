@@ -451,7 +451,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node", "move_tier", "claim_tier", "retire_tier")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -500,6 +500,9 @@ class Command(_message.Message):
     CONFIGURE_SUBJECT_FIELD_NUMBER: _ClassVar[int]
     SET_NORMALIZE_FIELD_NUMBER: _ClassVar[int]
     EVICT_NODE_FIELD_NUMBER: _ClassVar[int]
+    MOVE_TIER_FIELD_NUMBER: _ClassVar[int]
+    CLAIM_TIER_FIELD_NUMBER: _ClassVar[int]
+    RETIRE_TIER_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -548,7 +551,42 @@ class Command(_message.Message):
     configure_subject: ConfigureSubjectCommand
     set_normalize: SetNormalizeCommand
     evict_node: EvictNodeCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ...) -> None: ...
+    move_tier: MoveTierCommand
+    claim_tier: ClaimTierCommand
+    retire_tier: RetireTierCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ..., move_tier: _Optional[_Union[MoveTierCommand, _Mapping]] = ..., claim_tier: _Optional[_Union[ClaimTierCommand, _Mapping]] = ..., retire_tier: _Optional[_Union[RetireTierCommand, _Mapping]] = ...) -> None: ...
+
+class MoveTierCommand(_message.Message):
+    __slots__ = ("topic_id", "partition", "generation", "leader", "leader_epoch", "before", "after")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    generation: int
+    leader: MemberState
+    leader_epoch: int
+    before: _record_pb2.TierPointer
+    after: _record_pb2.TierPointer
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., generation: _Optional[int] = ..., leader: _Optional[_Union[MemberState, _Mapping]] = ..., leader_epoch: _Optional[int] = ..., before: _Optional[_Union[_record_pb2.TierPointer, _Mapping]] = ..., after: _Optional[_Union[_record_pb2.TierPointer, _Mapping]] = ...) -> None: ...
+
+class ClaimTierCommand(_message.Message):
+    __slots__ = ("before", "after")
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    before: _record_pb2.TierClaimed
+    after: _record_pb2.TierClaimed
+    def __init__(self, before: _Optional[_Union[_record_pb2.TierClaimed, _Mapping]] = ..., after: _Optional[_Union[_record_pb2.TierClaimed, _Mapping]] = ...) -> None: ...
+
+class RetireTierCommand(_message.Message):
+    __slots__ = ("retired",)
+    RETIRED_FIELD_NUMBER: _ClassVar[int]
+    retired: _record_pb2.TierRetired
+    def __init__(self, retired: _Optional[_Union[_record_pb2.TierRetired, _Mapping]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change", "schema_change")
@@ -1253,7 +1291,7 @@ class AskStatusRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ...) -> None: ...
 
 class AskStatusResponse(_message.Message):
-    __slots__ = ("uptime_ms", "connection_count", "channel_count", "free_bytes_min", "free_bytes", "resident_bytes", "open_files", "open_files_max", "listeners")
+    __slots__ = ("uptime_ms", "connection_count", "channel_count", "free_bytes_min", "free_bytes", "resident_bytes", "open_files", "open_files_max", "listeners", "tier_location")
     UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
     CONNECTION_COUNT_FIELD_NUMBER: _ClassVar[int]
     CHANNEL_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -1263,6 +1301,7 @@ class AskStatusResponse(_message.Message):
     OPEN_FILES_FIELD_NUMBER: _ClassVar[int]
     OPEN_FILES_MAX_FIELD_NUMBER: _ClassVar[int]
     LISTENERS_FIELD_NUMBER: _ClassVar[int]
+    TIER_LOCATION_FIELD_NUMBER: _ClassVar[int]
     uptime_ms: int
     connection_count: int
     channel_count: int
@@ -1272,7 +1311,8 @@ class AskStatusResponse(_message.Message):
     open_files: int
     open_files_max: int
     listeners: _containers.RepeatedCompositeFieldContainer[AmqpListener]
-    def __init__(self, uptime_ms: _Optional[int] = ..., connection_count: _Optional[int] = ..., channel_count: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., free_bytes: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[AmqpListener, _Mapping]]] = ...) -> None: ...
+    tier_location: str
+    def __init__(self, uptime_ms: _Optional[int] = ..., connection_count: _Optional[int] = ..., channel_count: _Optional[int] = ..., free_bytes_min: _Optional[int] = ..., free_bytes: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[AmqpListener, _Mapping]]] = ..., tier_location: _Optional[str] = ...) -> None: ...
 
 class AmqpListener(_message.Message):
     __slots__ = ("host", "port", "tls")

@@ -32,7 +32,7 @@ GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -74,6 +74,10 @@ class MetadataRecord(_message.Message):
     NODE_EVICTED_FIELD_NUMBER: _ClassVar[int]
     DEFAULTS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
     THROTTLE_RATES_SET_FIELD_NUMBER: _ClassVar[int]
+    TIER_CLAIMED_FIELD_NUMBER: _ClassVar[int]
+    TIER_OPENED_FIELD_NUMBER: _ClassVar[int]
+    TIER_MOVED_FIELD_NUMBER: _ClassVar[int]
+    TIER_RETIRED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -115,7 +119,11 @@ class MetadataRecord(_message.Message):
     node_evicted: NodeEvicted
     defaults_chosen: DefaultsChosen
     throttle_rates_set: ThrottleRatesSet
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ...) -> None: ...
+    tier_claimed: TierClaimed
+    tier_opened: TierOpened
+    tier_moved: TierMoved
+    tier_retired: TierRetired
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ..., tier_claimed: _Optional[_Union[TierClaimed, _Mapping]] = ..., tier_opened: _Optional[_Union[TierOpened, _Mapping]] = ..., tier_moved: _Optional[_Union[TierMoved, _Mapping]] = ..., tier_retired: _Optional[_Union[TierRetired, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -675,6 +683,70 @@ class ThrottleRatesSet(_message.Message):
     broker: str
     config: _containers.ScalarMap[str, str]
     def __init__(self, broker: _Optional[str] = ..., config: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class TierClaimed(_message.Message):
+    __slots__ = ("location", "tokens", "claimant_id", "peer_address", "path")
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    TOKENS_FIELD_NUMBER: _ClassVar[int]
+    CLAIMANT_ID_FIELD_NUMBER: _ClassVar[int]
+    PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    location: str
+    tokens: _containers.RepeatedScalarFieldContainer[str]
+    claimant_id: int
+    peer_address: str
+    path: str
+    def __init__(self, location: _Optional[str] = ..., tokens: _Optional[_Iterable[str]] = ..., claimant_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
+
+class TierOpened(_message.Message):
+    __slots__ = ("topic_id", "generation")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    generation: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., generation: _Optional[int] = ...) -> None: ...
+
+class TierPointer(_message.Message):
+    __slots__ = ("start_offset", "end_offset", "size_bytes", "last_id", "last_epoch", "marked_start", "marked_end", "marked_ms")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    MARKED_START_FIELD_NUMBER: _ClassVar[int]
+    MARKED_END_FIELD_NUMBER: _ClassVar[int]
+    MARKED_MS_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    end_offset: int
+    size_bytes: int
+    last_id: int
+    last_epoch: int
+    marked_start: int
+    marked_end: int
+    marked_ms: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ..., last_id: _Optional[int] = ..., last_epoch: _Optional[int] = ..., marked_start: _Optional[int] = ..., marked_end: _Optional[int] = ..., marked_ms: _Optional[int] = ...) -> None: ...
+
+class TierMoved(_message.Message):
+    __slots__ = ("topic_id", "partition", "pointer")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    POINTER_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    pointer: TierPointer
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., pointer: _Optional[_Union[TierPointer, _Mapping]] = ...) -> None: ...
+
+class TierRetired(_message.Message):
+    __slots__ = ("topic_id", "generation", "since_ms", "emptied")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+    EMPTIED_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    generation: int
+    since_ms: int
+    emptied: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., generation: _Optional[int] = ..., since_ms: _Optional[int] = ..., emptied: bool = ...) -> None: ...
 
 class StoredReference(_message.Message):
     __slots__ = ("name", "subject", "version")

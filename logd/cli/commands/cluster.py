@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from logd.cli.commands.cluster_balance import BALANCE_HELP, balance
+from logd.cli.commands.tier import CLAIM_HELP, claim_tier
 from logd.cli.connection.node_socket import BARE, Local, LocalCommand, admin_for
 from logd.cli.exits import UsageProblem
 from logd.cli.options import Command, Format, confirm, group, invocation_of, will_ask
@@ -127,7 +128,7 @@ supports the new level. It cannot be lowered.
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 21
+  logd cluster level --raise-to 22
 """
 
 
@@ -158,6 +159,8 @@ def level(
         found = admin.describe_cluster()
     emit_level(invocation, found)
 
+
+app.command("claim-tier", cls=Command, help=CLAIM_HELP)(claim_tier)
 
 PARTITIONS_HELP = """List partitions with their leaders, in-sync replicas and problems.
 

@@ -71,6 +71,7 @@ def emit_description(
             tables.append(_summary_table(info))
         if partitions:
             tables.append(_partitions_table(info, wide=wide))
+            tables.extend(_tier_table(info))
             tables.extend(_problems_table(info, states))
         if cleanup:
             tables.append(_cleanup_table(info))
@@ -112,6 +113,8 @@ def _summary_table(info: TopicInfo) -> TitledTable:
         ["bytes", summary["size_bytes"]],
         ["durability", info.durability],
     ]
+    if "tiered_bytes" in summary:
+        rows.insert(-1, ["tiered bytes", summary["tiered_bytes"]])
     if source := info.config.get(MIRROR_SOURCE.name):
         cluster = MirrorSource.parse(source).cluster_id
         rows.append(["mirrored", f"from cluster {cluster}; read-only until `logd mirror finish`"])
@@ -140,6 +143,23 @@ def _partitions_table(info: TopicInfo, *, wide: bool) -> TitledTable:
     if wide or damaged:
         return f"{info.shown_name}: partitions", [*header, "SEGMENTS", "DAMAGE"], rows
     return f"{info.shown_name}: partitions", header, [row[: len(header)] for row in rows]
+
+
+def _tier_table(info: TopicInfo) -> list[TitledTable]:
+    header = ["PARTITION", "LOCAL_START", "LOCAL_BYTES", "TIER_END", "TIER_BYTES", "WAITING_BYTES"]
+    rows = [
+        [
+            item.partition,
+            tier.local_start_offset,
+            item.size_bytes,
+            tier.end_offset,
+            tier.size_bytes,
+            tier.waiting_bytes,
+        ]
+        for item in info.partitions
+        if (tier := item.tier)
+    ]
+    return [(f"{info.shown_name}: tier", header, rows)] if rows else []
 
 
 def _problems_table(info: TopicInfo, states: Mapping[int, str]) -> list[TitledTable]:

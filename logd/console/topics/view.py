@@ -143,7 +143,7 @@ class View:
             times=self.selection.times,
             search=self.search,
             decoding=self.decoding,
-            record_bytes=sum(each.size_bytes for each in self.partitions) // max(records, 1),
+            record_bytes=sum(each.total_bytes for each in self.partitions) // max(records, 1),
         )
 
     def cursor(self, offsets: Mapping[int, int]) -> str:

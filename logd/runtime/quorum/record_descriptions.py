@@ -59,6 +59,7 @@ from logd.metadata.schema_records import (
     SchemaVersionsDeleted,
     SubjectConfigured,
 )
+from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierRetired
 from logd.model.ids import format_id
 from logd.model.vitals import sickness_in_words
 from logd.runtime.quorum.record_codec import decode_metadata_record
@@ -223,6 +224,26 @@ def _throttle_rates_set(record: ThrottleRatesSet) -> str:
     return whom + (_settings(record.overrides) or " has no throttle rates")
 
 
+def _tier_claimed(record: TierClaimed) -> str:
+    by = f", claimed by node {record.claimant_id}" if record.tokens else ""
+    return f"the tier is at {record.location}{by}"
+
+
+def _tier_opened(record: TierOpened) -> str:
+    return f"topic {format_id(record.topic_id)} is tiered, in generation {record.generation}"
+
+
+def _tier_moved(record: TierMoved) -> str:
+    start, end, size, *_ = record.pointer
+    where = f"topic {format_id(record.topic_id)} partition {record.partition}"
+    return f"{where} has {size} bytes in the tier, from offset {start} to before {end}"
+
+
+def _tier_retired(record: TierRetired) -> str:
+    what = f"the objects of topic {format_id(record.topic_id)}, generation {record.generation},"
+    return f"{what} {'are' if record.emptied else 'will be'} deleted"
+
+
 def _user_removed(record: UserRemoved) -> str:
     return f"user {record.name} is removed"
 
@@ -361,6 +382,10 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     LevelRaised: _level_raised,
     DefaultsChosen: _defaults_chosen,
     ThrottleRatesSet: _throttle_rates_set,
+    TierClaimed: _tier_claimed,
+    TierOpened: _tier_opened,
+    TierMoved: _tier_moved,
+    TierRetired: _tier_retired,
     GroupConfigured: _group_configured,
     UserSet: _user_set,
     VhostSet: _vhost_set,

@@ -12,7 +12,7 @@ the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `wo
 tails        `commit`, `tail_terms`, `tail_writer`
 checkpoints  `journal_checkpoints`, `high_watermark_checkpoint`
 reading      `fetch_frames`, `fetch_positions`, `read_once`, `shared_reads`, `reader_listeners`,
-             `visible_batches`, `queue_stream`
+             `visible_batches`, `queue_stream`, `tier_reads`
 offsets      `offset_lookup`, `log_bounds`, `id_gaps`
 values       `assignment`, `outcomes`, `refusals`, `housekeeping`
 """

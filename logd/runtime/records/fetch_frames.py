@@ -11,7 +11,7 @@ from logd_wire.isolation import Aborted
 
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
-from logd.storage import LogView
+from logd.runtime.records.tier_reads import ReadView
 from logd.storage.no_wait import WouldWait, without_waiting
 
 
@@ -66,7 +66,7 @@ class Subscription:
 
 
 #: One read to do: whose, of what, from which offset up to which. Taken on the loop.
-Read = tuple[Subscription, LogView, int, int]
+Read = tuple[Subscription, ReadView, int, int]
 
 
 def frame_of(
@@ -80,7 +80,7 @@ def frame_of(
         None,
         records,
         high_watermark,
-        partition.view.start_offset,
+        partition.start_offset,
         next_offset,
         partition.leader_epoch,
         end if end < high_watermark else None,
@@ -97,7 +97,7 @@ def read_to_end(
     """
     view, high_watermark = partition.log.view, partition.high_watermark
     end = partition.readable_end(committed)
-    if offset >= end or view.size_from(offset, end) > bytes_max:
+    if not partition.start_offset <= offset < end or view.size_from(offset, end) > bytes_max:
         return None
     try:
         records, next_offset = without_waiting(shared.read, partition, view, offset, bytes_max, end)
@@ -106,7 +106,7 @@ def read_to_end(
     if next_offset != end:
         return None
     aborted = tuple(view.aborted(offset, end)) if committed and view.has_aborted else ()
-    start, epoch = view.start_offset, partition.leader_epoch
+    start, epoch = partition.start_offset, partition.leader_epoch
     stable_end = end if end < high_watermark else None
     return FetchFrame(0, None, records, high_watermark, start, end, epoch, stable_end, aborted)
 

@@ -260,10 +260,13 @@ class OnceFetcher:
                 self._listen(position, partition)
             offset, end, size = position.offset, partition.readable_end(survey.read_committed), 0
             view = partition.view
-            is_written = view.start_offset <= offset <= view.written_end_offset
+            is_written = partition.start_offset <= offset <= view.written_end_offset
             if not (is_written or partition.awaits_copy(offset)):
                 # The read says so. An offset that is written but not committed is in range.
                 size, survey.is_refused = 1, True
+            elif (tier := partition.tier) is not None and tier.holds(offset):
+                # Whatever `min_bytes` says, a block is worth an answer.
+                size = RESPONSE_BYTES_MAX if offset < end and tier.is_ready(offset) else 0
             elif offset < end:
                 size = view.size_from(offset, end) or 1
                 survey.is_new &= offset >= position.tail
@@ -332,15 +335,17 @@ class OnceFetcher:
         for position, size in survey.sizes.items():
             partition = position.partition
             result = size if isinstance(size, LogdError) else results.get(position)
+            if partition is not None and partition.is_in_tier(position.offset, result):
+                result = None
             if isinstance(result, LogdError):
                 news[position] = partition.read_failed(result) if partition else result
                 position.high_watermark, served[position] = -1, None
                 continue
             assert partition is not None
-            end, start = partition.high_watermark, partition.view.start_offset
+            end, start = partition.high_watermark, partition.start_offset
             if result is not None:
                 news[position], served[position] = result.records, None
-                partition.traffic.fetched(result.next_offset - position.offset, len(result.records))
+                _count_read(partition, position.offset, result)
             elif size:
                 waiting[position] = None
             if end != position.high_watermark or start != position.log_start_offset:
@@ -351,3 +356,9 @@ class OnceFetcher:
         if survey.is_new and survey.available <= RESERVE_BYTES and not (waiting or self._lingers):
             self._lingers = self.readers.linger(self._end_linger, len(self.positions), len(served))
         return news
+
+
+def _count_read(partition: Partition, offset: int, result: ReadResult) -> None:
+    partition.traffic.fetched(result.next_offset - offset, len(result.records))
+    if partition.tier is not None:
+        partition.tier.note_read(offset, result.next_offset)

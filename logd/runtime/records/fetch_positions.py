@@ -12,8 +12,9 @@ from logd_wire.isolation import Aborted
 
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.records.tier_reads import ReadView
 from logd.runtime.records.visible_batches import SKIPPED_BYTES_MAX, read_visible
-from logd.storage import LogView, ReadResult
+from logd.storage import ReadResult
 
 
 class DivergedError(OffsetOutOfRangeError):
@@ -67,7 +68,7 @@ Find = Callable[[Position], Partition]
 #: Takes the result of a fetch, or a defect.
 Done = Callable[[News | Exception], None]
 #: A read for any thread: the position, its partition and log, and the readable end.
-Read = tuple[Position, Partition, LogView, int]
+Read = tuple[Position, Partition, ReadView, int]
 Results = dict[Position, ReadResult | LogdError]
 
 
@@ -97,8 +98,13 @@ class Survey:
 
 def reads_of(survey: Survey) -> list[Read]:
     """A leadership may have ended since the look. The next fetch then refuses that position."""
+    committed = survey.read_committed
     return [
-        (position, partition, partition.view, partition.readable_end(survey.read_committed))
+        (
+            position,
+            partition,
+            *partition.view_at(position.offset, partition.readable_end(committed)),
+        )
         for position, size in survey.sizes.items()
         if size and (partition := position.partition) and partition.is_readable
     ]

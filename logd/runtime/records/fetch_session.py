@@ -45,6 +45,7 @@ from logd.runtime.records.fetch_frames import (
 )
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.waiting_readers import BYTES_PER_US, PARTITION_US, WaitingReaders
+from logd.storage import LogView
 
 #: What a session may hold without asking the shared budget.
 RESERVE_BYTES = 128 * KIB
@@ -172,6 +173,8 @@ class FetchSession:
             listener = partial(self._touch, subscription_id)
             # What was there before this node began, or led, was not counted as it came.
             lacks_bytes = led.view.size_from(offset) if self._min_bytes > 1 else 0
+            if led.tier is not None and led.tier.holds(offset):
+                lacks_bytes += self._min_bytes
             self._subscriptions[subscription_id] = Subscription(
                 subscription_id,
                 led,
@@ -487,7 +490,8 @@ class FetchSession:
         share = max(room // behind, large, min(room, SHARE_BYTES_MIN))
         reads = []
         for item in ready:
-            view, end = item.partition.view, item.partition.readable_end(item.committed)
+            partition = item.partition
+            view, end = partition.view_at(item.offset, partition.readable_end(item.committed))
             reads.append((item, view, item.offset, view.start_offset if end < 0 else end))
         return reads, share
 
@@ -498,7 +502,11 @@ class FetchSession:
         frames = []
         for read, result in zip(reads, results, strict=False):
             # The client may have removed it while the disk was read.
-            if self._subscriptions.get(read[0].id) is read[0]:
+            if self._subscriptions.get(read[0].id) is not read[0]:
+                continue
+            if read[0].partition.is_in_tier(read[2], result):
+                self._wake.set()
+            else:
                 frames.append(self._frame(read, result))
         return frames
 
@@ -548,9 +556,11 @@ class FetchSession:
             self.remove(subscription.id)
             return error_frame(subscription.id, too_large(len(records), next_offset), offset)
         self._credit -= len(records)
+        if subscription.partition.tier is not None:
+            subscription.partition.tier.note_read(offset, next_offset)
         aborted = view.aborted(offset, next_offset) if subscription.committed else ()
         # What has come during the read is recent too.
-        subscription.caught_up = next_offset >= limit_offset
+        subscription.caught_up = next_offset >= limit_offset and isinstance(view, LogView)
         frame = subscription.tell(frame_of(subscription, records, next_offset, aborted))
         self._behind.pop(subscription.id, None)
         if subscription.has_more:
@@ -569,7 +579,7 @@ class FetchSession:
                 self._wake.set()
             partition = subscription.partition
             end = partition.readable_end(subscription.committed)
-            is_new = subscription.told != (end, partition.view.start_offset)
+            is_new = subscription.told != (end, partition.start_offset)
             offset = subscription.offset
             is_valid = offset <= partition.high_watermark or partition.config.is_mirrored
             if is_new and is_valid and 0 <= end <= offset:

@@ -14,6 +14,7 @@ from logd.model.node_config import NodeConfig
 from logd.model.topic_config import TopicConfig
 from logd.model.units import rough_duration, rough_size
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.tier_reads import TierStats
 from logd.storage import (
     CleaningStatus,
     DeletedSegment,
@@ -54,6 +55,17 @@ def retention_in_words(config: TopicConfig, status: RetentionStatus, moment: Mom
     elif status.due_ms is not None:
         parts.append(f"the oldest segment goes by age {_when(status.due_ms - moment.now_ms)}")
     return "; ".join(parts)
+
+
+def tier_in_words(config: TopicConfig, tier: TierStats) -> str:
+    """How far local retention may go in a tiered partition."""
+    waits = (
+        "are not uploaded" if config.tier and not config.tier.uploads else "wait for their upload"
+    )
+    return (
+        f"the local log begins at offset {tier.local_start_offset}, and local retention stops at "
+        f"{tier.end_offset}; {rough_size(tier.waiting_bytes)} {waits}"
+    )
 
 
 def compaction_in_words(config: TopicConfig, status: CleaningStatus, moment: Moment) -> str:

@@ -61,6 +61,7 @@ class _Reading(NamedTuple):
     end: int
     #: Records from here on may still be aborted.
     stable_end: int
+    start: int
 
     def basis(self, skipped: int) -> tuple[int, ...]:
         """What the answer depends on. Compaction changes the size of a segment."""
@@ -124,9 +125,11 @@ class LogBounds:
         return replica.view.start_offset if end < 0 else end
 
     def own_start(self, partition: TopicPartitionId) -> int:
-        """The start of this node's own copy; 0: it has none."""
-        replica = self._get(partition)
-        return 0 if replica is None else replica.log.start_offset
+        """The start of the partition by this node's own copy; 0: it has none."""
+        if (replica := self._get(partition)) is None:
+            return 0
+        # A follower may trim its log before it hears of the first upload.
+        return replica.start_offset if replica.tier is None else replica.tier.pointer.start_offset
 
     async def of(
         self, queries: Sequence[BoundsQuery], *, timeout_ms: int = TIMEOUT_MS
@@ -202,20 +205,22 @@ class LogBounds:
             partition.check_latest()
         except LogdError as error:
             return error
-        view, end = partition.view, partition.high_watermark
+        start, view, end = partition.start_offset, partition.view, partition.high_watermark
         if offset < 0 and (loss_epoch := partition.state.loss_epoch):
-            return Bounds(view.start_offset, end, kept_end=self.own_end_before(key, loss_epoch))
+            return Bounds(start, end, kept_end=self.own_end_before(key, loss_epoch))
         if not 0 <= offset < end:
-            return Bounds(view.start_offset, end)
-        offset, stable_end = max(offset, view.start_offset), partition.readable_end(True)
+            return Bounds(start, end)
+        offset, stable_end = max(offset, start), partition.readable_end(True)
+        if partition.tier is not None and partition.tier.holds(offset):
+            return Bounds(start, end, partition.tier.append_time_at(offset))
         reading = _Reading(
-            partition, partition.leader_epoch, partition.log, view, offset, end, stable_end
+            partition, partition.leader_epoch, partition.log, view, offset, end, stable_end, start
         )
         known = self._measured.get((key, offset))
         if known is None or view.damage or known.basis != reading.basis(known.skipped):
             return reading
         self._measured.move_to_end((key, offset))
-        return Bounds(view.start_offset, end, known.appended_ms, known.skipped)
+        return Bounds(start, end, known.appended_ms, known.skipped)
 
     async def _read(self, readings: list[_Reading]) -> list[BoundsAnswer]:
         """Measure in one call on a reader thread, and remember the answers."""
@@ -244,11 +249,11 @@ def _measure(
     try:
         if reading.partition.config.queue is None:
             first, appended_ms = _first_unread(view, offset, end, calendar_offset_ms)
-            return Bounds(view.start_offset, end, appended_ms, skipped=first - offset)
+            return Bounds(reading.start, end, appended_ms, skipped=first - offset)
         tails[log] = find_tail(view, end, tails.get(log, Tail()))
         first, jobs = count_unread(view, offset, tails[log].jobs_end)
         appended_ms = _append_time(view, first, end, calendar_offset_ms) if jobs else -1
-        return Bounds(view.start_offset, end, appended_ms, skipped=end - offset - jobs)
+        return Bounds(reading.start, end, appended_ms, skipped=end - offset - jobs)
     except LogdError as error:
         return error
 

@@ -8,6 +8,7 @@ from logd_wire.limits import MIB
 
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.reader_listeners import Listener, ReaderListeners
+from logd.runtime.records.tier_reads import ReadView
 from logd.storage import LogView, ReadResult
 
 KEPT_BYTES_MAX: Final = 4 * MIB
@@ -39,9 +40,12 @@ class SharedReads:
             self._clear()
 
     def read(
-        self, partition: Partition, view: LogView, offset: int, bytes_max: int, end: int
+        self, partition: Partition, view: ReadView, offset: int, bytes_max: int, end: int
     ) -> ReadResult:
         """As `view.read`. Any thread; two that miss at the same moment both read."""
+        if not isinstance(view, LogView):
+            # A block of the tier is in memory, and a key would keep it there.
+            return view.read(offset, bytes_max=bytes_max, limit_offset=end)
         key = view, offset, end
         if kept := self._kept.get(key):
             result, read_with = kept

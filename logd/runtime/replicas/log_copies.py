@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -16,7 +17,6 @@ from logd_wire.checksum import crc32c
 from logd_wire.errors import (
     CorruptBatchError,
     InvalidRecordError,
-    LogdError,
     NotLeaderError,
     OffsetOutOfRangeError,
 )
@@ -28,6 +28,7 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.id_gaps import full_batches_end, is_id_gap
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.read_once import read_at, read_stored
 from logd.runtime.records.refusals import appended_then, too_few_in_sync
 from logd.runtime.signal import take_wake
 from logd.runtime.steady_clock import SteadyClock
@@ -62,27 +63,24 @@ class LogCopies:
         partition.check_latest()
         batches, epoch = b"", partition.leader_epoch
         if bytes_max and offset < partition.high_watermark:
-            limit = partition.high_watermark
-            read = partial(partition.view.read, offset, bytes_max=bytes_max, limit_offset=limit)
-            try:
-                batches = (await self._disk.read(read)).records
-            except OffsetOutOfRangeError:
-                pass
-            except LogdError as error:
-                raise partition.read_failed(error) from error
+            offsets = range(offset, partition.high_watermark)
+            with suppress(OffsetOutOfRangeError):
+                read = await read_at(partition, self._disk, read_stored, offsets, bytes_max)
+                batches = read.records
             partition.check_epoch(epoch)
         # Taken after the read, so that they cover whatever was cleaned before it.
         view, end = partition.view, partition.high_watermark
         cleaned_end = partition.log.cleaning.needed.as_of if partition.config.queue else 0
         # In a log that is never cleaned, a gap is a range that was given up.
         is_cleaned = partition.config.is_cleaned or partition.log.cleaning.mapped_end
+        tier = None if partition.tier is None else partition.tier.stats()
         return LogPart(
             batches,
-            view.start_offset,
+            partition.start_offset,
             end,
             (cleaned_end or end) if is_cleaned else 0,
             partition.forgotten_end,
-            view.size_bytes,
+            view.size_bytes if tier is None else tier.size_bytes + tier.waiting_bytes,
         )
 
     async def write(

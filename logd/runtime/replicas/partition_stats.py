@@ -8,8 +8,9 @@ from functools import partial
 
 from logd.model.ids import NodeId
 from logd.runtime.ports import Disk
-from logd.runtime.records.housekeeping import retention_in_words
+from logd.runtime.records.housekeeping import retention_in_words, tier_in_words
 from logd.runtime.records.partition import Partition
+from logd.runtime.records.tier_reads import TierStats
 from logd.runtime.replicas.replica_progress import ReplicaProgress, replica_progress
 from logd.storage import Moment
 
@@ -31,6 +32,8 @@ class PartitionStats:
     compaction: str = ""
     #: Of replicas that do not have everything; only the leader knows.
     progress: tuple[ReplicaProgress, ...] = ()
+    #: None: the topic is not tiered.
+    tier: TierStats | None = None
 
 
 async def stats_of(
@@ -39,17 +42,20 @@ async def stats_of(
     """What there is to tell of a partition that is on this node."""
     view = partition.view
     return PartitionStats(
-        start_offset=view.start_offset,
+        start_offset=partition.start_offset,
         end_offset=partition.high_watermark,
         size_bytes=view.size_bytes,
         segments=view.segment_count,
         damage=tuple(str(damage) for damage in view.damage),
         retention=await _retention_of(partition, moment, disk),
         progress=tuple(replica_progress(partition, nodes)),
+        tier=None if partition.tier is None else partition.tier.stats(),
     )
 
 
 async def _retention_of(partition: Partition, moment: Moment, disk: Disk) -> str:
+    if partition.tier is not None:
+        return tier_in_words(partition.config, partition.tier.stats())
     look = partial(partition.log.retention.status, moment, partition.removal_limit)
     try:
         status = look() if partition.log.retention.is_summarized else await disk.read(look)

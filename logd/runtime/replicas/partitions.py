@@ -146,6 +146,9 @@ class Partitions:
         #: One log at a time, or a deleted topic would fill a round and all threads that sync.
         self._forgetting = asyncio.Lock()
         self._unlinking = asyncio.Lock()
+        #: The tier hears of each image and each new partition before any leadership begins.
+        self.follow_tier: Callable[[ClusterImage], None] = lambda _: None
+        self.attach_tier: Callable[[Partition], None] = lambda _: None
 
     def take_part(
         self,
@@ -211,6 +214,7 @@ class Partitions:
     def follow_leaders(self, before: ClusterImage, after: ClusterImage) -> None:
         """Take over who leads what is here; at once, whatever becomes of the rest."""
         self._newest = after
+        self.follow_tier(after)
         nodes = {
             node_id: node.node_epoch for node_id, node in after.nodes.items() if not node.fenced
         }
@@ -354,6 +358,7 @@ class Partitions:
         )
         # What recovery found beyond the ledger is durable now, and must not be cut next time.
         self.driver.note_durable(partition)
+        self.attach_tier(partition)
         self._lead_or_copy(partition, state, min_isr)
         self._flush_by_interval(partition)
         return partition

@@ -253,7 +253,8 @@ class Reclaimer:
     async def _retain(self, partition: Partition, moment: Moment) -> None:
         await self._needs.update_if_expired(partition, moment)
         while self._is_open(partition):
-            limit = partition.removal_limit
+            # The leader of a tiered partition applies retention through the tier.
+            limit = partition.removal_limit if partition.tier is None else 0
             if not partition.log.retention.is_due(moment, limit):
                 return
             removed = await self._driver.call(partial(retain, partition, moment, limit), partition)

@@ -47,10 +47,12 @@ async def trim(partition: Partition, offset: int, driver: DiskDriver, clock: Clo
             "to clean around what stays, lower retention.ms and run `logd topic compact --now`",
         )
     leader_epoch = partition.leader_epoch
+    if partition.tier is not None:
+        await partition.tier.trim(offset)
     await driver.call_long(partial(partition.log.trim, offset), partition)
     partition.start_moved()
     await _followed(partition, offset, leader_epoch, clock)
-    return partition.view.start_offset
+    return partition.start_offset
 
 
 async def _followed(partition: Partition, offset: int, leader_epoch: int, clock: Clock) -> None:

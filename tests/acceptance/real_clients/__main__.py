@@ -38,6 +38,7 @@ def parse_arguments():
     add("--processes", type=int, default=1, help="seeds that run side by side")
     add("--operations", default=",".join(OPERATIONS), help="some of: %(default)s")
     add("--evidence", type=Path, default=ROOT / "build/real-clients", help="for failed seeds")
+    add("--tiered", action="store_true", help="keep older records in a real S3 server")
     nodes = parser.add_mutually_exclusive_group()
     nodes.add_argument("--commit", help="install this commit, and run its nodes")
     nodes.add_argument("--python", type=Path, help="run the nodes that this Python has installed")
@@ -98,6 +99,7 @@ def run_in_children(arguments, python):
     command = [sys.executable, "-m", __package__, f"--seconds={arguments.seconds}"]
     command += [f"--operations={','.join(arguments.operations)}"]
     command += [f"--evidence={arguments.evidence}", *([f"--python={python}"] if python else [])]
+    command += ["--tiered"] * arguments.tiered
     children = []
 
     def has_failed(seed):
@@ -134,7 +136,9 @@ def main():
     python = python and python.absolute()
     if len(arguments.seeds) > 1:
         return run_in_children(arguments, python)
-    plan = Plan(arguments.seeds[0], arguments.seconds, arguments.operations, python)
+    plan = Plan(
+        arguments.seeds[0], arguments.seconds, arguments.operations, python, arguments.tiered
+    )
     return run_here(plan, arguments.evidence)
 
 

@@ -17,9 +17,11 @@ from logd.tls.issuing import LOOPBACK as LOOPBACK_NAMES
 from tests.support.bridge import Bridge
 from tests.support.certificates import Authority
 from tests.support.forked_nodes import ForkServer
+from tests.support.network import HERE
 from tests.support.nodes import ROOT, environment, free_port
 from tests.support.probes import Probes
 from tests.support.quorum import LOOPBACK, PATIENCE_S, real_node, wait_for
+from tests.support.s3 import minio
 
 VOTERS, NODES = (1, 2, 3), (1, 2, 3, 4)
 SESSION_S = 3
@@ -33,6 +35,7 @@ _SETTINGS = {
     # Without it, the addresses of the namespaces would need logins.
     "LOGD__SECURITY__INSECURE": "true",
 }
+_TIER = {"LOGD__RETENTION__CHECK__INTERVAL__MS": "2s", "LOGD__TIER__DELETE_DELAY_MS": "10s"}
 #: A starved node that stuttered through a whole balance would outlast the clients' timeouts.
 _STUTTER_S_MAX = 4.0
 _LOG = logging.getLogger("operator")
@@ -41,9 +44,9 @@ _LOG = logging.getLogger("operator")
 class Cluster:
     """The processes, their network, and the ways to ask and command them."""
 
-    def __init__(self, folder, *, tls, isolated, python=None):
+    def __init__(self, folder, *, tls, isolated, python=None, tiered=False):
         """`isolated`: each node has a network of its own. `python`: of another installation."""
-        self.folder = folder
+        self.folder, self.is_tiered, self._bucket = folder, tiered, {}
         self.nodes, self.ca, self.bridge = {}, None, None
         self._tls, self._isolated, self._python = tls, isolated, python
         #: The first two words of each command that has succeeded.
@@ -57,6 +60,10 @@ class Cluster:
         with ExitStack() as running:
             if self._isolated:
                 self.bridge = running.enter_context(Bridge(NODES))
+            if self.is_tiered:
+                host = self.bridge.address_of(HERE) if self.bridge else LOOPBACK
+                server = running.enter_context(minio(self.folder / "s3", host))
+                self._bucket = server.env | _TIER | {"LOGD__TIER__LOCATION": server.url("tier")}
             self._make_nodes()
             for node in self.nodes.values():
                 running.push(node)
@@ -74,7 +81,7 @@ class Cluster:
     def _make_nodes(self):
         hosts = {each: self.bridge.address_of(each) if self.bridge else LOOPBACK for each in NODES}
         peers = {each: f"{host}:{free_port()}" for each, host in hosts.items()}
-        settings = dict(_SETTINGS)
+        settings = _SETTINGS | self._bucket
         if self._tls:
             pair = Authority(self.folder / "certs").node(hosts=(*LOOPBACK_NAMES, *hosts.values()))
             settings |= pair.environment() | {"LOGD__TLS__LISTENERS": "grpc,kafka,peer"}

@@ -26,6 +26,8 @@ _SETTINGS = {
     "max.message.bytes": ("1MiB", "2MiB"),
     "message.timestamp.type": ("CreateTime", "LogAppendTime"),
 }
+#: A replica that is new knows only the producers of the local log, so that outlasts a retry.
+_TIERED = ("remote.storage.enable=true", "local.retention.ms=15s", "segment.ms=2s")
 #: Some faults end before the others notice, and some outlast a session and an election.
 _FAULT_S = (0.3, SESSION_S + 2.5)
 _STUTTER_SHARE = 0.7
@@ -159,6 +161,8 @@ class Operator:
             self._type([], "cluster", name)
         level = self._cluster.ask(Admin.describe_cluster).level
         self._type([], "cluster", "level", "--raise-to", level)
+        if self._cluster.is_tiered:
+            self._type([], "cluster", "claim-tier")
 
     # ---- logd topic and logd quota ---------------------------------------------------------
 
@@ -170,6 +174,7 @@ class Operator:
         words = ["topic", "create", topic, "-p", partitions, "-r", 3, "--if-not-exists"]
         if self._has_codec and topic == COMPRESSED:
             words += ["-c", f"compression.type={self._rng.choice(CODECS)}"]
+        words += [f"--config={each}" for each in _TIERED if self._cluster.is_tiered]
         self._type(self._places_of(topic), *words)
         self._cluster.wait_all_nodes(f"{topic} exists", lambda topics: topic in topics)
         incarnation.created_at = time.monotonic()
@@ -323,5 +328,5 @@ OPERATIONS = {
 #: The commands of `logd cluster`. A run with all operations must have typed each of them.
 CLUSTER_COMMANDS = (
     *("info", "nodes", "clients", "level", "partitions", "health"),
-    *("transfer-leader", "reassign", "drain", "balance"),
+    *("transfer-leader", "reassign", "drain", "balance", "claim-tier"),
 )

@@ -5,7 +5,7 @@ import math
 import time
 from collections import Counter
 
-from tests.acceptance.real_clients.seed import COMPILED, DELAYED, IN_TAILS, SHIPPED
+from tests.acceptance.real_clients.seed import COMPILED, DELAYED, IN_TAILS, SHIPPED, TIER_BYTES
 
 _EXAMPLES = 3
 
@@ -33,6 +33,10 @@ def describe(plan, result):
         f"{counters.get(DELAYED, 'uncounted')} runs held by the commit delay, "
         f"{counters['logd_produced_duplicates_total']} retries deduplicated",
     ]
+    if plan.tiered:
+        lines.append(
+            "  tier: {} bytes uploaded, {} downloaded".format(*map(counters.get, TIER_BYTES))
+        )
     findings = sorted(result.findings, key=lambda finding: finding.kind)
     for kind, group in itertools.groupby(findings, lambda finding: finding.kind):
         texts = [finding.text for finding in group]

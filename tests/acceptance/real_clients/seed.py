@@ -23,6 +23,7 @@ from tests.support.quorum import PATIENCE_S, wait_for
 LIBRARIES = (Librdkafka, java.Java, Logd)
 COMPILED, DELAYED = "logd_compiled_path_batches_total", "logd_commit_delay_runs_total"
 IN_TAILS, SHIPPED = "logd_tail_batches_total", "logd_shipped_chunks_total"
+TIER_BYTES = ("logd_tier_uploaded_bytes_total", "logd_tier_downloaded_bytes_total")
 #: Less than the limited producers send in a rush, and more than they send on average.
 _QUOTA = "6KiB/s"
 #: Longer than Java's delivery timeout, so that a stuck record comes with its error.
@@ -40,6 +41,8 @@ class Plan:
     operations: tuple[str, ...] = tuple(OPERATIONS)
     #: Of the installation that the nodes run; None: this checkout.
     python: Path | None = None
+    #: Whether the topics keep their older records in the bucket of a real S3 server.
+    tiered: bool = False
 
     @property
     def traits(self):
@@ -87,7 +90,7 @@ def _run(plan, folder, result):
     java.command()
     with ExitStack() as stack:
         cluster = stack.enter_context(
-            Cluster(folder, tls=tls, isolated=isolated, python=plan.python)
+            Cluster(folder, tls=tls, isolated=isolated, python=plan.python, tiered=plan.tiered)
         )
         libraries = []
         for kind in LIBRARIES:
@@ -112,12 +115,17 @@ def _run(plan, folder, result):
             time.sleep(_REST_S)
             cluster.wait_whole()
         if set(plan.operations) == set(OPERATIONS):
-            untyped = [name for name in CLUSTER_COMMANDS if ("cluster", name) not in cluster.typed]
+            wanted = [name for name in CLUSTER_COMMANDS if plan.tiered or name != "claim-tier"]
+            untyped = [name for name in wanted if ("cluster", name) not in cluster.typed]
             assert not untyped, f"no operation ran these commands of logd cluster: {untyped}"
         _wait_for_fast_paths(cluster, before, plan, result)
         _LOG.info("== the producers finish")
         load.finish(_FINISH_S)
+        if plan.tiered:
+            _wait_until_uploaded(cluster)
         _read_everything(cluster, history, pace.places, operator.readers.values(), result)
+        if plan.tiered:
+            _verify_tier(cluster, result)
         result.findings += check(history)
 
 
@@ -141,6 +149,27 @@ def _wait_for_fast_paths(cluster, before, plan, result):
         return all(result.counters[name] > 0 for name in names)
 
     wait_for("the compiled path, the commit delay, tails and shipping are in use", were_in_use)
+
+
+def _wait_until_uploaded(cluster):
+    """The last reading then gets every record from the bucket."""
+
+    def is_uploaded():
+        topics = cluster.ask(lambda admin: admin.describe_topics(list(TOPICS)))
+        parts = [part for topic in topics for part in topic.partitions]
+        return all(part.tier and part.tier.local_start_offset == part.end_offset for part in parts)
+
+    wait_for("the nodes have no records left", is_uploaded, 4 * PATIENCE_S)
+
+
+def _verify_tier(cluster, result):
+    counters = cluster.counters()
+    for name in TIER_BYTES:
+        result.counters[name] = counters[name]
+    for topic in TOPICS:
+        code, output = cluster.command("tier", "verify", topic)
+        if code:
+            result.findings.append(Finding("tier", output))
 
 
 def _read_everything(cluster, history, places, readers, result):

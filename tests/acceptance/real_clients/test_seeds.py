@@ -58,6 +58,18 @@ def test_seeds_of_two_minutes(part, record_figure):
         record_figure(f"seed {title}", ". ".join(line.strip() for line in lines if ": " in line))
 
 
+@compiled_only
+@pytest.mark.acceptance
+@pytest.mark.proof
+@pytest.mark.timeout(1_200)
+def test_tiered_topics(record_figure):
+    need_program("minio", "minio-server from conda-forge")
+    report = run("--seeds=0:2", "--seconds=120", "--tiered")
+    record_figure(
+        "tier", "; ".join(line.strip() for line in report.splitlines() if "tier:" in line)
+    )
+
+
 def test_the_operations_know_every_command_of_logd_cluster():
     assert set(typer.main.get_group(cluster.app).commands) == set(CLUSTER_COMMANDS)
 

@@ -54,6 +54,7 @@ from logd.metadata.records import (
     VoterImage,
     VotersChanged,
 )
+from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierPointer, TierRetired
 from logd.model.access import (
     Credential,
     Mechanism,
@@ -233,7 +234,13 @@ V18: list[MetadataRecord] = [
 V19: list[MetadataRecord] = [OriginalSet(Original("k", "{}", "d"))]
 V20: list[MetadataRecord] = [QuotaSet(Quota(Scope(*"tvsuc"), Measure.STORED, 2**40), removed=True)]
 V21: list[MetadataRecord] = [DefaultsChosen(22), ThrottleRatesSet("3", (("a", "1"),))]
-FROM_V7 = V7 + V9 + V10 + V14 + V16 + V17 + V18 + V19 + V20 + V21
+V22: list[MetadataRecord] = [
+    TierClaimed("s3://a/b", ("old", "new"), 3, "host:1", "/data"),
+    TierOpened(TopicId(numbered(0x40)), 2**40),
+    TierMoved(TopicId(numbered(0x40)), 2, TierPointer(3, 9, 5, 2**62, 7, 1, 4, 8)),
+    TierRetired(TopicId(numbered(0x40)), 2**40, 6, True),
+]
+FROM_V7 = V7 + V9 + V10 + V14 + V16 + V17 + V18 + V19 + V20 + V21 + V22
 
 
 def named(record: MetadataRecord) -> str:
@@ -249,14 +256,16 @@ def read_golden(version: int) -> dict[str, str]:
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
     assert sorted(map(named, FROM_V7)) == sorted(kinds)
-    golden = read_golden(21)
+    golden = read_golden(22)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V21:
+        for record in V22:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v21.txt"
+        path = HERE / "golden_v22.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
     stored = [
-        kind for version in (7, 9, 10, 14, 16, 17, 18, 19, 20, 21) for kind in read_golden(version)
+        kind
+        for version in (7, 9, 10, 14, 16, 17, 18, 19, 20, 21, 22)
+        for kind in read_golden(version)
     ]
     assert sorted(stored) == sorted(kinds)
     assert list(read_golden(6)) == kinds[: len(V6)]

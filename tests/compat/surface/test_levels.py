@@ -29,6 +29,10 @@ ADVICE = (
 UNRELEASED: dict[str, int | None] = {
     "MetadataRecord.defaults_chosen": 21,
     "MetadataRecord.throttle_rates_set": 21,
+    "MetadataRecord.tier_claimed": 22,
+    "MetadataRecord.tier_opened": 22,
+    "MetadataRecord.tier_moved": 22,
+    "MetadataRecord.tier_retired": 22,
     # They only count: an older node takes such a lease for that of a consumer with acks.
     "Leased.is_pulled": None,
     "Leased.no_ack": None,

@@ -3,8 +3,9 @@
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.backups.lease import Lease, LeaseLostError, Version
+from logd.backups.lease import Lease, LeaseLostError
 from logd.backups.store import BusyError
+from logd.buckets.objects import Version
 from tests.support.quorum import wait_for
 
 WRITER = "lease/writer.json"

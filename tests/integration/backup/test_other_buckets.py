@@ -3,8 +3,8 @@
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.backups.bucket_errors import explain
-from logd.backups.store import Entry
+from logd.buckets.errors import explain
+from logd.buckets.objects import Entry
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support import s3
 from tests.support.mock_bucket import MockBucket, error, xml

@@ -10,10 +10,10 @@ import pytest
 from logd_client import Admin, Producer
 from logd_wire.errors import AuthError, DataLossError, NetworkError, TimeoutError
 
-from logd.backups.bucket_errors import explain
 from logd.backups.creating import Created
 from logd.backups.folder import Backup, Folder
 from logd.backups.repeating import ContinuousBackup
+from logd.buckets.errors import explain
 from logd.testing import serve
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.certificates import Authority

@@ -78,6 +78,11 @@ IRRELEVANT = {
     "retention.bytes": _REMOVES,
     "retention.ms": _REMOVES,
     "retention.records": _REMOVES,
+    "local.retention.bytes": _REMOVES,
+    "local.retention.ms": _REMOVES,
+    "remote.log.copy.disable": _REMOVES,
+    "remote.log.delete.on.disable": _REMOVES,
+    "remote.storage.enable": _REMOVES,
     "deletion.protection": "It refuses deletions, and no batch.",
     "mirror.complete.ms": "It only reports a mirror's progress.",
     **{

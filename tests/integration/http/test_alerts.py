@@ -190,6 +190,8 @@ FAULTS = [
         _NODE,
         "",
     ),
+    ("LogdTierIsBlocked", _of_two(tier_blocked="0x10 1x9"), 16, _NODE, ""),
+    ("LogdTierIsDamaged", _of_two(tier_damaged_ranges="0x10 1x9"), 11, _NODE, ""),
     (
         "LogdGroupLostRecords",
         {f'logd_group_lost_records{{{_ONE},group="billing",partition="0"}}': "0x10 95x9"},

@@ -78,6 +78,7 @@ KEEPING = {
     "grpc AlterTopic reset": _grpc("alter_topic", delete_config=["queue", "queue.name"]),
     **{f"grpc AlterTopic {k}={v}": _grpc("alter_topic", set_config={k: v}) for k, v in _PAIRS},
     "grpc RepairPartition": _grpc("repair_partition", 0),
+    "grpc VerifyTier": _grpc("verify_tier", 0),
     "grpc CompactTopic": _grpc("compact_topic", now=True),
     "grpc Change pause": _queue("pause"),
     "grpc Change retry": _queue("retry_failed"),

@@ -7,9 +7,9 @@ import random
 import pytest
 
 from logd.backups.merging import CHUNKS_MAX, next_merge
-from logd.backups.store import Entry
 from logd.backups.sweeping import SWEEP_MS, is_due, sweep
 from logd.backups.thinning import DAY_MS, HOUR_MS, MINUTE_MS, Keep, kept
+from logd.buckets.objects import Entry
 
 MIB = 2**20
 FULL = 16 * MIB

@@ -2,7 +2,7 @@
 
 import pytest
 
-from logd.backups.targets import check_variables, parse_target
+from logd.buckets.locations import check_variables, parse_target
 from logd.reports.errors import UsageProblem
 
 KEYS = {"AWS_ACCESS_KEY_ID": "hush-id", "AWS_SECRET_ACCESS_KEY": "hush"}

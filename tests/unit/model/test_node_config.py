@@ -135,7 +135,7 @@ def test_two_spellings_of_one_setting_follow_the_precedence_too() -> None:
         ("[nodes]\nid = 1", "did you mean node.id"),
         ("[topic_defaults]\n'retention.mss' = 1", "did you mean retention.ms"),
         ("[topic_defaults]\n'cleanup.policy' = 'shred'", "file: cleanup.policy.*not offered"),
-        ("[topic_defaults]\n'flush.ms' = 1", "no node default, nor have ignored ones"),
+        ("[topic_defaults]\n'flush.ms' = 1", "no node default, nor have tier or ignored ones"),
         ("[node]\nid = 'one'", "file: node.id: 'one' is not a whole number"),
         ("[node]\nid = -1", "the least is 0"),
         ("[node]\nid = 1.5", "node.id is a float"),

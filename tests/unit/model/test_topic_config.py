@@ -64,6 +64,7 @@ def test_the_largest_record_fits_a_topic_as_it_is_made(compression: Compression)
 def test_the_table_and_the_attributes_are_the_same() -> None:
     names = [setting.name for setting in TOPIC_SETTINGS]
     fields = [field.name for field in dataclasses.fields(TopicConfig)]
+    assert fields.pop() == "tier", "it has a table of its own"
     assert fields.pop() == "refuses_writes"
     assert fields.pop() == "is_mirrored"
     assert fields.pop() == "is_restoring"
@@ -133,7 +134,6 @@ def test_flush(text: str, policy: FlushPolicy) -> None:
         ("delete.retention.ms", "-1", "too small"),
         ("retention.records", "-2", "too small"),
         ("validate", "keys", "choose from: header, records"),
-        ("remote.storage.enable", "true", "no tiered storage"),
         ("compression.type", "none", "choose from: producer, uncompressed"),
         ("message.timestamp.difference.max.ms", "1", "before.max.ms and .*after.max.ms"),
         ("retention.ms", "9" * 5_000, "characters are too many"),

@@ -44,6 +44,7 @@ from logd.metadata.records import (
     VhostSet,
     VotersChanged,
 )
+from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierPointer, TierRetired
 from logd.model.access import Mode, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, format_id
 from logd.model.originals import Original
@@ -165,6 +166,18 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
     ),
     (DefaultsChosen(21), "defaults-chosen", "the defaults of level 21"),
     (ThrottleRatesSet("3", (("a", "1"),)), "throttle-rates-set", "broker 3, a=1"),
+    (TierClaimed("s3://a", ("t",), 3), "tier-claimed", "the tier is at s3://a, claimed by node 3"),
+    (TierOpened(TopicId(bytes(16)), 5), "tier-opened", f"topic {0:032} is tiered, in generation 5"),
+    (
+        TierMoved(TopicId(bytes(16)), 2, TierPointer(3, 9, 50)),
+        "tier-moved",
+        f"topic {0:032} partition 2 has 50 bytes in the tier, from offset 3 to before 9",
+    ),
+    (
+        TierRetired(TopicId(bytes(16)), 5),
+        "tier-retired",
+        f"the objects of topic {0:032}, generation 5, will be deleted",
+    ),
     (QuotaSet(Quota(Scope("a*"), Measure.STORED, 9)), "quota-set", "topic a*, stored 9"),
     (GroupConfigured("g", (("a", "1"),)), "group-configured", "group 'g', a=1"),
     (SCHEMA_RECORDS[0], "schema-added", "schema 7 is PROTOBUF of 25 bytes"),

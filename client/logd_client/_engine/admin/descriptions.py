@@ -19,6 +19,7 @@ from logd_client.values import (
     NodeInfo,
     PartitionCopy,
     PartitionInfo,
+    PartitionTier,
     ProgressInfo,
     QuorumInfo,
     RaftEntryInfo,
@@ -102,6 +103,13 @@ def partition_info(part: admin_pb2.PartitionDescription) -> PartitionInfo:
             PartitionCopy(each.node_id, each.size_bytes, each.segments, each.compaction)
             for each in part.copies
         ),
+        tier=_tier(part.tier) if part.HasField("tier") else None,
+    )
+
+
+def _tier(tier: admin_pb2.TierDescription) -> PartitionTier:
+    return PartitionTier(
+        tier.size_bytes, tier.end_offset, tier.local_start_offset, tier.waiting_bytes
     )
 
 

@@ -48,6 +48,7 @@ from logd_client.values import (
     RaftLogPage,
     RepairedPartition,
     TopicInfo,
+    VerifiedObject,
 )
 
 if TYPE_CHECKING:
@@ -315,6 +316,25 @@ class AdminEngine:
             for spans in (answer.lost, answer.given_up)
         )
         return RepairedPartition(partition, lost, given_up, answer.obstacle)
+
+    async def verify_tier(self, name: str, partition: int, offset: int) -> VerifiedObject:
+        """Have the leader check one object."""
+        request = admin_pb2.VerifyTierRequest(name=name, partition=partition, offset=offset)
+
+        async def at_leader(left_ms: float) -> Any:
+            (node_id,) = await self._by_leader(name, [partition])
+            return await self._ask_once(node_id, methods.VERIFY_TIER, request, left_ms)
+
+        answer = await self.calls.retry(
+            at_leader, _TRIMMED_LATER | {ErrorCode.OFFSET_NOT_AVAILABLE}
+        )
+        offsets = range(answer.checked.start_offset, answer.checked.end_offset)
+        return VerifiedObject(offsets, answer.size_bytes, tuple(answer.damage))
+
+    async def claim_tier(self) -> str:
+        """Make the cluster the owner of its tier; returns the tier's location."""
+        answer = await self.calls.change_members(methods.CLAIM_TIER, admin_pb2.ClaimTierRequest())
+        return str(answer.location)
 
     async def compact_topic(
         self, name: str, partitions: Iterable[int], *, now: bool, wait: bool

@@ -144,6 +144,12 @@ def _unanswered(text: str, where: str, environ: Mapping[str, str]) -> LogdError:
     )
 
 
+def without_flags(text: str) -> str:
+    """A message for a node, which has a setting where the commands have a flag."""
+    text = text.replace("pass --machine-role", "set --machine-role")
+    return text.replace("--machine-role", "tier.machine_role")
+
+
 def summary(text: str, environ: Mapping[str, str]) -> str:
     """The first line, without secrets."""
     return _without_secrets(text, environ).partition("\n")[0][:300]

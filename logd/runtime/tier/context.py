@@ -1,0 +1,65 @@
+"""What the tiered partitions of a node share."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from logd.metadata import ClusterImage
+from logd.model.ids import TopicId, format_id
+from logd.model.node_config import NodeConfig
+from logd.runtime.ports import Clock, Disk, Rng
+from logd.runtime.quorum.metadata_driver import MetadataDriver
+from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.tier.cache import BlockCache
+from logd.runtime.tier.requests import Requests
+from logd.storage import Moment
+
+#: Each holds an object in memory, and twice while it is built.
+_UPLOADS_AT_ONCE: Final = 4
+_COMMITS_AT_ONCE: Final = 16
+#: The pause before failed work is tried again.
+RETRY_MS: Final = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class TierContext:
+    """The parts of the node that the tier works with."""
+
+    config: NodeConfig
+    metadata: MetadataDriver
+    partitions: Partitions
+    #: None: this node has no tier.
+    requests: Requests | None
+    cache: BlockCache
+    disk: Disk
+    clock: Clock
+    steady: SteadyClock
+    rng: Rng
+    node_epoch: Callable[[], int]
+    #: Starts work that ends before the logs are closed.
+    spawn: Callable[[Coroutine[Any, Any, None]], None]
+    uploads: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_UPLOADS_AT_ONCE))
+    commits: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_COMMITS_AT_ONCE))
+
+    @property
+    def bucket(self) -> Requests | None:
+        """None unless this node's location is the cluster's."""
+        is_right = self.metadata.image.tier.claim.location == self.config.tier.location
+        return self.requests if is_right else None
+
+    def is_past_delay(self, since_ms: int, moment: Moment) -> bool:
+        """Whether `tier.delete_delay_ms` have certainly passed since a time of the steady clock."""
+        age_ms = moment.now_ms - max(since_ms, moment.trusted_since_ms)
+        return not moment.brake and age_ms >= self.config.tier.delete_delay_ms
+
+
+def owner_key(image: ClusterImage) -> str:
+    return f"{format_id(image.cluster_id or b'')}/owner"
+
+
+def topic_folder(image: ClusterImage, topic_id: TopicId, generation: int) -> str:
+    return f"{format_id(image.cluster_id or b'')}/{format_id(topic_id)}-{generation}"

@@ -1,0 +1,367 @@
+"""Fetches what the readers of one tiered partition wait for.
+
+    the chain (one listing) -> the index of an object (one read) -> a block (one read)
+
+Nothing here waits for its caller: a lookup that misses starts a download and returns None, and
+`on_news` is called when the download has ended. One that has failed is started again by the next
+lookup, so an outage is only a longer wait.
+"""
+
+from __future__ import annotations
+
+import logging
+from bisect import bisect_right
+from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
+from functools import partial
+from itertools import islice
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from logd_wire.errors import InvalidConfigError, LogdError
+
+from logd.metadata.tier_records import TierPointer
+from logd.runtime.records.tier_reads import TierLossError
+from logd.runtime.tier.cache import cost_of
+from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
+from logd.runtime.tier.requests import Requests
+from logd.storage.tier_chain import Chain, chain_of, objects_in
+from logd.storage.tier_objects import (
+    BLOCK_BYTES,
+    INDEX_BYTES_MAX,
+    BlockEntry,
+    BlockView,
+    TierObject,
+    decode_index,
+    is_intact,
+)
+
+_logger = logging.getLogger("logd.tier")
+
+#: Reading ahead asks for so many blocks in one request.
+_RUN_BLOCKS: Final = 4
+#: A loss is looked at again after this time, because an operator may have brought the object back.
+_LOSS_MS: Final = 10_000
+_UNDER_WAY_MAX: Final = 256
+_CHAIN: Final = "chain"
+#: In place of a block's position: the object's index.
+_INDEX: Final = -1
+_end_offset: Final = attrgetter("end_offset")
+
+
+class Loss(NamedTuple):
+    """Offsets that cannot be read, and why."""
+
+    base_offset: int
+    end_offset: int
+    words: str
+    found_ms: int
+
+    def error(self, local_start: int) -> TierLossError:
+        return TierLossError(
+            self.words,
+            hint="bring the object back from the bucket's versions, or go on behind the loss",
+            next_offset=min(self.end_offset, local_start),
+        )
+
+
+class Found(NamedTuple):
+    """A block in the cache."""
+
+    stored: TierObject
+    entry: BlockEntry
+    view: BlockView
+
+
+class Downloads:
+    """The lookups in the tier of the partition `name`, whose objects are in `folder`."""
+
+    def __init__(
+        self,
+        context: TierContext,
+        name: str,
+        folder: str,
+        pointer: Callable[[], TierPointer],
+        on_news: Callable[[], None],
+    ) -> None:
+        self._context = context
+        self._name = name
+        self.folder = folder
+        self._pointer = pointer
+        self._on_news = on_news
+        #: It may end below the pointer, if another node has led since.
+        self.chain: Chain | None = None
+        self._listed_ms = 0
+        #: For each listing under way, what this node has committed since its beginning.
+        self._unlisted: dict[object, list[TierObject]] = {}
+        self._under_way: dict[Hashable, None] = {}
+        #: By object id and position.
+        self._losses: dict[tuple[int, int], Loss] = {}
+        self._gaps: list[Loss] = []
+
+    def key_of(self, stored: TierObject) -> str:
+        return f"{self.folder}/{stored.name}"
+
+    def losses(self) -> list[Loss]:
+        """Those that are known, within the partition."""
+        start = self._pointer().start_offset
+        return [each for each in (*self._gaps, *self._losses.values()) if each.end_offset > start]
+
+    def forget(self) -> None:
+        """Another node leads."""
+        self.chain, self._gaps, self._losses = None, [], {}
+
+    def committed(self, before: TierPointer, added: Sequence[TierObject]) -> None:
+        """This node has moved the pointer on from `before`."""
+        start = self._pointer().start_offset
+        if self.chain is None and before.start_offset == before.end_offset:
+            self.chain = Chain((), before.end_offset, is_exact=True)
+        for later in self._unlisted.values():
+            later.extend(added)
+        if self.chain is not None:
+            _extend(self.chain, added, start)
+
+    # --- lookups -----------------------------------------------------------------------------
+
+    def chain_to(self, end_offset: int) -> Chain | None:
+        """The chain, if it reaches so far."""
+        if self.chain is not None and self.chain.end_offset >= end_offset:
+            return self.chain
+        # A pointer that ends too early is about to be moved by the leader.
+        if self._pointer().end_offset >= end_offset:
+            self._start([_CHAIN], self.list)
+        return None
+
+    def index_of(self, stored: TierObject) -> Sequence[BlockEntry] | Loss | None:
+        if not stored.size:
+            if self._context.clock.monotonic_ms() - self._listed_ms < _LOSS_MS:
+                return self._gap(stored)
+            self._start([_CHAIN], self.list)
+            return None
+        key = stored.object_id, _INDEX
+        found = self._context.cache.index(stored.object_id) or self._recent_loss(key)
+        if found is None:
+            self._start([key], partial(self._load_index, stored))
+        return found
+
+    def block_at(self, offset: int) -> Found | Loss | None:
+        if (chain := self.chain_to(offset + 1)) is None:
+            return None
+        index = self.index_of(stored := chain.at(offset))
+        if index is None or isinstance(index, Loss):
+            return index
+        entry = index[bisect_right(index, offset, key=_end_offset)]
+        key = stored.object_id, entry.position
+        if (view := self._context.cache.get(key)) is not None:
+            return Found(stored, entry, view)
+        if (loss := self._recent_loss(key)) is None and key not in self._under_way:
+            self._read_ahead(entry.base_offset)
+            self._start([key], partial(self._load_block, stored, entry))
+        return loss
+
+    def note_read(self, found: Found, next_offset: int) -> None:
+        """A reader has taken from this block. If it came from the one before, more are fetched."""
+        cache, to_end = self._context.cache, next_offset >= found.entry.end_offset
+        cache.note_read((found.stored.object_id, found.entry.position), to_end=to_end)
+        self._read_ahead(found.entry.base_offset)
+        cache.note_stream(self.folder, found.entry)
+
+    def _recent_loss(self, key: tuple[int, int]) -> Loss | None:
+        loss = self._losses.get(key)
+        return (
+            loss if loss and self._context.clock.monotonic_ms() - loss.found_ms < _LOSS_MS else None
+        )
+
+    def _read_ahead(self, offset: int) -> None:
+        cache, chain = self._context.cache, self.chain
+        window = cache.window_at(self.folder, offset)
+        if not window or chain is None:
+            return
+        for stored, run in self._runs(chain, offset, window):
+            keys = [(stored.object_id, each.position) for each in run]
+            if self._may_start(keys) and cache.reserve_ahead(sum(map(cost_of, run))):
+                self._start(keys, partial(self._load_run, stored, run))
+
+    def _runs(
+        self, chain: Chain, offset: int, window: int
+    ) -> Iterator[tuple[TierObject, Sequence[BlockEntry]]]:
+        """The neighbours that are neither here nor on their way, among the next `window` blocks."""
+        step = min(_RUN_BLOCKS, window // 2)
+        # One object more, so that its index is there when the window reaches it.
+        for stored in islice(chain.since(offset), window + 1):
+            index = self.index_of(stored) if stored.size else None
+            if window <= 0:
+                return
+            if index is None or isinstance(index, Loss):
+                window -= stored.size // BLOCK_BYTES + 1
+                continue
+            at = bisect_right(index, offset, key=_end_offset)
+            stop, window = min(at + window, len(index)), window - (len(index) - at)
+            while at < stop:
+                count = self._absent(stored, index[at : at + step])
+                if count:
+                    yield stored, index[at : at + count]
+                at += count or 1
+
+    def _absent(self, stored: TierObject, entries: Sequence[BlockEntry]) -> int:
+        """How many of the first blocks nobody has asked for."""
+        for count, entry in enumerate(entries):
+            key = stored.object_id, entry.position
+            if key in self._under_way or key in self._losses or self._context.cache.get(key):
+                return count
+        return len(entries)
+
+    # --- downloads ---------------------------------------------------------------------------
+
+    def _may_start(self, keys: Sequence[Hashable]) -> bool:
+        has_room = len(self._under_way) < _UNDER_WAY_MAX and self._context.bucket is not None
+        return has_room and keys[0] not in self._under_way
+
+    def _start(
+        self, keys: Sequence[Hashable], load: Callable[[Requests], Awaitable[object]]
+    ) -> None:
+        if self._may_start(keys) and (bucket := self._context.bucket):
+            self._under_way.update(dict.fromkeys(keys))
+            self._context.spawn(self._download(keys, partial(load, bucket)))
+
+    async def _download(
+        self, keys: Sequence[Hashable], load: Callable[[], Awaitable[object]]
+    ) -> None:
+        try:
+            await load()
+        except LogdError:
+            await self._context.clock.sleep_ms(RETRY_MS)
+        for key in keys:
+            del self._under_way[key]
+        self._on_news()
+
+    async def list(self, bucket: Requests) -> tuple[Chain, Sequence[TierObject]]:
+        """Find the chain anew. Also returns all objects of the folder. Raises LogdError."""
+        context, pointer, listing = self._context, self._pointer(), object()
+        offsets, now_ms = range(pointer.start_offset, pointer.end_offset), context.steady.wall_ms()
+        later = self._unlisted[listing] = []
+        try:
+            listed = await bucket.list(self.folder)
+            objects = await context.disk.read(partial(objects_in, listed))
+            chain = await context.disk.read(
+                partial(chain_of, objects, offsets, pointer.last_id, now_ms)
+            )
+            if gaps := chain.losses():
+                await self._check_bucket(bucket)
+        finally:
+            del self._unlisted[listing]
+        _extend(chain, later, self._pointer().start_offset)
+        self.chain, self._listed_ms = chain, context.clock.monotonic_ms()
+        known, self._gaps = {each.words for each in self._gaps}, [self._gap(it) for it in gaps]
+        for gap in self._gaps:
+            if gap.words not in known:
+                _logger.error("%s", gap.words)
+        # A stand-in may have taken the place of an object that a read has missed.
+        self._losses = {
+            key: loss
+            for key, loss in self._losses.items()
+            if self._pointer().start_offset < loss.end_offset <= chain.end_offset
+            and (stored := chain.at(loss.end_offset - 1)).size
+            and stored.object_id == key[0]
+        }
+        return chain, objects
+
+    async def read_index(self, bucket: Requests, stored: TierObject) -> Sequence[BlockEntry] | Loss:
+        """Download an index. Raises LogdError."""
+        if not stored.size:
+            return self._gap(stored)
+        size = min(stored.size, INDEX_BYTES_MAX)
+        tail = await self._read(bucket, stored, stored.size - size, size)
+        index = None if tail is None else decode_index(stored, tail)
+        if index is None:
+            return self._lose(stored, None, is_missing=tail is None)
+        self._losses.pop((stored.object_id, _INDEX), None)
+        self._context.cache.add_index(stored.object_id, index)
+        return index
+
+    async def _load_index(self, stored: TierObject, bucket: Requests) -> None:
+        if isinstance(await self.read_index(bucket, stored), Loss):
+            # What has been brought back may have another size than the listing had.
+            await self.list(bucket)
+
+    async def _load_block(self, stored: TierObject, entry: BlockEntry, bucket: Requests) -> None:
+        await self._context.cache.reserve(cost_of(entry))
+        await self._load_run(stored, [entry], bucket)
+
+    async def _load_run(
+        self, stored: TierObject, run: Sequence[BlockEntry], bucket: Requests
+    ) -> None:
+        for entry, block in zip(run, await self.read_run(bucket, stored, run), strict=True):
+            if isinstance(block, BlockView):
+                self._context.cache.add((stored.object_id, entry.position), block)
+
+    async def read_run(
+        self, bucket: Requests, stored: TierObject, run: Sequence[BlockEntry]
+    ) -> Sequence[BlockView | Loss]:
+        """Download neighbouring blocks, and release their reservation. Raises LogdError."""
+        try:
+            start = run[0].position
+            content = await self._read(bucket, stored, start, sum(each.size for each in run))
+            views = await self._context.disk.read(partial(_views_of, run, content))
+        finally:
+            self._context.cache.release(sum(map(cost_of, run)))
+        blocks: list[BlockView | Loss] = []
+        for entry, view in zip(run, views, strict=True):
+            if view is not None:
+                self._losses.pop((stored.object_id, entry.position), None)
+            blocks.append(view or self._lose(stored, entry, is_missing=content is None))
+        return blocks
+
+    async def _read(
+        self, bucket: Requests, stored: TierObject, start: int, size: int
+    ) -> memoryview | None:
+        content = await bucket.read(self.key_of(stored), start, size)
+        if content is None:
+            await self._check_bucket(bucket)
+        return content
+
+    async def _check_bucket(self, bucket: Requests) -> None:
+        """A wrong endpoint or an empty mount must not make readers skip their records."""
+        if await bucket.read_tagged(owner_key(self._context.metadata.image)) is None:
+            raise InvalidConfigError(
+                "the bucket lacks the owner object, and may be the wrong one",
+                hint="see `logd cluster health`",
+            )
+
+    def _gap(self, stored: TierObject) -> Loss:
+        name = f"*-{stored.end_offset:019}-*" + f"-{stored.object_id:016x}-*" * bool(
+            stored.object_id
+        )
+        return self._loss(stored.base_offset, stored.end_offset, f"{self.folder}/{name} is missing")
+
+    def _lose(self, stored: TierObject, entry: BlockEntry | None, *, is_missing: bool) -> Loss:
+        key = stored.object_id, _INDEX if entry is None else entry.position
+        lost = stored if is_missing or entry is None else entry
+        what = f"{self.key_of(stored)} is {'missing' if is_missing else 'damaged'}"
+        loss = self._loss(lost.base_offset, lost.end_offset, what)
+        if key not in self._losses and loss.end_offset > self._pointer().start_offset:
+            _logger.error("%s", loss.words)
+        self._losses[key] = loss
+        return loss
+
+    def _loss(self, base: int, end: int, what: str) -> Loss:
+        location = self._context.config.tier.location
+        words = f"offsets {base} to {end - 1} of {self._name} are lost: {location}/{what}"
+        return Loss(base, end, words, self._context.clock.monotonic_ms())
+
+
+def _extend(chain: Chain, added: Sequence[TierObject], start: int) -> None:
+    for each in added:
+        if chain.end_offset < each.base_offset <= start:
+            chain.trim(each.base_offset)
+        if each.base_offset == chain.end_offset:
+            chain.append(each)
+    chain.trim(start)
+
+
+def _views_of(run: Sequence[BlockEntry], content: memoryview | None) -> list[BlockView | None]:
+    views: list[BlockView | None] = []
+    for entry in run:
+        start = entry.position - run[0].position
+        part = memoryview(b"") if content is None else content[start : start + entry.size]
+        views.append(BlockView(entry, part) if is_intact(entry, part) else None)
+    return views

@@ -1,0 +1,252 @@
+"""All tiered partitions of a node. A node without any has no task and no timer for them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from logd_wire.errors import (
+    InvalidRequestError,
+    LogdError,
+)
+
+from logd.metadata import ClusterImage
+from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.node_config import NodeConfig
+from logd.model.tier_settings import (
+    REMOTE_STORAGE,
+    TIER_DAMAGED,
+    TIER_MISCONFIGURED,
+    TIER_NOT_OWNED,
+    TIER_UNREACHABLE,
+)
+from logd.model.units import rough_size
+from logd.observe import Reason
+from logd.runtime.pacing import Pacer
+from logd.runtime.ports import Ports, Spawn, Task
+from logd.runtime.quorum.metadata_driver import MetadataDriver
+from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.signal import Signal, ended
+from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.tier.cache import BlockCache
+from logd.runtime.tier.context import TierContext
+from logd.runtime.tier.ownership import Ownership
+from logd.runtime.tier.requests import KINDS, Requests
+from logd.runtime.tier.sweeping import sweep_retired
+from logd.runtime.tier.tiered_log import TieredLog, Verified
+from logd.runtime.tier.uploader import Uploader
+
+_TICK_MS: Final = 500
+_SWEEP_MS: Final = 5_000
+
+
+class Standing(NamedTuple):
+    """What the tier asks of the node's membership."""
+
+    node_epoch: Callable[[], int]
+    #: The term in which this node is the controller, if it is.
+    controller_term: Callable[[], int | None]
+    #: Whether the whole cluster has moved away from a peer address.
+    has_left: Callable[[str], bool]
+
+
+class TierGauges(NamedTuple):
+    """The tier as this node sees it. Sizes and losses are of the partitions that it leads."""
+
+    size_bytes: int
+    waiting_bytes: int
+    damaged_ranges: int
+    is_blocked: bool
+    cache_bytes: int
+    uploaded_bytes: int
+    downloaded_bytes: int
+    #: By kind, and by whether they succeeded.
+    requests: Mapping[tuple[str, bool], int]
+
+
+class TierKeeper:
+    """Gives each tiered partition its `Tier`, and lets leaders and the controller do their work."""
+
+    def __init__(
+        self,
+        *,
+        config: NodeConfig,
+        metadata: MetadataDriver,
+        partitions: Partitions,
+        standing: Standing,
+        ports: Ports,
+        steady: SteadyClock,
+        spawn: Spawn,
+    ) -> None:
+        self._context = TierContext(
+            config=config,
+            metadata=metadata,
+            partitions=partitions,
+            requests=None if ports.bucket is None else Requests(ports.bucket, ports.clock),
+            cache=BlockCache(config.tier.cache_bytes, ports.clock),
+            disk=ports.disk,
+            clock=ports.clock,
+            steady=steady,
+            rng=ports.rng,
+            node_epoch=standing.node_epoch,
+            spawn=self._start,
+        )
+        self._standing = standing
+        path = ports.data_path or config.node.data_dir
+        self._ownership = Ownership(self._context, path, standing.has_left)
+        self.claim = self._ownership.claim
+        self._spawn = spawn
+        self._tasks: dict[Task, None] = {}
+        self._uploaders: dict[TopicPartitionId, Uploader] = {}
+        self._generations: Mapping[TopicId, int] = {}
+        self._changed = Signal()
+        self._is_started = self._has_loops = self._is_stopped = False
+        partitions.follow_tier, partitions.attach_tier = self._follow, self._attach
+
+    def _follow(self, image: ClusterImage) -> None:
+        if image.tier.generations is self._generations:
+            return
+        before, self._generations = self._generations, image.tier.generations
+        for key, uploader in list(self._uploaders.items()):
+            if self._generations.get(key.topic_id) != uploader.log.generation:
+                self._uploaders.pop(key).log.close()
+        for topic_id, generation in self._generations.items():
+            if before.get(topic_id) == generation:
+                continue
+            for state in image.topics[topic_id].partitions:
+                if found := self._context.partitions.get(
+                    TopicPartitionId(topic_id, state.partition)
+                ):
+                    self._attach(found)
+        self._begin_loops()
+        self._changed.set()
+
+    def _attach(self, partition: Partition) -> None:
+        if (generation := self._generations.get(partition.id.topic_id)) is not None:
+            partition.tier = log = TieredLog(self._context, partition, generation)
+            self._uploaders[partition.id] = Uploader(self._context, log, self._ownership)
+
+    # --- work --------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        self._is_started = True
+        self._begin_loops()
+
+    def _begin_loops(self) -> None:
+        if self._is_started and not self._has_loops and self._context.metadata.image.tier.is_used:
+            self._has_loops = True
+            for loop in (self._tend_partitions, self._tend_ownership, self._sweep_retired):
+                self._start(loop())
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        if self._is_stopped:
+            work.close()
+            return
+        task = self._spawn(work, "tier")
+        self._tasks[task] = None
+        task.add_done_callback(lambda _: self._tasks.pop(task))
+
+    async def stop(self) -> None:
+        """End all work, before the logs are closed. An upload under way becomes an orphan."""
+        self._is_stopped = True
+        tasks = list(self._tasks)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*map(ended, tasks))
+
+    async def _pause(self, pause_ms: int) -> None:
+        await self._context.clock.sleep_ms(pause_ms)
+        while not self._context.metadata.image.tier.is_used:
+            await self._changed.next.wait()
+
+    async def _tend_partitions(self) -> None:
+        clock, partitions = self._context.clock, self._context.partitions
+        interval_ms = self._context.config.log.retention_check_interval_ms
+        check_ms = clock.monotonic_ms() + interval_ms
+        while True:
+            await self._pause(min(_TICK_MS, interval_ms))
+            if is_regular := clock.monotonic_ms() >= check_ms:
+                check_ms = clock.monotonic_ms() + interval_ms
+            async for key in Pacer(clock).each(list(self._uploaders)):
+                if (uploader := self._uploaders.get(key)) is None:
+                    continue
+                if partitions.get(key) is uploader.log.partition:
+                    uploader.look(is_regular=is_regular)
+                else:
+                    self._uploaders.pop(key).log.close()
+
+    async def _tend_ownership(self) -> None:
+        while True:
+            await self._ownership.tend(self._standing.controller_term())
+            await self._pause(_TICK_MS)
+
+    async def _sweep_retired(self) -> None:
+        while True:
+            await self._pause(min(_SWEEP_MS, self._context.config.tier.delete_delay_ms))
+            retired = self._context.metadata.image.tier.retired
+            async for each in Pacer(self._context.clock).each(retired.values()):
+                if self._standing.controller_term() is None:
+                    break
+                with suppress(LogdError):
+                    await sweep_retired(self._context, each, self._ownership)
+
+    # --- operators ---------------------------------------------------------------------------
+
+    async def verify(self, partition: Partition, offset: int) -> Verified:
+        """As `TieredLog.verify`."""
+        if (uploader := self._uploaders.get(partition.id)) is None:
+            raise InvalidRequestError(
+                f"topic {partition.topic} is not tiered",
+                hint=f"only a topic with {REMOTE_STORAGE.name}=true has objects to verify",
+            )
+        return await uploader.log.verify(offset)
+
+    def _led(self) -> Iterator[TieredLog]:
+        logs = (each.log for each in self._uploaders.values())
+        return (log for log in logs if log.partition.is_led_here)
+
+    def problems(self, *, with_names: bool) -> list[Reason]:
+        """What health reports. `with_names`: the caller may see the names of all topics."""
+        context, found = self._context, []
+        tier, bucket = context.metadata.image.tier, context.bucket
+        if not tier.is_used:
+            return []
+        waiting = sum(log.stats().waiting_bytes for log in self._led())
+        waits = f"{rough_size(waiting)} wait for their upload"
+        if bucket is None and tier.generations:
+            words = f"its tier.location is not the cluster's, {tier.claim.location}"
+            found.append(Reason(TIER_MISCONFIGURED, f"{words}, so {waits}; correct it and restart"))
+        if bucket is not None and bucket.failure:
+            found.append(Reason(TIER_UNREACHABLE, f"{waits} to the tier: {bucket.failure}"))
+        if doubt := self._ownership.doubt:
+            remedy = "if no other cluster uses these objects, run `logd cluster claim-tier`"
+            found.append(Reason(TIER_NOT_OWNED, f"{doubt}, so {waits}; {remedy}"))
+        if loss := next((each for log in self._led() for each in log.downloads.losses()), None):
+            words = loss.words if with_names else "an object of the tier is missing or damaged"
+            found.append(Reason(TIER_DAMAGED, f"{words}; see `logd tier verify TOPIC`"))
+        return found
+
+    def gauges(self) -> TierGauges:
+        context, requests = self._context, self._context.requests
+        is_used = context.metadata.image.tier.is_used
+        stats, bucket = [log.stats() for log in self._led()], context.bucket
+        is_blocked = (
+            bool(bucket.failure or self._ownership.doubt) if bucket else bool(self._generations)
+        )
+        return TierGauges(
+            size_bytes=sum(each.size_bytes for each in stats),
+            waiting_bytes=sum(each.waiting_bytes for each in stats),
+            damaged_ranges=sum(len(log.downloads.losses()) for log in self._led()),
+            is_blocked=is_used and is_blocked,
+            cache_bytes=context.cache.held,
+            uploaded_bytes=requests.uploaded_bytes if requests else 0,
+            downloaded_bytes=requests.downloaded_bytes if requests else 0,
+            requests={
+                (kind, ok): requests.counts[kind, ok] if requests else 0
+                for kind in KINDS
+                for ok in (True, False)
+            },
+        )

@@ -1,0 +1,124 @@
+"""The objects that make up the tier of one partition, found in a listing of its folder.
+
+Each name has the id of its parent, and the metadata has that of the last object. What is not on
+this chain is an orphan: an upload that was never committed.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from operator import attrgetter
+
+from logd_wire.batch import INT64_MAX
+from logd_wire.time_range import TimeRange
+
+from logd.storage.tier_objects import TierObject, object_named
+
+_end_offset = attrgetter("end_offset")
+
+
+class Chain:
+    """Objects without a gap, oldest first, in 64 bytes each. One of size 0 stands for a loss.
+
+    `is_exact` says that every link was found, so that any other object is an orphan.
+    """
+
+    def __init__(self, objects: Iterable[TierObject], end_offset: int, *, is_exact: bool) -> None:
+        self._columns = tuple(array("q") for _ in TierObject._fields)
+        _, self._ends, self._lowest, self._highest, _, _, _, self._sizes = self._columns
+        for each in objects:
+            self.append(each)
+        self.end_offset = end_offset
+        self.is_exact = is_exact
+
+    def append(self, added: TierObject) -> None:
+        for column, value in zip(self._columns, added, strict=True):
+            column.append(value)
+        self.end_offset = added.end_offset
+
+    def trim(self, start: int) -> None:
+        """Forget the objects that end at or below `start`, which may lie beyond the end."""
+        count = bisect_right(self._ends, start)
+        for column in self._columns:
+            del column[:count]
+        self.end_offset = max(self.end_offset, start)
+
+    def _row(self, at: int) -> TierObject:
+        return TierObject._make(column[at] for column in self._columns)
+
+    def since(self, offset: int) -> Iterator[TierObject]:
+        """The object that has `offset`, and all later ones. No change may come in between."""
+        return map(self._row, range(bisect_right(self._ends, offset), len(self._ends)))
+
+    def at(self, offset: int) -> TierObject:
+        """The object that has `offset`, which lies below the end."""
+        return self._row(bisect_right(self._ends, offset))
+
+    def size_from(self, offset: int) -> int:
+        return sum(self._sizes[bisect_right(self._ends, offset) :])
+
+    def first_within(self, offset: int, times: TimeRange) -> TierObject | None:
+        """The first object from `offset` on that may have a record of these times."""
+        first = bisect_right(self._ends, offset)
+        since_ms, until_ms = times
+        extremes = islice(zip(self._lowest, self._highest, strict=True), first, None)
+        for at, (lowest_ms, highest_ms) in enumerate(extremes, first):
+            # A lowest time of 0 also stands for negative ones.
+            if highest_ms >= since_ms and (lowest_ms < until_ms or not lowest_ms):
+                return self._row(at)
+        return None
+
+    def max_time(self, offset: int) -> int:
+        """The largest timestamp of the objects from `offset` on that are there; -1: none."""
+        first = bisect_right(self._ends, offset)
+        pairs = zip(self._highest[first:], self._sizes[first:], strict=True)
+        return max((highest_ms for highest_ms, size in pairs if size), default=-1)
+
+    def append_time_at(self, offset: int) -> int:
+        """About when the record at `offset` was appended, from the names alone."""
+        at = bisect_right(self._ends, offset)
+        found = self._row(at)
+        earlier_ms = found.append_ms - (found.highest_ms - found.lowest_ms)
+        if at:
+            earlier_ms = max(earlier_ms, min(self._row(at - 1).append_ms, found.append_ms))
+        elif not found.lowest_ms:
+            earlier_ms = found.append_ms
+        share = (offset - found.base_offset) / (found.end_offset - found.base_offset)
+        return max(earlier_ms + round((found.append_ms - earlier_ms) * share), 0)
+
+    def losses(self) -> list[TierObject]:
+        return [self._row(at) for at, size in enumerate(self._sizes) if not size]
+
+
+def objects_in(listing: Iterable[tuple[str, int]]) -> list[TierObject]:
+    """The objects of a listing of keys and sizes."""
+    named = (object_named(key.rpartition("/")[2], size) for key, size in listing)
+    return [each for each in named if each is not None]
+
+
+def chain_of(objects: list[TierObject], offsets: range, last_id: int, now_ms: int) -> Chain:
+    """Follow the parents back from the last object until `offsets` are covered.
+
+    Behind a missing link the chain resumes at the highest end. Any leader's upload holds committed
+    records only, so an orphan may stand in for a lost object.
+    """
+    by_id = {(each.object_id, each.end_offset): each for each in objects}
+    by_end = sorted(objects, key=_end_offset)
+    found: list[TierObject] = []
+    end, wanted_id, is_exact = offsets.stop, last_id, True
+    while end > offsets.start:
+        link = by_id.get((wanted_id, end))
+        if link is None:
+            is_exact, at = False, bisect_right(by_end, end, key=_end_offset)
+            link = by_end[at - 1] if at else None
+        if link is None or link.end_offset < end:
+            base = max(link.end_offset if link else 0, offsets.start)
+            # A loss expires with the object behind it, and may have records of any time.
+            append_ms = found[-1].append_ms if found else now_ms
+            link = TierObject(base, end, 0, INT64_MAX, append_ms, wanted_id, 0, 0)
+        found.append(link)
+        end, wanted_id = link.base_offset, link.parent_id
+    return Chain(reversed(found), offsets.stop, is_exact=is_exact)

@@ -1,0 +1,95 @@
+"""Backups, restores and the mirror, with tiered topics."""
+
+import pytest
+from logd_wire.errors import InvalidConfigError
+
+from logd.backups.omissions import warnings_of
+from tests.integration.backup.rig import Backups, image_of, new_cluster, write
+from tests.integration.mirrored.rig import batch, mirrored
+from tests.integration.tier.rig import (
+    NODES,
+    TIERED,
+    VALUES,
+    fill,
+    local_start,
+    objects,
+    offsets_of,
+    tiered,
+    until,
+    values,
+)
+
+pytestmark = pytest.mark.usefixtures("small_objects")
+
+
+@pytest.fixture
+def backups(tmp_path):
+    return Backups(tmp_path / "backups")
+
+
+def test_a_backup_has_the_tiered_records_and_a_restore_uploads_them_again(backups):
+    async def scenario(cluster):
+        await fill(cluster)
+        await cluster.admin().delete_records("t", {0: 5})
+        await backups.create(cluster)
+        await write(cluster, "t", VALUES)
+        await until(lambda: local_start(cluster) > 180)
+        cluster.bucket.requests.clear()
+        await backups.create(cluster)
+        read = [
+            offsets_of(key)
+            for kind, key in cluster.bucket.requests
+            if kind == "get" and "owner" not in key
+        ]
+        assert min(each.stop for each in read) >= 100, "the second backup only adds"
+        async with new_cluster(3, config=NODES) as new:
+            assert await backups.restore(new)
+            await until(lambda: local_start(new) > 180)
+            assert await values(new) == (VALUES * 2)[5:]
+            assert image_of(new).tier.claim != image_of(cluster).tier.claim
+
+    tiered(scenario)
+
+
+def test_a_restore_without_a_tier_fails_before_it_writes(backups):
+    async def scenario(cluster):
+        await fill(cluster)
+        await backups.create(cluster)
+        async with new_cluster() as new:
+            before = image_of(new)
+            for restoring in (backups.restore(new), backups.restore_topic(new, "t")):
+                with pytest.raises(InvalidConfigError, match="t is a tiered topic"):
+                    await restoring
+            assert image_of(new) == before
+            await backups.restore_topic(new, "t", config={"remote.storage.enable": "false"})
+            assert await values(new) == VALUES
+
+    tiered(scenario)
+
+
+@pytest.mark.parametrize("harm", ["unavailable", "damaged"])
+def test_a_backup_says_which_tiered_records_it_lacks(backups, harm):
+    async def scenario(cluster):
+        await fill(cluster)
+        if harm == "damaged":
+            del cluster.bucket.objects[objects(cluster)[1]]
+        cluster.bucket.is_away = harm == "unavailable"
+        await backups.create(cluster)
+        [warning] = warnings_of(backups.folder.load())
+        assert harm in warning and "t-0 from offset" in warning
+
+    tiered(scenario)
+
+
+def test_a_mirrored_topic_may_be_tiered_and_is_trimmed_with_its_source():
+    async def scenario(cluster):
+        target, topic_id = await mirrored(cluster, {})
+        await cluster.admin().alter_topic_config("t", TIERED)
+        for at in range(200):
+            await target.write(topic_id, 0, batch(at))
+        await until(lambda: local_start(cluster) > 100)
+        await target.trim(topic_id, 0, 20)
+        assert (await target.read(topic_id, 0)).start_offset == 20
+        assert len(await values(cluster)) == 180
+
+    tiered(scenario)
