@@ -45,6 +45,7 @@ from logd.metadata.records import TopicDeleted
 from logd.model.ids import NO_NODE
 from logd.model.names import TRANSACTION_TOPIC_ID
 from logd.model.queue_config import is_queue
+from logd.model.tier_settings import is_tiered
 
 READ_BYTES: Final = MIB
 #: An interruption loses at most this much of each partition that is being copied.
@@ -133,11 +134,13 @@ class _LogCopy:
             if error.next_offset <= offset:
                 raise
             end = min(error.next_offset, offset + BATCH_RECORDS_MAX)
+            name = self.topic.name
+            why = f"are damaged on every replica, and are left out; see `logd topic repair {name}`"
+            if is_tiered(self.topic.config):
+                # Only the node knows whether an object is at fault, or its own log.
+                why = f"are left out, because {error.message} ({error.hint})"
         self._add_hole(offset, end)
-        progress.say(
-            f"{self.topic.name}-{self._partition}: offsets {offset} to {end - 1} are damaged on "
-            f"every replica, and are left out; see `logd topic repair {self.topic.name}`"
-        )
+        progress.say(f"{name}-{self._partition}: offsets {offset} to {end - 1} {why}")
         part = await self._read(offset, 0)
         part.batches, part.cleaned_end = empty_batch(offset, end, 0), 0
         return part

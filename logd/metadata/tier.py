@@ -41,7 +41,7 @@ class MoveTier(Command[TopologyChange]):
 
 @dataclass(frozen=True, slots=True)
 class ClaimTier(Command[TopologyChange]):
-    """Replace the cluster's claim to its tier."""
+    """Replace the cluster's claim to its tier. Only an empty tier takes another location."""
 
     before: TierClaimed
     after: TierClaimed
@@ -69,14 +69,30 @@ def change_tier(image: ClusterImage, command: TierCommand) -> Outcome[TopologyCh
         case MoveTier():
             record = TierMoved(command.topic_id, command.partition, command.after)
             applies = _may_move(image, command)
+        case ClaimTier() if command.after.location != tier.claim.location:
+            applies = (
+                tier.claim == command.before and tier.is_empty and command.after.location != ""
+            )
+            records = _relocated(image, command.after) if applies else ()
+            return Outcome(records, TopologyChange(changed=applies))
         case ClaimTier():
             record = command.after
-            applies = tier.claim == command.before and record.location == tier.claim.location != ""
+            applies = tier.claim == command.before and record.location != ""
         case RetireTier():
             record = command.retired
             known = tier.retired.get((record.topic_id, record.generation))
             applies = known is not None and (record.emptied or not known.since_ms)
     return Outcome((record,) if applies else (), TopologyChange(changed=applies))
+
+
+def _relocated(image: ClusterImage, claim: TierClaimed) -> tuple[MetadataRecord, ...]:
+    """With new generations, an upload to the earlier location can no longer be committed."""
+    generations = sorted(image.tier.generations.items())
+    return (
+        *(TierRetired(*each) for each in generations),
+        claim,
+        *(TierOpened(topic_id, generation + 1) for topic_id, generation in generations),
+    )
 
 
 def _may_move(image: ClusterImage, command: MoveTier) -> bool:

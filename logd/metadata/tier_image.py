@@ -44,6 +44,12 @@ class TierImage:
         """Whether the bucket may have records of this cluster."""
         return bool(self.generations or self.retired)
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether its location may change. Without a token, no node has ever uploaded there."""
+        has_objects = self.retired or any(each.end_offset for each in self.pointers.values())
+        return not (self.claim.tokens and has_objects)
+
     def pointer(self, key: TopicPartitionId) -> TierPointer:
         return self.pointers.get(key, _NO_POINTER)
 

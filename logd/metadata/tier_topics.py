@@ -71,7 +71,7 @@ def _check_location(image: ClusterImage, settings: MetadataSettings, name: str) 
     if image.tier.generations and image.tier.claim.location != settings.tier_location:
         raise InvalidConfigError(
             f"topic {name}: the controller's tier.location is not that of the other tiered topics",
-            hint="see `logd cluster health`; the location cannot change while a topic is tiered",
+            hint="it cannot change by a restart alone; `logd cluster health` has the remedy",
         )
 
 

@@ -45,6 +45,9 @@ class TierService:
         """Make this cluster the owner of its tier, and return the tier's location."""
         self._access.check_cluster(caller, Operation.ALTER)
         self._broker.check_running()
+        tier, location = self._broker.image.tier, self._broker.config.tier.location
+        if tier.is_used and tier.is_empty and tier.claim.location != location:
+            await _check_one_location(self._broker, "a claim")
         with self._audit.changing(caller, "claimed the tier"):
             return await self._broker.tier.claim()
 
@@ -56,30 +59,34 @@ async def check_same_tier(
 
     A node that does not answer passes. Health reports it if it turns out to differ.
     """
-    name, location = REMOTE_STORAGE.name, broker.config.tier.location
+    name = REMOTE_STORAGE.name
     if name not in given or is_tiered(stored):
         return
     if not is_tiered(dict(canonical_topic_config({name: given[name]}))):
         return
-
-    async def differs(node_id: NodeId) -> bool:
-        try:
-            told = await broker.ask(node_id, AskStatus(), timeout_ms=_ASK_MS)
-        except (LogdError, TimeoutError):
-            return False
-        return told.status.tier_location != location
-
-    image, own_id = broker.image, broker.identity.node_id
-    if older := [each for each, node in sorted(image.nodes.items()) if node.reads < TIER_LEVEL]:
+    nodes = sorted(broker.image.nodes.items())
+    if older := [each for each, node in nodes if node.reads < TIER_LEVEL]:
         raise InvalidConfigError(
             f"{name}=true needs cluster level {TIER_LEVEL} for tiered storage, and node {older[0]} "
             "runs an older release",
             hint="upgrade all nodes; `logd cluster level` lists them",
         )
-    others = sorted(image.nodes_in_service - {own_id})
+    await _check_one_location(broker, f"{name}=true")
+
+
+async def _check_one_location(broker: Broker, what: str) -> None:
+    async def differs(node_id: NodeId) -> bool:
+        try:
+            told = await broker.ask(node_id, AskStatus(), timeout_ms=_ASK_MS)
+        except (LogdError, TimeoutError):
+            return False
+        return told.status.tier_location != broker.config.tier.location
+
+    own_id = broker.identity.node_id
+    others = sorted(broker.image.nodes_in_service - {own_id})
     for node_id, is_other in zip(others, await asyncio.gather(*map(differs, others)), strict=True):
         if is_other:
             raise InvalidConfigError(
-                f"{name}=true needs one tier.location, and nodes {own_id} and {node_id} differ",
+                f"{what} needs one tier.location, and nodes {own_id} and {node_id} differ",
                 hint="give all nodes the same one, and restart them",
             )

@@ -9,13 +9,14 @@ from logd_wire.deferred import dataclass
 from logd_wire.words import counted
 
 from logd.model.queue_config import is_queue
+from logd.model.tier_settings import REMOTE_STORAGE, is_tiered
 from logd.model.units import format_duration, format_size
 
 if TYPE_CHECKING:
     from logd_client import GroupLag, PartitionInfo, TopicInfo
 
 _AGE, _BYTES, _RECORDS = _LIMITS = ("retention.ms", "retention.bytes", "retention.records")
-RETENTION_SETTINGS: Final = frozenset({*_LIMITS, "cleanup.policy"})
+RETENTION_SETTINGS: Final = frozenset({*_LIMITS, "cleanup.policy", REMOTE_STORAGE.name})
 _GROUPS_MAX: Final = 5
 
 
@@ -25,13 +26,16 @@ class RetentionCut:
 
     topic: TopicInfo
     limits: Mapping[str, int]
+    #: Whether it turns the tier off, which leaves only the local records.
+    ends_tier: bool = False
 
     @classmethod
     def of(cls, topic: TopicInfo, after: Mapping[str, str]) -> RetentionCut | None:
         """`after` has the values in force after the change. None: it keeps at least as much."""
         old = _limits(topic.config)
         limits = {name: n for name, n in _limits(after).items() if name not in old or n < old[name]}
-        return cls(topic, limits) if limits else None
+        ends_tier = is_tiered(topic.config) and not is_tiered(after)
+        return cls(topic, limits, ends_tier) if limits or ends_tier else None
 
     def times(self, now_ms: int) -> dict[int, int]:
         """By partition, the time whose offset `starts` needs."""
@@ -55,6 +59,8 @@ class RetentionCut:
             kept.append(max(each.end_offset - found.get(each.partition, each.end_offset), 0))
         if _BYTES in self.limits and each.total_bytes:
             kept.append(count * self.limits[_BYTES] // each.total_bytes)
+        if self.ends_tier and each.tier:
+            kept.append(max(each.end_offset - each.tier.local_start_offset, 0))
         return each.end_offset - min(kept)
 
     def in_words(
@@ -74,9 +80,10 @@ class RetentionCut:
         )
         bound = "about" if _BYTES in self.limits else "up to"
         amount = f"{bound} {gone:,}" if gone else "none"
-        words = [
-            f"A retention of {limits} deletes {amount} of the {counted(total, 'record')} in {name}."
-        ]
+        change = f"A retention of {limits}"
+        if self.ends_tier:
+            change = f"{change} without the tier" if limits else "Turning the tier off"
+        words = [f"{change} deletes {amount} of the {counted(total, 'record')} in {name}."]
         if silent := sum(each.end_offset < 0 for each in partitions):
             words.append(f"That leaves out {counted(silent, 'partition')} without an answer.")
         if gone and lags is None:

@@ -166,7 +166,7 @@ BUGS = (
     Bug(
         "local-retention-is-ahead-of-the-commit",
         "logd/runtime/tier/uploader.py",
-        "[end for end in self._expired if end <= pointer.end_offset]",
+        "[end for end in self._expired if end <= removable_end]",
         "list(self._expired)",
         simulation("tier.run", "0:6"),
         "local-ahead:",

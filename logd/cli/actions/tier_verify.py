@@ -77,7 +77,8 @@ def _verify(
 ) -> dict[str, Any]:
     offset = objects = size = 0
     damage: list[str] = []
-    while part.tier and offset < part.tier.end_offset:
+    # The first call is made for an empty tier too, because it tries the bucket.
+    while part.tier and offset < max(part.tier.end_offset, 1):
         found = admin.verify_tier(name, part.partition, offset)
         if not found.offsets:
             break

@@ -14,7 +14,8 @@ app = group("Check the objects of tiered topics.", name="tier")
 VERIFY_HELP = """Read every object of a tiered topic, and report what is missing or damaged.
 
 Each partition's leader downloads its objects and checks their checksums, so this costs as many
-bytes as the tier has. It changes nothing. It exits with 1 if it finds damage.
+bytes as the tier has. It changes nothing. It exits with 1 if it finds damage, and fails if a
+leader cannot use the bucket, even before the first upload.
 
 \b
 Examples:
@@ -44,6 +45,8 @@ CLAIM_HELP = """Make this cluster the owner of its tier, so that it uploads and 
 A copy of a cluster has its original's objects, and only one of the two may change them. Run this
 when health reports tier_not_owned after a move or a recovery, and never on a copy whose original
 is still needed: the original stops uploading, and this cluster deletes by its own retention.
+
+Before the first upload, it also makes the cluster accept a corrected tier.location.
 
 \b
 Examples:

@@ -224,9 +224,9 @@ app.command("info", cls=Command, help="The same as describe.", hidden=True)(desc
 
 ALTER_HELP = """Change a topic's configuration, or add partitions.
 
-Adding partitions changes which partition a key goes to. If you shorten the retention, the command
-shows how many records would be deleted, and which groups have not read them. In a terminal it then
-asks for confirmation, unless -y is given.
+Adding partitions changes which partition a key goes to. If you shorten the retention or turn the
+tier off, the command shows how many records would be deleted, and which groups have not read them.
+In a terminal it then asks for confirmation, unless -y is given.
 
 \b
 Examples:

@@ -39,7 +39,9 @@ _SEND_S: Final = 10
 _COUNT_S: Final = 10
 _COMMAND_CHARACTERS_MAX: Final = 1_000
 #: A change of a setting whose name has one of these words may remove records.
-_REMOVING: Final = r"retention|cleanup|compaction|ttl|keep|length|expires|auto_delete|overflow"
+_REMOVING: Final = (
+    r"retention|cleanup|compaction|ttl|keep|length|expires|auto_delete|overflow|remote\.storage"
+)
 
 
 async def create(request: PageRequest) -> Response:

@@ -57,14 +57,15 @@ def retention_in_words(config: TopicConfig, status: RetentionStatus, moment: Mom
     return "; ".join(parts)
 
 
-def tier_in_words(config: TopicConfig, tier: TierStats) -> str:
+def tier_in_words(config: TopicConfig, tier: TierStats, removable_end: int) -> str:
     """How far local retention may go in a tiered partition."""
     waits = (
         "are not uploaded" if config.tier and not config.tier.uploads else "wait for their upload"
     )
     return (
         f"the local log begins at offset {tier.local_start_offset}, and local retention stops at "
-        f"{tier.end_offset}; {rough_size(tier.waiting_bytes)} {waits}"
+        f"{max(removable_end, tier.local_start_offset)}; "
+        f"{rough_size(tier.waiting_bytes)} {waits}"
     )
 
 

@@ -53,6 +53,10 @@ class Tier(Protocol):
     def start_offset(self) -> int:
         """The start of the partition, as clients see it."""
 
+    @property
+    def removable_end(self) -> int:
+        """Where local retention stops: at the tier's end, or at an object known to be lost."""
+
     def stats(self) -> TierStats: ...
 
     def holds(self, offset: int) -> bool:

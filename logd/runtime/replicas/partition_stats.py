@@ -55,7 +55,7 @@ async def stats_of(
 
 async def _retention_of(partition: Partition, moment: Moment, disk: Disk) -> str:
     if partition.tier is not None:
-        return tier_in_words(partition.config, partition.tier.stats())
+        return tier_in_words(partition.config, partition.tier.stats(), partition.tier.removable_end)
     look = partial(partition.log.retention.status, moment, partition.removal_limit)
     try:
         status = look() if partition.log.retention.is_summarized else await disk.read(look)

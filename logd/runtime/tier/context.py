@@ -7,7 +7,10 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from logd_wire.errors import InvalidConfigError
+
 from logd.metadata import ClusterImage
+from logd.metadata.tier_image import TierImage
 from logd.model.ids import TopicId, format_id
 from logd.model.node_config import NodeConfig
 from logd.runtime.ports import Clock, Disk, Rng
@@ -55,6 +58,18 @@ class TierContext:
         """Whether `tier.delete_delay_ms` have certainly passed since a time of the steady clock."""
         age_ms = moment.now_ms - max(since_ms, moment.trusted_since_ms)
         return not moment.brake and age_ms >= self.config.tier.delete_delay_ms
+
+
+def wrong_location(tier: TierImage) -> InvalidConfigError:
+    other = (
+        "to use another, give that to all nodes and run `logd cluster claim-tier`"
+        if tier.is_empty
+        else "another needs the tier turned off for all topics, which deletes its records"
+    )
+    return InvalidConfigError(
+        f"this node's tier.location is not the cluster's, {tier.claim.location}",
+        hint=f"restart the node with that location; {other}",
+    )
 
 
 def owner_key(image: ClusterImage) -> str:

@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.metadata.tier_records import TierPointer
+from logd.runtime.records.partition import Partition
 from logd.runtime.records.tier_reads import TierLossError
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
@@ -49,19 +50,15 @@ _end_offset: Final = attrgetter("end_offset")
 
 
 class Loss(NamedTuple):
-    """Offsets that cannot be read, and why."""
+    """Offsets that cannot be read from the tier, and why. The local log may still have some."""
 
     base_offset: int
     end_offset: int
-    words: str
+    #: Which object, and what is wrong with it.
+    cause: str
+    #: The offsets of the whole object.
+    covered: range
     found_ms: int
-
-    def error(self, local_start: int) -> TierLossError:
-        return TierLossError(
-            self.words,
-            hint="bring the object back from the bucket's versions, or go on behind the loss",
-            next_offset=min(self.end_offset, local_start),
-        )
 
 
 class Found(NamedTuple):
@@ -73,18 +70,18 @@ class Found(NamedTuple):
 
 
 class Downloads:
-    """The lookups in the tier of the partition `name`, whose objects are in `folder`."""
+    """The lookups in the tier of a partition, whose objects are in `folder`."""
 
     def __init__(
         self,
         context: TierContext,
-        name: str,
+        partition: Partition,
         folder: str,
         pointer: Callable[[], TierPointer],
         on_news: Callable[[], None],
     ) -> None:
         self._context = context
-        self._name = name
+        self._partition = partition
         self.folder = folder
         self._pointer = pointer
         self._on_news = on_news
@@ -105,6 +102,30 @@ class Downloads:
         """Those that are known, within the partition."""
         start = self._pointer().start_offset
         return [each for each in (*self._gaps, *self._losses.values()) if each.end_offset > start]
+
+    def kept_for(self, loss: Loss) -> range:
+        """The offsets of its object that the local log has, perhaps as the last copy."""
+        return range(max(loss.covered.start, self._partition.log.start_offset), loss.covered.stop)
+
+    def in_words(self, loss: Loss) -> str:
+        """Only what the local log lacks too is called lost."""
+        name, words = self._partition.name, loss.cause
+        first = max(loss.base_offset, self._pointer().start_offset)
+        if lost := range(first, min(loss.end_offset, self._partition.log.start_offset)):
+            words = f"offsets {lost[0]} to {lost[-1]} of {name} are lost: {words}"
+        if kept := self.kept_for(loss):
+            words += (
+                f"; the nodes still have offsets {kept[0]} to {kept[-1]} of {name}, and local "
+                "retention waits until the object is back and verified"
+            )
+        return words
+
+    def error_for(self, loss: Loss) -> TierLossError:
+        return TierLossError(
+            self.in_words(loss),
+            hint="bring the object back from the bucket's versions, or go on behind the loss",
+            next_offset=min(loss.end_offset, self._partition.log.start_offset),
+        )
 
     def forget(self) -> None:
         """Another node leads."""
@@ -251,10 +272,10 @@ class Downloads:
             del self._unlisted[listing]
         _extend(chain, later, self._pointer().start_offset)
         self.chain, self._listed_ms = chain, context.clock.monotonic_ms()
-        known, self._gaps = {each.words for each in self._gaps}, [self._gap(it) for it in gaps]
+        known, self._gaps = {each.cause for each in self._gaps}, [self._gap(it) for it in gaps]
         for gap in self._gaps:
-            if gap.words not in known:
-                _logger.error("%s", gap.words)
+            if gap.cause not in known:
+                _logger.error("%s", self.in_words(gap))
         # A stand-in may have taken the place of an object that a read has missed.
         self._losses = {
             key: loss
@@ -331,22 +352,23 @@ class Downloads:
         name = f"*-{stored.end_offset:019}-*" + f"-{stored.object_id:016x}-*" * bool(
             stored.object_id
         )
-        return self._loss(stored.base_offset, stored.end_offset, f"{self.folder}/{name} is missing")
+        return self._loss(stored, stored, f"{self.folder}/{name} is missing")
 
     def _lose(self, stored: TierObject, entry: BlockEntry | None, *, is_missing: bool) -> Loss:
         key = stored.object_id, _INDEX if entry is None else entry.position
         lost = stored if is_missing or entry is None else entry
         what = f"{self.key_of(stored)} is {'missing' if is_missing else 'damaged'}"
-        loss = self._loss(lost.base_offset, lost.end_offset, what)
+        loss = self._loss(stored, lost, what)
         if key not in self._losses and loss.end_offset > self._pointer().start_offset:
-            _logger.error("%s", loss.words)
+            _logger.error("%s", self.in_words(loss))
         self._losses[key] = loss
         return loss
 
-    def _loss(self, base: int, end: int, what: str) -> Loss:
-        location = self._context.config.tier.location
-        words = f"offsets {base} to {end - 1} of {self._name} are lost: {location}/{what}"
-        return Loss(base, end, words, self._context.clock.monotonic_ms())
+    def _loss(self, stored: TierObject, lost: TierObject | BlockEntry, what: str) -> Loss:
+        cause = f"{self._context.config.tier.location}/{what}"
+        covered = range(stored.base_offset, stored.end_offset)
+        now_ms = self._context.clock.monotonic_ms()
+        return Loss(lost.base_offset, lost.end_offset, cause, covered, now_ms)
 
 
 def _extend(chain: Chain, added: Sequence[TierObject], start: int) -> None:

@@ -32,7 +32,7 @@ from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.signal import Signal, ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.cache import BlockCache
-from logd.runtime.tier.context import TierContext
+from logd.runtime.tier.context import TierContext, wrong_location
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import KINDS, Requests
 from logd.runtime.tier.sweeping import sweep_retired
@@ -217,15 +217,18 @@ class TierKeeper:
         waiting = sum(log.stats().waiting_bytes for log in self._led())
         waits = f"{rough_size(waiting)} wait for their upload"
         if bucket is None and tier.generations:
-            words = f"its tier.location is not the cluster's, {tier.claim.location}"
-            found.append(Reason(TIER_MISCONFIGURED, f"{words}, so {waits}; correct it and restart"))
+            error = wrong_location(tier)
+            found.append(Reason(TIER_MISCONFIGURED, f"{error.message}, so {waits}; {error.hint}"))
         if bucket is not None and bucket.failure:
             found.append(Reason(TIER_UNREACHABLE, f"{waits} to the tier: {bucket.failure}"))
         if doubt := self._ownership.doubt:
             remedy = "if no other cluster uses these objects, run `logd cluster claim-tier`"
             found.append(Reason(TIER_NOT_OWNED, f"{doubt}, so {waits}; {remedy}"))
-        if loss := next((each for log in self._led() for each in log.downloads.losses()), None):
-            words = loss.words if with_names else "an object of the tier is missing or damaged"
+        losses = ((log.downloads, each) for log in self._led() for each in log.downloads.losses())
+        # One that stops local retention comes first, because it fills the disks.
+        if worst := max(losses, key=lambda it: bool(it[0].kept_for(it[1])), default=None):
+            words = "an object of the tier is missing or damaged"
+            words = worst[0].in_words(worst[1]) if with_names else words
             found.append(Reason(TIER_DAMAGED, f"{words}; see `logd tier verify TOPIC`"))
         return found
 

@@ -19,7 +19,7 @@ from logd_wire.errors import InvalidConfigError, LogdError, OutcomeUnknownError
 from logd.metadata.tier import ClaimTier
 from logd.metadata.tier_records import TierClaimed
 from logd.runtime.quorum.levels import wait_for_metadata
-from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
+from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key, wrong_location
 from logd.runtime.tier.requests import Requests
 
 _logger = logging.getLogger("logd.tier")
@@ -109,19 +109,23 @@ class Ownership:
         return bool(claim.tokens) and has_moved
 
     async def claim(self) -> str:
-        """Take the tier from whoever has it, and return its location. Raises LogdError."""
+        """Take the tier from whoever has it, and return its location. Raises LogdError.
+
+        An empty tier moves to this node's location.
+        """
         await wait_for_metadata(self._context.metadata)
-        tier, bucket = self._context.metadata.image.tier, self._context.bucket
+        context = self._context
+        tier, location = context.metadata.image.tier, context.config.tier.location
         if not tier.is_used:
             raise InvalidConfigError("there is no tier to claim: no topic is tiered")
-        if bucket is None:
-            raise InvalidConfigError(
-                f"this node's tier.location is not the cluster's, {tier.claim.location}",
-                hint="correct it, and restart the node",
-            )
+        if context.bucket is None and location and tier.is_empty:
+            async with self._claiming:
+                await self._commit(tier.claim, TierClaimed(location))
+        if (bucket := context.bucket) is None:
+            raise wrong_location(tier)
         await self._claim(bucket, by_force=True)
         await self.check()
-        return tier.claim.location
+        return location
 
     async def _claim(self, bucket: Requests, *, by_force: bool) -> None:
         context = self._context

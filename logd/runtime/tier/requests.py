@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, OffsetNotAvailableError
 
 from logd.runtime.ports import Bucket, Clock
 
@@ -24,6 +24,7 @@ KINDS: Final = tuple(_AT_ONCE)
 _FAILURE_MS: Final = 120_000
 #: A read that takes so long counts as a failure before its timeout.
 _HANGS_MS: Final = 10_000
+_HANGS: Final = "the bucket does not answer"
 
 
 class Requests:
@@ -48,7 +49,7 @@ class Requests:
             if now_ms - at_ms < _FAILURE_MS:
                 return words
         if now_ms - next(iter(self._reading.values()), now_ms) >= _HANGS_MS:
-            return "the bucket does not answer"
+            return _HANGS
         return ""
 
     async def put(self, key: str, data: bytes) -> None:
@@ -62,6 +63,16 @@ class Requests:
 
     async def read_tagged(self, key: str) -> tuple[bytes, str] | None:
         return await self._ask("get", partial(self._bucket.read_tagged, key))
+
+    async def probe(self, key: str) -> None:
+        """Read a small object, which need not exist. Raises LogdError, also if that hangs."""
+        try:
+            async with asyncio.timeout(_HANGS_MS / 1000):
+                await self.read_tagged(key)
+        except TimeoutError:
+            raise OffsetNotAvailableError(
+                _HANGS, hint="check AWS_ENDPOINT_URL and the network"
+            ) from None
 
     async def swap(self, key: str, data: bytes, tag: str | None) -> bool:
         return await self._ask("put", partial(self._bucket.swap, key, data, tag))

@@ -16,7 +16,6 @@ from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from logd_wire.errors import (
-    InvalidConfigError,
     LogdError,
     NotLeaderError,
     OffsetNotAvailableError,
@@ -33,7 +32,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.tier_reads import ReadView, TierStats
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.tier.cache import cost_of
-from logd.runtime.tier.context import TierContext, topic_folder
+from logd.runtime.tier.context import TierContext, owner_key, topic_folder, wrong_location
 from logd.runtime.tier.downloads import Downloads, Found, Loss
 from logd.storage import ReadResult
 from logd.storage.aborted import AbortedTransaction
@@ -87,7 +86,7 @@ class TieredLog:
         folder = topic_folder(context.metadata.image, partition.id.topic_id, generation)
         self.downloads = Downloads(
             context,
-            partition.name,
+            partition,
             f"{folder}/{partition.id.partition}",
             lambda: self.pointer,
             self._notify,
@@ -112,6 +111,11 @@ class TieredLog:
     def start_offset(self) -> int:
         pointer = self.pointer
         return pointer.start_offset if pointer.end_offset else self.partition.log.start_offset
+
+    @property
+    def removable_end(self) -> int:
+        kept = map(self.downloads.kept_for, self.downloads.losses())
+        return min([self.pointer.end_offset, *(each.start for each in kept if each)])
 
     def stats(self) -> TierStats:
         pointer, view = self.pointer, self.partition.view
@@ -142,7 +146,7 @@ class TieredLog:
         if not self.holds(offset) or (found := self.downloads.block_at(offset)) is None:
             return None
         if isinstance(found, Loss):
-            return _Refusal(found.error(self.partition.log.start_offset), offset, found.end_offset)
+            return _Refusal(self.downloads.error_for(found), offset, found.end_offset)
         return found.view
 
     def note_read(self, offset: int, next_offset: int) -> None:
@@ -196,7 +200,7 @@ class TieredLog:
             elif isinstance(found, Loss):
                 loss, offset = found, found.end_offset
         if loss is not None and await self._may_be_in(loss, timestamp_ms, hit):
-            raise loss.error(self.partition.log.start_offset)
+            raise self.downloads.error_for(loss)
         return hit
 
     def _next_block(self, offset: int, stop: int, since_ms: int) -> BlockEntry | Loss | int | None:
@@ -267,7 +271,9 @@ class TieredLog:
         """Download the object that has `offset`, past the cache. With 0, list the bucket first."""
         downloads, bucket = self.downloads, self._context.bucket
         if bucket is None:
-            raise InvalidConfigError("this node's tier.location is not the cluster's")
+            raise wrong_location(self._context.metadata.image.tier)
+        if not offset:
+            await bucket.probe(owner_key(self._context.metadata.image))
         chain = downloads.chain
         if chain is None or not offset or chain.end_offset <= offset < self.pointer.end_offset:
             chain, _ = await downloads.list(bucket)
@@ -281,7 +287,9 @@ class TieredLog:
             losses += (
                 it for it in await downloads.read_run(bucket, stored, run) if isinstance(it, Loss)
             )
-        damage = dict.fromkeys(it.words for it in losses if it.end_offset > self.start_offset)
+        damage = dict.fromkeys(
+            downloads.in_words(it) for it in losses if it.end_offset > self.start_offset
+        )
         return Verified(range(offset, stored.end_offset), stored.size, tuple(damage))
 
     # --- changing ----------------------------------------------------------------------------

@@ -280,7 +280,8 @@ class Uploader:
 
     async def _trim_locally(self) -> None:
         partition, pointer = self._partition, self.log.pointer
-        uploaded = [end for end in self._expired if end <= pointer.end_offset]
+        removable_end = self.log.removable_end
+        uploaded = [end for end in self._expired if end <= removable_end]
         offset = min(max([pointer.start_offset, *uploaded]), partition.high_watermark)
         if self._leads() and offset > partition.log.start_offset:
             driver = self._context.partitions.driver

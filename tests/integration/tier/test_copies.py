@@ -81,6 +81,21 @@ def test_a_backup_says_which_tiered_records_it_lacks(backups, harm):
     tiered(scenario)
 
 
+def test_a_backup_names_a_missing_object_and_its_remedy(backups):
+    async def scenario(cluster):
+        await fill(cluster)
+        content = cluster.bucket.objects.pop(key := objects(cluster)[1])
+        await backups.create(cluster)
+        [note] = [each for each in backups.notes if "left out" in each]
+        assert key.split("-")[-2] in note and "bucket's versions" in note and "repair" not in note
+        cluster.bucket.objects[key] = content
+        await cluster.admin().verify_tier("t", 0)
+        await backups.create(cluster)
+        assert backups.folder.load().holes, "the guide asks for a new target"
+
+    tiered(scenario)
+
+
 def test_a_mirrored_topic_may_be_tiered_and_is_trimmed_with_its_source():
     async def scenario(cluster):
         target, topic_id = await mirrored(cluster, {})

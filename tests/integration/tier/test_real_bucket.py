@@ -130,6 +130,21 @@ def test_verify_names_damaged_objects_and_a_deleted_topic_leaves_none(site):
     assert b"is not tiered" in site.shell.run("tier", "verify", "plain").stderr
 
 
+def test_turning_the_tier_off_says_how_many_records_go(site):
+    site.shell.out("topic", "alter", "orders", "-cremote.log.delete.on.disable=true")
+    done = site.shell.run("topic", "alter", "orders", "-cremote.storage.enable=false")
+    assert b"Turning the tier off deletes up to 200 of the 200 records" in done.stderr
+
+
+def test_verify_fails_without_the_bucket_before_the_first_upload(server, tmp_path):
+    site = Site(server, tmp_path)
+    settings = site.settings | {"LOGD__TIER__LOCATION": "s3://mistyped/logd"}
+    with RealNode(tmp_path / "mistyped", settings=settings) as node:
+        site.shell.out("-b", node.address, "topic", "create", "t", "-cremote.storage.enable=true")
+        done = site.shell.run("-b", node.address, "tier", "verify", "t")
+    assert done.returncode and b"s3://mistyped/logd does not exist" in done.stderr
+
+
 def test_a_node_stops_cleanly_while_the_bucket_hangs(site, server):
     with server.stalled(), Producer(site.node.address) as producer:
         producer.send_and_wait("orders", b"new")

@@ -86,6 +86,17 @@ def test_the_location_changes_only_while_no_topic_is_tiered():
     assert (machine.image.tier.claim.location, dict(machine.image.tier.retired)) == ("s3://b", {})
 
 
+def test_a_claim_moves_only_an_empty_tier_and_ends_its_uploads():
+    def claim(*fields):
+        return run(machine, ClaimTier(machine.image.tier.claim, TierClaimed(*fields))).changed
+
+    machine = tiered()
+    assert claim("s3://a", ("token",)) and claim("s3://b") and claim("s3://b", ("token",))
+    assert not run(machine, move(TierPointer(), FIRST)).changed and not machine.image.tier.retired
+    assert run(machine, move(TierPointer(), FIRST, generation=1_001)).changed
+    assert not claim("s3://c")
+
+
 def test_a_pointer_moves_only_forward_from_what_its_leader_has_seen():
     machine = tiered()
     with pytest.raises(NotLeaderError):

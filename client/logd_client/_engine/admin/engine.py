@@ -325,9 +325,7 @@ class AdminEngine:
             (node_id,) = await self._by_leader(name, [partition])
             return await self._ask_once(node_id, methods.VERIFY_TIER, request, left_ms)
 
-        answer = await self.calls.retry(
-            at_leader, _TRIMMED_LATER | {ErrorCode.OFFSET_NOT_AVAILABLE}
-        )
+        answer = await self.calls.retry(at_leader, _TRIMMED_LATER)
         offsets = range(answer.checked.start_offset, answer.checked.end_offset)
         return VerifiedObject(offsets, answer.size_bytes, tuple(answer.damage))
 
