@@ -46,7 +46,7 @@ COSTS := build/test-costs
 PART :=
 DIST ?= dist
 SEEDS ?= 0:100
-BENCHMARKS := rates jobs flows bullmq amqp steady single crowd small partitions links transactions console schemas quotas mirror sizing steps
+BENCHMARKS := rates jobs flows bullmq amqp steady single crowd small partitions links transactions shares console schemas quotas mirror sizing steps
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
 PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -140,6 +140,7 @@ bench-full: $(DEV) ## the same with every setting and longer rounds, and what gr
 	$(BIN)/python -m bench.single --seconds 5
 	$(BIN)/python -m bench.crowd --seconds 5
 	$(BIN)/python -m bench.links
+	$(BIN)/python -m bench.shares
 	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
 	$(BIN)/python -m bench.console --records 10000000
 	$(BIN)/python -m bench.schemas --seconds 5

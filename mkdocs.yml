@@ -52,6 +52,7 @@ nav:
       - Consuming: streams/consuming.md
       - Retries and concurrency: streams/handlers.md
       - Replay: streams/replay.md
+      - Share groups: streams/share-groups.md
       - Transactions: streams/transactions.md
       - Schemas: streams/schemas.md
       - Command line: streams/command-line.md
@@ -173,6 +174,7 @@ nav:
       - internals/storage.md
       - internals/tier.md
       - internals/groups.md
+      - internals/share-groups.md
       - internals/backups.md
       - internals/mirror.md
       - internals/transport.md

@@ -28,6 +28,7 @@ from bench.links import tables as links_tables
 from bench.mirror import tables as mirror_tables
 from bench.partitions import tables as partitions_tables
 from bench.runner import Tables
+from bench.shares import tables as shares_tables
 from bench.sheet import Comparison, table
 from bench.single import tables as single_tables
 from bench.sizing import tables as sizing_tables
@@ -48,6 +49,7 @@ _PARTS: dict[str, Tables] = {
     "small": small_tables,
     "partitions": partitions_tables,
     "transactions": transactions_tables,
+    "shares": shares_tables,
     "mirror": mirror_tables,
     "sizing": sizing_tables,
     "steps": steps_tables,
@@ -73,6 +75,7 @@ _SECTIONS = {
     "bullmq": "[BullMQ](#bullmq)",
     "amqp": "[AMQP](#rabbitmqs-clients)",
     "transactions": "[transactions](#transactions-and-the-outbox)",
+    "shares": "[share groups](#share-groups)",
     "mirror": "[mirror](#a-mirror-of-kafka)",
     "links": "[links](#slow-and-distant-links)",
 }

@@ -43,6 +43,15 @@ SERVED = {
         "ConsumerGroupHeartbeat": (0, 1),
         "ConsumerGroupDescribe": (0, 1),
     },
+    "shares": {
+        "ShareGroupHeartbeat": (1, 1),
+        "ShareGroupDescribe": (1, 1),
+        "ShareFetch": (1, 2),
+        "ShareAcknowledge": (1, 2),
+        "DescribeShareGroupOffsets": (0, 1),
+        "AlterShareGroupOffsets": (0, 0),
+        "DeleteShareGroupOffsets": (0, 0),
+    },
     "transactions": {
         "AddPartitionsToTxn": (0, 3),
         "AddOffsetsToTxn": (0, 4),

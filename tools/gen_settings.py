@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from logd.model.compression import COMPRESSION_ENFORCED
+from logd.model.group_config import GROUP_SETTINGS
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.mirror_source import MIRROR_COMPLETE, MIRROR_SOURCE
 from logd.model.node_settings import ALIASES, NODE_SETTINGS, environment_name
@@ -15,6 +16,7 @@ from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting
+from logd.model.share_settings import DEAD_LETTER_TARGET
 from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import TOPIC_SETTINGS
 
@@ -55,6 +57,13 @@ Set these with `-c name=value` in `logd topic create` or `logd topic alter`. `[t
 the node's file changes their defaults.
 """
 
+_GROUP = """
+## Group
+
+Set these with `logd group config GROUP -c name=value`, or with Kafka's tools. `consumer.*` is for
+consumer groups, and the others are for [share groups](../streams/share-groups.md).
+"""
+
 _QUEUE = """
 ## Queue
 
@@ -84,6 +93,7 @@ def render() -> str:
             *TOPIC_SETTINGS,
             COMPRESSION_ENFORCED,
             *TOPIC_TIER_SETTINGS.values(),
+            DEAD_LETTER_TARGET,
             PROTECTION,
             RESTORE_SOURCE,
             MIRROR_SOURCE,
@@ -93,7 +103,8 @@ def render() -> str:
     queue = _table((f"`{setting.name}`", setting) for setting in QUEUE_SETTINGS)
     aliases = "".join(f"- `{alias}`: `{name}`\n" for alias, name in ALIASES.items())
     ignored = _table((f"`{name}`", setting) for name, setting in IGNORED_SETTINGS.items())
-    topics = [_TOPIC, topic, _QUEUE, queue, _IGNORED, ignored]
+    group = _table((f"`{name}`", setting) for name, setting in GROUP_SETTINGS.items())
+    topics = [_TOPIC, topic, _QUEUE, queue, _GROUP, group, _IGNORED, ignored]
     return "".join([_HEAD, _NODE, node, _ALIASES, aliases, *topics])
 
 

@@ -137,6 +137,12 @@ PROOFS: tuple[Proof, ...] = (
         "cancelled job is not retried, and events have no gap or repeat",
     ),
     Proof(
+        "share-windows",
+        "200 seeds of a share group with lost responses and failovers: no record is skipped, none "
+        "is held twice at once, and none returns after its acknowledgement was answered",
+        tests("tests/sim/shares/test_share_seeds.py"),
+    ),
+    Proof(
         "zones",
         "in every time zone, daily and hourly lines and missed ticks are right over each change of "
         "the clocks in 2026, each within a bound on its searches",

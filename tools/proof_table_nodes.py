@@ -292,6 +292,17 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "test_kafka_failover.py",
     ),
     of_nodes(
+        "share-upgrade",
+        "a share consumer waits while one node of 0.5.0 is left, and then gets records",
+        "test_share_upgrade.py",
+    ),
+    of_nodes(
+        "share-kills",
+        "eight of Java's share consumers on three nodes through 20 kills of nodes and members: "
+        "every record is delivered, and none again after its acknowledgement was confirmed",
+        "test_share_kills.py",
+    ),
+    of_nodes(
         "kafka-migration",
         "eager, static and transactional members change their group protocol and back under load, "
         "and the coordinator is killed: each record is read once",

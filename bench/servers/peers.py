@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 from base64 import urlsafe_b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -119,12 +119,21 @@ _JVM = (
 )
 
 
+#: Kafka keeps the state of share groups on three nodes otherwise.
+ONE_NODE_SHARES = {
+    "share.coordinator.state.topic.replication.factor": 1,
+    "share.coordinator.state.topic.min.isr": 1,
+}
+
+
 def kafka_command(main_class: str, *options: str) -> list[str]:
     """A command of Kafka's, with the options of the Java machine that its own scripts use."""
     return ["java", *options, "-cp", f"{install.kafka_libraries()}/*", main_class]
 
 
-def start_kafka(processes: Processes, durability: str, nodes: int) -> str:
+def start_kafka(
+    processes: Processes, durability: str, nodes: int, extra: Mapping[str, object] | None = None
+) -> str:
     """Kafka in KRaft mode, each node broker and controller; `sync` is flush.messages=1."""
     ports = free_ports(2 * nodes)
     voters = ",".join(f"{n + 1}@{HOST}:{ports[nodes + n]}" for n in range(nodes))
@@ -140,6 +149,7 @@ def start_kafka(processes: Processes, durability: str, nodes: int) -> str:
         "group.initial.rebalance.delay.ms": 0,
         "log.segment.delete.delay.ms": 100,
         "log.initial.task.delay.ms": 100,
+        **(extra or {}),
     }
     if durability == "sync":
         processes.settings["log.flush.interval.messages"] = 1

@@ -91,6 +91,16 @@ LEFT_OUT: Final = {
     "window of a breaker": "The worker keeps it.",
     "relays that send": "A relay is one producer.",
     "nesting of a field table": "The size of a frame bounds the work, whatever the depth.",
+    **dict.fromkeys(
+        (
+            "share groups in each",
+            "topics of a share group",
+            "partitions that share groups read",
+            "members of one share group",
+            "share sessions",
+        ),
+        "Not measured yet: the cases have no share consumer.",
+    ),
     "The console": "It is a client, which bench.console measures.",
     "Topics and groups in the console": "It is a client, which bench.console measures.",
 }

@@ -16,12 +16,16 @@ Place = Offset | datetime | Mapping[TopicPartition, int]
 
 @dataclass(frozen=True, slots=True)
 class GroupInfo:
-    """A summary of a consumer group. `state` is `empty`, `assigning`, `reconciling` or `stable`."""
+    """A summary of a group. `state` is `empty`, `assigning`, `reconciling` or `stable`.
+
+    `type` is `consumer`, or `share` for a share group of Kafka's clients.
+    """
 
     group_id: str
     state: str
     members: int
     group_epoch: int
+    type: str = "consumer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,8 +34,8 @@ class GroupMemberInfo:
 
     The member may read the `assigned` partitions, must give up the `revoking` ones, and has
     `target` after the rebalance. `silent_ms` is the time since the coordinator heard from it, or
-    None if the current coordinator has not yet. `protocol` is `classic` or `consumer`, or None from
-    an older node.
+    None if the current coordinator has not yet. `protocol` is `classic`, `consumer` or `share`, or
+    None from an older node.
     """
 
     member_id: str
@@ -54,7 +58,10 @@ class GroupMemberInfo:
 
 @dataclass(frozen=True, slots=True)
 class GroupDescription:
-    """A consumer group with its members. `coordinator` is the id of the node that manages it."""
+    """A group with its members. `coordinator` is the id of the node that manages it.
+
+    `type` is `consumer` or `share`. A share group's start offsets count as its committed offsets.
+    """
 
     group_id: str
     state: str
@@ -63,6 +70,7 @@ class GroupDescription:
     assignor: str
     members: tuple[GroupMemberInfo, ...]
     coordinator: int
+    type: str = "consumer"
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,10 +16,15 @@ from logd.backups.log_writer import LogWriter, empty_batches
 from logd.backups.transactions import Outcomes
 from logd.groups.mirrored import COPIED
 from logd.groups.records import Forgotten, OffsetCommitted, RecordKey, key_of
+from logd.groups.share_records import ShareGroupKept, WindowKept
 from logd.metadata import TopicImage
+from logd.model.ids import TopicId
 from logd.runtime.groups.driver import GROUP_RECORDS
 from logd.runtime.machines.log import encode_decision
 from logd.runtime.records.id_gaps import id_gap
+
+#: What a restore takes from the groups' topic.
+Saved = OffsetCommitted | ShareGroupKept | WindowKept
 
 
 class LogFiller:
@@ -84,25 +89,33 @@ class LogFiller:
             yield as_control(empty_batch(header.base_offset, end, 0)) if is_late else batch, end
         yield from empty_batches(end, log.end_offset)
 
-    def saved_offsets(self, name: str) -> list[OffsetCommitted]:
-        """The committed offsets in a saved partition of the groups' topic. It blocks."""
-        offsets: dict[RecordKey, OffsetCommitted] = {}
+    def saved_offsets(self, name: str) -> list[Saved]:
+        """The committed offsets in a saved partition of the groups' topic, and its share groups
+        with their start offsets. It blocks."""
+        offsets: dict[RecordKey, Saved] = {}
         chunks = (self._folder.read(name, each) for each in self._backup.logs[name].chunks)
         for _, batch in _batches_in(chunks):
             self._progress.add(len(batch))
             for stored in decode_batch(batch):
                 record = GROUP_RECORDS.decode(stored.key, stored.value)
                 if isinstance(record, OffsetCommitted):
-                    offsets[key_of(record)] = self._within_log(record)
+                    offset = self._within_log(record.topic_id, record.partition, record.offset)
+                    offsets[key_of(record)] = replace(record, offset=offset)
+                elif isinstance(record, WindowKept) and record.start_offset >= 0:
+                    place = record.topic_id, record.partition
+                    start = self._within_log(*place, record.start_offset)
+                    offsets[record.key] = WindowKept(record.group_id, *place, start)
+                elif isinstance(record, ShareGroupKept):
+                    offsets[record.key] = record
                 elif isinstance(record, Forgotten):
                     offsets.pop(record.key, None)
         return list(offsets.values())
 
-    def _within_log(self, commit: OffsetCommitted) -> OffsetCommitted:
+    def _within_log(self, topic_id: TopicId, partition: int, offset: int) -> int:
         """A group may be ahead of the earlier copy that stands for an unavailable partition."""
-        if (name := log_name(commit.topic_id, commit.partition)) not in self._backup.lacking:
-            return commit
-        return replace(commit, offset=min(commit.offset, self._backup.logs[name].end_offset))
+        if (name := log_name(topic_id, partition)) not in self._backup.lacking:
+            return offset
+        return min(offset, self._backup.logs[name].end_offset)
 
     def _offsets(self, name: str, end: int) -> Iterator[tuple[bytes, int]]:
         """The offsets of groups, as if committed now. Members and epochs are the old cluster's."""
@@ -116,6 +129,8 @@ class LogFiller:
                 sequence=COPIED if each.sequence == COPIED else 0,
                 commit_ms=now_ms,
             )
+            if isinstance(each, OffsetCommitted)
+            else each
             for each in offsets
         )
         for batch in encode_decision(GROUP_RECORDS, renewed, now_ms) if offsets else ():

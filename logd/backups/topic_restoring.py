@@ -34,6 +34,7 @@ from logd.backups.restoring import (
     mirror_note,
 )
 from logd.groups.mirrored import COPIED
+from logd.groups.share_records import ShareGroupKept, WindowKept
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.records import BindingAdded, DeclarationKept, MetadataRecord
@@ -278,33 +279,43 @@ class _TopicRestoration:
 
     async def _restore_offsets(self, topic: TopicImage) -> list[str]:
         """Returns the groups that have offsets in the topic."""
-        # By group, and by whether a mirror had copied them.
-        groups: dict[tuple[str, bool], list[pb.RestoreOffsetsRequest.Offset]] = {}
+        # By group, by whether a mirror had copied them, and by whether it is a share group.
+        groups: dict[tuple[str, bool, bool], list[pb.RestoreOffsetsRequest.Offset]] = {}
         self._progress.begin("reading groups", 0)
         for log in self._group_logs:
             for each in await self._calls.blocking(self._filler.saved_offsets, log):
+                if isinstance(each, ShareGroupKept) or each.topic_id != self._saved.topic_id:
+                    continue
+                if isinstance(each, WindowKept):
+                    kind, at, metadata = (False, True), each.start_offset, ""
+                else:
+                    kind, at, metadata = (
+                        (each.sequence == COPIED, False),
+                        each.offset,
+                        each.metadata,
+                    )
                 # The topic may have grown while it was backed up.
-                is_saved = each.partition < len(self._saved.partitions)
-                if is_saved and each.topic_id == self._saved.topic_id:
+                if each.partition < len(self._saved.partitions):
                     offset = pb.RestoreOffsetsRequest.Offset(
                         partition=each.partition,
-                        offset=self._position_in(topic, each.partition, each.offset),
-                        metadata=_without_first_offset(each.metadata),
+                        offset=self._position_in(topic, each.partition, at),
+                        metadata=_without_first_offset(metadata),
                     )
-                    groups.setdefault((each.group_id, each.sequence == COPIED), []).append(offset)
+                    groups.setdefault((each.group_id, *kind), []).append(offset)
         requests = (
             pb.RestoreOffsetsRequest(
                 backup_id=self._backup.backup_id,
                 topic_id=topic.topic_id,
                 group_id=group_id,
                 copied=copied,
+                is_share=is_share,
                 offsets=offsets[at : at + _OFFSETS_AT_ONCE],
             )
-            for (group_id, copied), offsets in groups.items()
+            for (group_id, copied, is_share), offsets in groups.items()
             for at in range(0, len(offsets), _OFFSETS_AT_ONCE)
         )
         await in_parallel(self._calls.restore_offsets, requests)
-        return sorted({group_id for group_id, _ in groups})
+        return sorted({group_id for group_id, *_ in groups})
 
     def _position_in(self, topic: TopicImage, partition: int, offset: int) -> int:
         """A mirrored position may be ahead of the log. Only a mirror would fill that gap."""

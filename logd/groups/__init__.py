@@ -32,13 +32,14 @@ taken though the group has members. Its offsets are pending (`pending`) until a 
 offsets or forgets them. Of the commits of a partition that take effect, the last one made counts.
 
 `classic` describes members of Kafka's classic protocol, alone and in a *mixed* group with these.
+`share` describes share groups. An id names a group of one kind at a time.
 
 state       `group`, `offset_table`
 decisions   `heartbeat_handler`, `membership`, `mirrored`, `offsets`, `recreations`, `rewinds`,
             `upkeep`
 checks      `heartbeats`, `refusals`
 assignment  `subscriptions`, `assignors`, `levelling`
-values      `requests`, `descriptions`, `settings`
+values      `requests`, `descriptions`, `settings`, `share_records`
 """
 
 from __future__ import annotations

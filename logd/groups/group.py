@@ -7,7 +7,6 @@ from logd_wire.words import counted
 from logd.groups.assignors import UNIFORM
 from logd.groups.reconcile import NOTHING
 from logd.groups.records import (
-    ClassicKey,
     CurrentKey,
     CurrentMember,
     Forgotten,
@@ -15,9 +14,7 @@ from logd.groups.records import (
     GroupKey,
     MemberKept,
     MemberKey,
-    OffsetKey,
     Partitions,
-    PendingKey,
     TargetEpoch,
     TargetEpochKey,
     TargetKey,
@@ -165,7 +162,7 @@ class Group:
                 self.targets.pop(member_id, None)
             case CurrentKey(member_id=member_id):
                 self._release(member_id)
-            case OffsetKey() | ClassicKey() | PendingKey():
+            case _:
                 raise TypeError(f"{record.key} is not a key of this kind of group")
 
 

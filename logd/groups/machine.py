@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import islice
+from operator import attrgetter
 
 from logd_wire.errors import (
     CoordinatorLoadingError,
@@ -56,6 +57,10 @@ from logd.groups.requests import (
 )
 from logd.groups.rewinds import Rewinds
 from logd.groups.settings import FIRST_EXPIRY_MS, GroupSettings
+from logd.groups.share.groups import ShareGroups
+from logd.groups.share.members import ShareHeartbeat
+from logd.groups.share.refusals import is_share_group
+from logd.groups.share_records import ShareKey, ShareRecord
 from logd.groups.subscriptions import MayRead, NewPattern, Subscriptions, Topics
 from logd.groups.upkeep import PROMPT_TOMBSTONES, Upkeep
 from logd.groups.watches import Watches
@@ -81,6 +86,7 @@ class Groups:
         self._offsets = Offsets()
         self.pending = PendingOffsets()
         self.classic = ClassicGroups(settings, self._groups, may_mix)
+        self.shares = ShareGroups(settings, self._subscriptions, self._has_consumer_group)
         self._recreations = Recreations(
             self._subscriptions, self._groups, self.classic, self._offsets
         )
@@ -109,6 +115,7 @@ class Groups:
             self._upkeep,
             offsets=self._offsets,
             pending=self.pending,
+            shares=self.shares,
         )
         self._mirrored = MirroredOffsets(
             self._subscriptions, self._offsets, self.pending, self.rewinds, self._read_by
@@ -147,6 +154,10 @@ class Groups:
             self.classic.apply(record)
         elif isinstance(record, Forgotten) and isinstance(record.key, ClassicKey):
             self.classic.forget(record.key)
+        elif isinstance(record, ShareRecord):
+            self.shares.apply(record)
+        elif isinstance(record, Forgotten) and isinstance(record.key, ShareKey):
+            self.shares.forget(record.key)
         else:
             group_id = record.key.group_id if isinstance(record, Forgotten) else record.group_id
             group = self._groups.get(group_id)
@@ -186,6 +197,7 @@ class Groups:
             self._watches.owing_in(group, now_ms)
         self._expiry_ms = now_ms + min(self._settings.expiry_interval_ms, FIRST_EXPIRY_MS)
         self.classic.loaded(now_ms)
+        self.shares.loaded(now_ms)
 
     def restrict(self, may_read: MayRead) -> None:
         """Limit what patterns find. The next `topics_changed` moves the partitions."""
@@ -212,6 +224,8 @@ class Groups:
             filter(subscriptions.is_deleted, earlier if known else self._offsets.topic_ids())
         )
         upkeep.note(affected, deleted)
+        if deleted:
+            self.shares.topics_deleted()
         records: list[GroupRecord] = [*upkeep.tombstones(PROMPT_TOMBSTONES)]
         if deleted or self._pending_of_deleted:
             pending = list(self._committer.pending_of_deleted())
@@ -231,10 +245,21 @@ class Groups:
         """A member joins, stays or leaves. Raises RebalanceError, InvalidGroupError,
         InvalidRequestError, MixingNotEnabledError; the group is the same afterwards."""
         self._check_topics_known()
+        self.check_not_shared(request.group_id)
         decision = self._heartbeats.handle(request, now_ms)
         if request.as_given and decision.reply.member_epoch > 0:
             self._recreations.kafka_groups.add(request.group_id)
         return decision
+
+    def share_heartbeat(self, said: ShareHeartbeat, now_ms: int) -> Decision[HeartbeatReply]:
+        """A member of a share group joins, stays or leaves. Raises as `heartbeat`."""
+        self._check_topics_known()
+        return self.shares.heartbeat(said, now_ms)
+
+    def check_not_shared(self, group_id: str) -> None:
+        """Raise GroupTypeError for the id of a share group."""
+        if group_id in self.shares.groups:
+            raise is_share_group(group_id)
 
     def _check_topics_known(self) -> None:
         if not self._subscriptions.known:
@@ -250,13 +275,30 @@ class Groups:
         """
         self._check_topics_known()
         check_group_id(request.group_id)
+        if request.group_id in self.shares.groups:
+            if request.member_id or request.as_given or request.transaction is not None:
+                raise is_share_group(request.group_id)
+            return self.move_share_group(request, ends or {})
         group = self._groups.get(request.group_id)
         return self._committer.commit(group, request, wall_ms, ends or {})
 
-    def restore_offsets(self, request: Commit, now_ms: int, wall_ms: int) -> Decision[None]:
+    def move_share_group(self, request: Commit, ends: Ends) -> Decision[Outcomes]:
+        """Set the start offsets of a share group without members, which may be new."""
+        self._check_topics_known()
+        self.shares.check_empty(request.group_id)
+        outcomes = self._committer.judge(request, ends)
+        taken = [each for each, no in zip(request.offsets, outcomes, strict=True) if no is None]
+        return Decision(tuple(self.shares.move(request.group_id, taken)), outcomes)
+
+    def restore_offsets(
+        self, request: Commit, now_ms: int, wall_ms: int, *, is_share: bool = False
+    ) -> Decision[None]:
         """Store offsets from a backup, also in a group with members. Raises UnknownTopicError."""
         self._check_topics_known()
         stored = self._committer.restore(request, wall_ms).records
+        if is_share:
+            return Decision(tuple(self.shares.move(request.group_id, request.offsets)), None)
+        self.check_not_shared(request.group_id)
         names = {self._subscriptions.name_of(each.topic_id) or "" for each in request.offsets}
         removed = self.rewinds.remove_holders(request.group_id, names, now_ms)
         return Decision((*removed, *stored), None)
@@ -266,11 +308,16 @@ class Groups:
     ) -> Decision[OffsetsHere]:
         """Take a mirror's step. Raises UnknownTopicError if the topic does not allow it."""
         self._check_topics_known()
+        if request.group_id in self.shares.groups:
+            return Decision((), OffsetsHere(moved=True, offsets=()))
         return self._mirrored.handle(request, now_ms, wall_ms)
 
     def fetch_offsets(self, request: FetchOffsets) -> tuple[OffsetCommitted, ...]:
         """Committed offsets of a group; none where it has none. Raises RebalanceError for a member
         that is not in its newest epoch. They may be on their way into the log, as replies are."""
+        if request.group_id in self.shares.groups and not request.as_given:
+            starts, named = self.shares.as_commits(request.group_id), set(request.partitions or ())
+            return tuple(it for it in starts if not named or (it.topic_id, it.partition) in named)
         return self._committer.fetch(self._groups.get(request.group_id), request)
 
     def fetch_stable_offsets(
@@ -289,6 +336,8 @@ class Groups:
     ) -> Decision[None]:
         """Forget offsets of topics that no member reads; raises GroupNotEmptyError."""
         self.check_exists(group_id)
+        if group_id in self.shares.groups:
+            return self.shares.delete_offsets(group_id, partitions)
         stored = set(self._offsets.partitions(group_id))
         asked = sorted(set(partitions))
         read = self._read_by(group_id)
@@ -318,6 +367,8 @@ class Groups:
     def delete_group(self, group_id: str) -> Decision[None]:
         """Forget a group without members; raises GroupNotFoundError, GroupNotEmptyError."""
         self.check_exists(group_id)
+        if group_id in self.shares.groups:
+            return self.shares.delete(group_id)
         group = self._groups.get(group_id)
         if group is not None and group.kept:
             raise not_empty(group_id, len(group.kept))
@@ -335,23 +386,28 @@ class Groups:
 
     def check_exists(self, group_id: str) -> None:
         """Raises GroupNotFoundError."""
-        if group_id in self.classic.groups or group_id in self.pending:
-            return
-        if group_id not in self._groups and group_id not in self._offsets:
+        if not (self._has_consumer_group(group_id) or group_id in self.shares.groups):
             raise GroupNotFoundError(
                 f"there is no group {group_id!r} that has members or committed offsets",
                 hint="see `logd group list`",
             )
 
+    def _has_consumer_group(self, group_id: str) -> bool:
+        holders = self._groups, self._offsets, self.classic.groups, self.pending
+        return any(group_id in each for each in holders)
+
     def listing(self) -> tuple[GroupListing, ...]:
         """All groups, by id; those with committed offsets alone included."""
         groups = self._groups | self.classic.groups
         group_ids = sorted({*groups, *self._offsets.group_ids(), *self.pending.group_ids()})
-        return tuple(listed(groups.get(each) or Group(each)) for each in group_ids)
+        found = [listed(groups.get(each) or Group(each)) for each in group_ids]
+        return tuple(sorted((*found, *self.shares.listing()), key=attrgetter("group_id")))
 
     def describe(self, group_id: str, now_ms: int) -> GroupDescription:
         """One group; raises GroupNotFoundError."""
         self.check_exists(group_id)
+        if group_id in self.shares.groups:
+            return self.shares.describe(group_id, now_ms)
         if (classic := self.classic.groups.get(group_id)) is not None:
             return classic_described(classic, self._subscriptions.topics, now_ms)
         group = self._groups.get(group_id) or Group(group_id)
@@ -363,6 +419,8 @@ class Groups:
 
     def owners(self, group_id: str) -> Iterable[tuple[TopicPartitionId, str]]:
         """The items of `assigned`, to be read once. Later decisions do not change them."""
+        if group_id in self.shares.groups:
+            return self.shares.owners(group_id)
         if (classic := self.classic.groups.get(group_id)) is not None:
             return classic_owners(classic, self._subscriptions.topics)
         group = self._groups.get(group_id)
@@ -375,6 +433,8 @@ class Groups:
     def stored_offsets(self, group_id: str) -> Iterable[tuple[TopicId, int, int]]:
         """The topic, partition number and offset of all that a group has, to be read once. They are
         unsorted, and include the negative ones of Kafka's clients."""
+        if windows := self.shares.windows(group_id):
+            return [(each.topic_id, each.partition, each.start_offset) for each in windows]
         is_deleted = self._subscriptions.is_deleted
         return (each for each in self._offsets.snapshot(group_id) if not is_deleted(each[0]))
 
@@ -424,6 +484,7 @@ class Groups:
             records.extend(forgotten)
             all_seen = len(forgotten) < most
             self._expiry_ms = now_ms + (self._settings.expiry_interval_ms if all_seen else 0)
+        records += self.shares.tick(now_ms)
         # Last, so that a group that ends here does not look long empty to the lines above.
         records.extend(self.classic.tick(now_ms))
         return Decision(tuple(records), None)
@@ -448,7 +509,8 @@ class Groups:
         if self._emptied or self._upkeep.is_due:
             return 0
         earliest_ms = self._watches.next_deadline_ms()
-        for each in (self._expiry_ms, self.classic.deadline_ms, self._recreations.deadline_ms):
+        parts = self.classic, self._recreations, self.shares
+        for each in (self._expiry_ms, *(part.deadline_ms for part in parts)):
             if each is not None and (earliest_ms is None or each < earliest_ms):
                 earliest_ms = each
         return earliest_ms

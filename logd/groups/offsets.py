@@ -131,6 +131,14 @@ class Committer:
                 records += self._records(request, asked, partition, wall_ms)
         return Decision(tuple(records), tuple(outcomes))
 
+    def judge(self, request: Commit, ends: Ends) -> Outcomes:
+        """Refuse the offsets that lie in no log, for a caller that stores the others itself."""
+        self._check_offsets(request)
+        return tuple(
+            self._refusal(None, request, it, TopicPartitionId(it.topic_id, it.partition), ends)
+            for it in request.offsets
+        )
+
     def restore(self, request: Commit, wall_ms: int) -> Decision[None]:
         """Store offsets of a topic that is being restored. No member can hold its partitions."""
         for each in request.offsets:

@@ -11,6 +11,7 @@ from enum import Enum
 
 from logd_wire.deferred import dataclass
 
+from logd.groups.share_records import ShareKey, ShareRecord
 from logd.model.ids import TopicId, TopicPartitionId
 
 #: Partitions of any number of topics.
@@ -105,6 +106,7 @@ RecordKey = (
     | OffsetKey
     | ClassicKey
     | PendingKey
+    | ShareKey
 )
 
 
@@ -271,6 +273,7 @@ GroupRecord = (
     | OffsetCommitted
     | OffsetPending
     | ClassicKept
+    | ShareRecord
     | Forgotten
 )
 
@@ -301,5 +304,5 @@ def key_of(record: GroupRecord) -> RecordKey:
             return pending_key(record)
         case ClassicKept():
             return ClassicKey(record.group_id)
-        case Forgotten():
+        case _:
             return record.key

@@ -137,8 +137,9 @@ class GroupListing:
     state: str
     members: int
     group_epoch: int
-    #: Empty unless the group is classic.
+    #: Empty unless the group is classic or a share group.
     protocol_type: str = ""
+    is_share: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,3 +184,4 @@ class GroupDescription:
     members: tuple[MemberDescription, ...]
     #: As in GroupListing.
     protocol_type: str = ""
+    is_share: bool = False

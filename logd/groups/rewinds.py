@@ -19,6 +19,7 @@ from logd.groups.offsets import Ends
 from logd.groups.pending import PendingOffsets
 from logd.groups.records import Forgotten, GroupRecord, OffsetCommitted, key_of
 from logd.groups.requests import Decision
+from logd.groups.share.groups import ShareGroups
 from logd.groups.subscriptions import Subscriptions, Topics
 from logd.groups.upkeep import Upkeep
 from logd.model.ids import TopicId, TopicPartitionId
@@ -43,7 +44,9 @@ class Rewinds:
         *,
         offsets: Offsets,
         pending: PendingOffsets,
+        shares: ShareGroups,
     ) -> None:
+        self._shares = shares
         self._subscriptions = subscriptions
         self._groups = groups
         self._classic = classic
@@ -97,7 +100,8 @@ class Rewinds:
         """
         records: list[GroupRecord] = [_UNFINISHED]
         moved = []
-        for group_id in sorted({*self._offsets.group_ids(), *self._pending.group_ids()}):
+        group_ids = *self._offsets.group_ids(), *self._pending.group_ids(), *self._shares.groups
+        for group_id in sorted(set(group_ids)):
             if rewound := list(self._rewound(group_id, ends)):
                 records += rewound
                 moved.append(group_id)
@@ -125,6 +129,8 @@ class Rewinds:
                 if (at := TopicPartitionId(pending.topic_id, pending.partition)) in partitions:
                     offsets = reached.setdefault(at, {})
                     offsets[group_id] = max(pending.offset, offsets.get(group_id, 0))
+        for at, group_id, end in self._shares.reached(partitions):
+            reached.setdefault(at, {})[group_id] = end
         return Decision(tuple(records), reached)
 
     def rewind(self, reached: Reached, ends: Ends, now_ms: int) -> Decision[list[str]]:
@@ -159,7 +165,8 @@ class Rewinds:
             yield from self._classic.remove_all(group_id, now_ms)
 
     def _rewound(self, group_id: str, ends: Ends) -> Iterator[GroupRecord]:
-        """The records that move committed and pending offsets beyond `ends` back to them."""
+        """The records that move offsets, pending ones and windows beyond `ends` back to them."""
+        yield from self._shares.rewound(group_id, ends.get)
         for at in self._offsets.partitions(group_id):
             if (stored := self._offsets.get(group_id, at)) and (moved := _moved(stored, ends)):
                 yield moved

@@ -46,6 +46,11 @@ class GroupSettings:
     #: Ids that classic members have fetched and not used yet. A member whose id is dropped asks
     #: for another one.
     promised_ids_max: int = 2_000
+    #: Members of one share group.
+    share_members_max: int = 200
+    #: Share groups of one partition, and their windows together. Neither expires.
+    share_groups_max: int = 1_000
+    share_windows_max: int = 50_000
 
     def heartbeat_interval_ms(self, session_timeout_ms: int) -> int:
         """When a member with this session calls again.

@@ -32,6 +32,7 @@ from logd.observe.meters import OK
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.pacing import Pausing, slices
 from logd.runtime.queues.watch import STATES, QueueGauges
+from logd.runtime.shares.shares import ShareGauges
 from logd.runtime.tier.keeper import TierGauges
 
 _NS: Final = 1_000_000_000
@@ -85,6 +86,8 @@ _OF_GAUGES: Final[dict[str, Callable[[Gauges], float]]] = {
     "logd_cluster_under_min_isr_partitions": lambda gauges: gauges.under_min_isr,
     "logd_groups": lambda gauges: gauges.groups.count,
     "logd_groups_loading_partitions": lambda gauges: gauges.groups.loading,
+    "logd_share_sessions": lambda gauges: gauges.shares.sessions,
+    "logd_share_locked_records": lambda gauges: gauges.shares.locked,
     "logd_transactional_ids": lambda gauges: gauges.transactions.ids,
     "logd_transactions_open": lambda gauges: gauges.transactions.open,
     "logd_damaged_partitions": lambda gauges: gauges.damaged_partitions,
@@ -336,6 +339,7 @@ def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
     yield from _of_quotas(gauges.quotas)
     yield from _of_tier(gauges.tier)
     yield from _of_groups(gauges.groups, gauges.label_of)
+    yield from _of_shares(gauges.shares)
     for outcome in _OUTCOMES:
         yield "logd_transactions_total", gauges.transactions.outcomes.get(outcome, 0), outcome
     yield "logd_transaction_oldest_open_seconds", gauges.transactions.oldest_ms / 1000
@@ -346,6 +350,15 @@ def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
         yield "logd_raft_replication_lag_entries", lag, str(node_id)
     for role in _ROLES:
         yield "logd_raft_role", role == gauges.status.role, role
+
+
+def _of_shares(shares: ShareGauges) -> Iterator[_Sample]:
+    for (group_id, reason), count in shares.archived.items():
+        yield "logd_share_archived_records_total", count, group_id, reason
+    for group_id, count in shares.dead_letters.items():
+        yield "logd_share_dead_letters_total", count, group_id
+    for group_id, count in shares.waiting.items():
+        yield "logd_share_dead_letters_waiting", count, group_id
 
 
 def _of_groups(groups: GroupGauges, label_of: Callable[[str], str]) -> Iterator[_Sample]:

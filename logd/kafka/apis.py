@@ -27,12 +27,18 @@ from logd.kafka.schema import SCHEMAS
 from logd.kafka.transactions import admin, producer
 
 _SOFTWARE_CHARACTERS_MAX: Final = 64
-_FEATURE: Final = "transaction.version"
-#: Java 4 and franz-go use V2 of transactions only where this feature says so.
+#: Java 4 and franz-go use V2 of transactions only where the feature says so. Tools look for the
+#: other one.
+_LEVELS: Final = {"share.version": 1, "transaction.version": 2}
 _FEATURES: Final[Fields] = {
-    "supported_features": [{"name": _FEATURE, "min_version": 1, "max_version": 2}],
+    "supported_features": [
+        {"name": name, "min_version": 1, "max_version": level} for name, level in _LEVELS.items()
+    ],
     "finalized_features_epoch": 1,
-    "finalized_features": [{"name": _FEATURE, "min_version_level": 2, "max_version_level": 2}],
+    "finalized_features": [
+        {"name": name, "min_version_level": level, "max_version_level": level}
+        for name, level in _LEVELS.items()
+    ],
 }
 
 

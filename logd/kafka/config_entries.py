@@ -19,6 +19,7 @@ from logd.model.protection import PROTECTION
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.settings import Kind, Setting, format_value
+from logd.model.share_settings import DEAD_LETTER_TARGET
 from logd.model.throttle_rates import THROTTLE_RATES
 from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import (
@@ -36,7 +37,7 @@ _TOPIC_SETTINGS: Final = {setting.name: setting for setting in ALL_TOPIC_SETTING
 _NOT_IN_KAFKA: Final = frozenset(
     {FLUSH, "retention.records", "validate", RESTORE_SOURCE.name, *MIRROR_SETTINGS}
     | {setting.name for setting in (PROTECTION, *QUEUE_SETTINGS, *REMOVED_FROM_KAFKA)}
-    | {COMPRESSION_ENFORCED.name}
+    | {COMPRESSION_ENFORCED.name, DEAD_LETTER_TARGET.name}
 )
 _KAFKA_S_SEGMENT_BYTES_MIN: Final = MIB
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from logd_wire.errors import ErrorCode, LogdError
 
+from logd.groups.share import refusals
 from logd.model.mirror_source import MirroredError
 from logd.model.protection import ProtectedError
 from logd.node.caller import ForbiddenError
@@ -95,7 +96,11 @@ class Code(IntEnum):
     STALE_MEMBER_EPOCH = 113
     MISMATCHED_ENDPOINT_TYPE = 114
     TRANSACTION_ABORTABLE = 120
+    INVALID_RECORD_STATE = 121
+    SHARE_SESSION_NOT_FOUND = 122
+    INVALID_SHARE_SESSION_EPOCH = 123
     INVALID_REGULAR_EXPRESSION = 128
+    SHARE_SESSION_LIMIT_REACHED = 133
 
 
 _CODES: Final = {
@@ -130,6 +135,13 @@ _CODES: Final = {
     ErrorCode.UNKNOWN_TRANSACTIONAL_ID: Code.INVALID_PRODUCER_ID_MAPPING,
     ErrorCode.UNSUPPORTED_COMPRESSION: Code.UNSUPPORTED_COMPRESSION_TYPE,
 }
+_OF_SHARE_GROUPS: Final[dict[type, Code]] = {
+    refusals.GroupTypeError: Code.GROUP_ID_NOT_FOUND,
+    refusals.RecordStateError: Code.INVALID_RECORD_STATE,
+    refusals.SessionEpochError: Code.INVALID_SHARE_SESSION_EPOCH,
+    refusals.SessionLimitError: Code.SHARE_SESSION_LIMIT_REACHED,
+    refusals.SessionNotFoundError: Code.SHARE_SESSION_NOT_FOUND,
+}
 #: Clients repeat a request after these codes, so a final refusal gets the code beside each.
 _IF_FINAL: Final = {
     Code.REQUEST_TIMED_OUT: Code.POLICY_VIOLATION,
@@ -157,7 +169,7 @@ def code_of(error: LogdError, *, asked_epoch: int = -1) -> Code:
         return Code[f"{error.resource}_AUTHORIZATION_FAILED"]
     if isinstance(error, ProtectedError | MirroredError):
         return Code.POLICY_VIOLATION
-    code = _CODES.get(error.code, Code.UNKNOWN_SERVER_ERROR)
+    code = _OF_SHARE_GROUPS.get(type(error)) or _CODES.get(error.code, Code.UNKNOWN_SERVER_ERROR)
     if code is Code.FENCED_LEADER_EPOCH and asked_epoch > getattr(error, "leader_epoch", -1):
         # The client is ahead of this node, so new metadata would not help it.
         return Code.UNKNOWN_LEADER_EPOCH

@@ -231,7 +231,7 @@ def omissions(listing: GroupListing) -> Iterator[str]:
     if listing.maybe_hidden:
         yield "groups may be missing: the user lacks Describe on the source cluster"
     for group in listing.share_groups:
-        yield f"share group {group[:255]!r} is not copied: it has no committed offsets"
+        yield f"share group {group[:255]!r} is not copied: the mirror copies no share group"
 
 
 def unfit(group_id: str, metadata: Iterable[str]) -> str | None:

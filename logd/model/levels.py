@@ -101,8 +101,11 @@ THROTTLE_RATES_LEVEL: Final = 21
 #: Tiered storage: its records, and the value `remote.storage.enable=true`.
 TIER_LEVEL: Final = 22
 
+#: Share groups and their settings. Nodes that read this level answer `KeepWindows`.
+SHARE_LEVEL: Final = 23
+
 #: The highest level, which this release's nodes report when they register.
-METADATA_VERSION: Final = 22
+METADATA_VERSION: Final = 23
 
 
 def level_notice(before: int, after: int) -> str:

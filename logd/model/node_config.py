@@ -37,6 +37,7 @@ from logd.model.oidc_settings import (
 )
 from logd.model.security_settings import SecuritySection, TlsSection, check_exposure, tls_section
 from logd.model.settings import Kind, Setting, did_you_mean, format_value
+from logd.model.share_settings import SharesSection
 from logd.model.tier_settings import TierSection
 from logd.model.topic_config import (
     TOPIC_SETTINGS,
@@ -203,6 +204,7 @@ class NodeConfig:
     topics: TopicsSection
     topic_defaults: Mapping[str, str]
     groups: GroupsSection
+    shares: SharesSection
     transactions: TransactionsSection
     amqp: AmqpSection
     metrics: MetricsSection
@@ -393,6 +395,7 @@ def _build(given: Mapping[str, _Given]) -> NodeConfig:
         topics=TopicsSection(**sections["topics"]),
         topic_defaults=MappingProxyType(_topic_defaults(given)),
         groups=GroupsSection(**sections["groups"]),
+        shares=SharesSection(**sections["shares"]),
         transactions=TransactionsSection(**sections["transactions"]),
         amqp=AmqpSection(**sections["amqp"]),
         metrics=MetricsSection(**sections["metrics"]),

@@ -45,6 +45,7 @@ from logd.model.settings import (
     did_you_mean,
     format_value,
 )
+from logd.model.share_settings import DEAD_LETTER_TARGET
 from logd.model.tier_settings import (
     COPY_DISABLE,
     LOCAL_BYTES,
@@ -252,6 +253,7 @@ ALL_TOPIC_SETTINGS: Final = (
     *TOPIC_SETTINGS,
     COMPRESSION_ENFORCED,
     PROTECTION,
+    DEAD_LETTER_TARGET,
     RESTORE_SOURCE,
     MIRROR_SOURCE,
     MIRROR_COMPLETE,
@@ -268,6 +270,7 @@ _OPTIONAL: Final = frozenset(
         *IGNORED_SETTINGS,
         *TOPIC_TIER_SETTINGS,
         *MIRROR_SETTINGS,
+        DEAD_LETTER_TARGET.name,
         PROTECTION.name,
         RESTORE_SOURCE.name,
     }

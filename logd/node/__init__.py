@@ -7,6 +7,7 @@ catching_up                        lets the connections that a rate has slowed f
 single_publish                     publishes one message without an AMQP connection
 records, topics, groups            operations: each takes the caller, checks, authorizes and acts
 classic_groups                     the same for the members of Kafka's classic groups
+share_groups                       the same for the members and sessions of share groups
 transactions                       the same for transactional ids
 queues, worker_link                the same for jobs and workers
 messages, parcels                  the same for publishing and consuming messages

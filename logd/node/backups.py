@@ -131,6 +131,7 @@ class BackupService:
         offsets: tuple[OffsetToCommit, ...],
         *,
         copied: bool = False,
+        is_share: bool = False,
     ) -> None:
         self._access.check_backup(caller, _RESTORE)
         check_group_id(group_id)
@@ -140,7 +141,7 @@ class BackupService:
             image.topic(each.topic_id).partition(each.partition)
             check_restoring(image, backup_id, each.topic_id)
         commit = Commit(group_id, "", -1, offsets, sequence=COPIED if copied else 0)
-        await self._broker.groups.restore_offsets(commit)
+        await self._broker.groups.restore_offsets(commit, is_share=is_share)
 
     async def mirror_offsets(self, caller: Caller, request: MirrorOffsets) -> OffsetsHere:
         self._access.check_backup(caller, "mirror topics")

@@ -8,6 +8,7 @@ rest is in its parts:
     copies    reads and writes logs for backups
     tier      the bucket of tiered topics
     groups    the consumer groups that this node coordinates
+    shares    the share sessions and windows of the partitions that this node leads
     transactions  the transactional ids that this node coordinates
     queues    the queues that this node leads
     messages  sends to and consumes from the queues of any node
@@ -73,6 +74,8 @@ from logd.runtime.records.waiting_readers import WaitingReaders
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.shares.context import ShareContext
+from logd.runtime.shares.shares import Shares
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.keeper import TierKeeper
 from logd.runtime.transactions.coordinator import TransactionCoordinator
@@ -171,6 +174,10 @@ class Broker:
             logs, transactions, self, config=config, clock=ports.clock, spawn=spawn
         )
         transactions.write_markers = self.transaction_gate.write_markers
+        self.shares = Shares(ShareContext(self, ports, self._readers.reads, spawn, self._date_ms))
+
+    def _date_ms(self) -> int:
+        return self.steady_ms() + self.calendar_offset_ms()
 
     def _maintenance(self, cleaner: Cleaner, repairs: Repairs) -> LogMaintenance:
         return LogMaintenance(

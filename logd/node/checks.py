@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from logd_wire.errors import ErrorCode, InvalidRequestError, RecordTooLargeError
+from logd_wire.errors import (
+    ErrorCode,
+    InvalidRequestError,
+    InvalidTopicNameError,
+    RecordTooLargeError,
+)
 from logd_wire.limits import (
     BATCH_BYTES_MAX,
     BATCH_HEADER_BYTES,
@@ -114,3 +119,11 @@ def one_of(what: str, word: str, words: Collection[str]) -> str:
     if word not in words:
         raise InvalidRequestError(f"{what} is {word[:40]!a}", hint=f"use {', '.join(words)}")
     return word
+
+
+def is_topic_name(name: str) -> bool:
+    try:
+        check_name(name)
+    except InvalidTopicNameError:
+        return False
+    return True

@@ -29,6 +29,7 @@ from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.shares.shares import ShareGauges
 from logd.runtime.tier.keeper import TierGauges
 
 _COUNTED_AT_ONCE: Final = 1_000
@@ -94,6 +95,7 @@ class Gauges:
     damaged_partitions: int
     recovery: RecoveryGauges
     groups: GroupGauges
+    shares: ShareGauges
     transactions: TransactionGauges
     partitions: tuple[PartitionGauges, ...]
     queues: QueueGauges
@@ -143,6 +145,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
         damaged_partitions=damaged,
         recovery=recovery,
         groups=groups,
+        shares=broker.shares.gauges(),
         transactions=transactions,
         queues=broker.queues.watch.gauges(),
         quotas=broker.quotas.uses(),

@@ -9,7 +9,6 @@ from dataclasses import replace
 from logd_wire.errors import (
     ErrorCode,
     InvalidRequestError,
-    InvalidTopicNameError,
     LogdError,
     NotCoordinatorError,
     NotLeaderError,
@@ -47,7 +46,14 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
+from logd.model.levels import SHARE_LEVEL
 from logd.model.names import check_member_id
+from logd.model.share_settings import (
+    DEAD_LETTER_COPY,
+    DEAD_LETTER_TOPIC,
+    SHARE_NAMES,
+    check_dead_letter_topic,
+)
 from logd.model.transactions import PRODUCER_EPOCH_MAX, Transactional
 from logd.node import limits
 from logd.node.access import Access
@@ -60,11 +66,11 @@ from logd.node.checks import (
     check_count,
     check_drawn_id,
     check_leader_epoch,
-    check_name,
     check_partition,
     check_range,
     check_text,
     check_topic_id,
+    is_topic_name,
 )
 from logd.runtime.groups.coordinator import Admit
 from logd.runtime.groups.lag import Lag
@@ -153,7 +159,7 @@ class GroupService:
         if said.topics is None:
             return None
         # Metadata tells Kafka's client of an impossible name, and it reads its other topics.
-        names = sorted(set(filter(_is_topic_name, said.topics) if said.as_given else said.topics))
+        names = sorted(set(filter(is_topic_name, said.topics) if said.as_given else said.topics))
         for topic in names:
             self._access.check_topic(caller, Operation.READ, topic)
         return tuple(sorted(set(map(self._broker.image.stored_name, names))))
@@ -162,7 +168,7 @@ class GroupService:
         """Each setting of a group, which need not exist."""
         self._access.check_group(caller, Operation.DESCRIBE_CONFIGS, group_id)
         stored = self._broker.image.group_config(group_id)
-        return group_config_entries(stored, self._broker.config.groups)
+        return group_config_entries(stored, self._broker.config)
 
     async def configure(
         self,
@@ -180,12 +186,28 @@ class GroupService:
         check_drawn_id("request_id", request_id)
         request_id = request_id or self._broker.random_bytes(ID_BYTES)
         command = ConfigureGroup(group_id, dict(set_config), tuple(delete_config), request_id)
-        check_group_config(changed_config(self._broker.image, command), self._broker.config.groups)
+        changed = changed_config(self._broker.image, command)
+        check_group_config(changed, self._broker.config)
+        self._check_dead_letters(caller, self._broker.image.group_config(group_id), changed)
+        # An older controller would refuse a name that it does not know, and that nobody has set.
+        level = self._broker.image.level
+        known = (it for it in delete_config if level >= SHARE_LEVEL or it not in SHARE_NAMES)
+        command = replace(command, delete_config=tuple(known))
         if not validate_only:
             before = dict(self._broker.image.group_config(group_id))
             changes = listed(settings_changes(before, set_config, delete_config) or delete_config)
             with self._audit.changing(caller, f"altered group {group_id!r}: {changes}"):
                 await self._broker.submit(command)
+
+    def _check_dead_letters(
+        self, caller: Caller, before: Mapping[str, str], after: Mapping[str, str]
+    ) -> None:
+        """The nodes write a share group's dead letters by the right of whoever asks for them."""
+        names = DEAD_LETTER_TOPIC.name, DEAD_LETTER_COPY.name
+        topic = after.get(DEAD_LETTER_TOPIC.name)
+        if topic and any(before.get(name) != after.get(name) for name in names):
+            check_dead_letter_topic(topic, self._broker.config.shares)
+            self._access.check_topic(caller, Operation.WRITE, topic)
 
     async def commit(self, caller: Caller, commit: Commit) -> Outcomes:
         """Store offsets; returns None or a refusal for each."""
@@ -437,14 +459,6 @@ def _check_heartbeat(said: Heartbeat, wait_ms: int) -> None:
     if said.topics:
         most = limits.TOPICS_MAX if said.as_given else limits.SUBSCRIBED_TOPICS_MAX
         check_count("topics", len(said.topics), most)
-
-
-def _is_topic_name(name: str) -> bool:
-    try:
-        check_name(name)
-    except InvalidTopicNameError:
-        return False
-    return True
 
 
 def _check_committer(member_id: str, member_epoch: int) -> None:

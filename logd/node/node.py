@@ -364,6 +364,7 @@ class Node:
             status=self.services.status.tell,
             denials=self.services.security.own_denials,
             transactions=self.broker.transaction_gate.answer,
+            shares=self.broker.shares.answer,
         )
 
     async def _learn_time(self, member: Membership) -> None:
@@ -544,6 +545,7 @@ class Node:
         in_order = self.failure is None and await self._finish()
         self.peers.leave()  # It may not have come so far.
         self.broker.messages.stop()
+        self.broker.shares.stop()
         await self._fall_silent()
         clean = in_order and self.failure is None
         await self.ports.disk.write(partial(self._close_directory, clean))

@@ -21,6 +21,7 @@ from logd.node.quotas import QuotaService
 from logd.node.records import RecordService
 from logd.node.schemas import SchemaService
 from logd.node.security import SecurityService
+from logd.node.share_groups import ShareGroupService
 from logd.node.status import StatusService
 from logd.node.throttle_rates import ThrottleRateService
 from logd.node.tier import TierService
@@ -56,6 +57,7 @@ class Services:
         self.topics = TopicService(broker, access, audit, clock)
         self.groups = GroupService(broker, access, audit, clock)
         self.classic_groups = ClassicGroupService(broker, access)
+        self.share_groups = ShareGroupService(broker, access, audit)
         self.transactions = TransactionService(broker, access, audit, clock)
         self.queues = QueueService(broker, access, audit)
         self.topology = TopologyService(broker, access, audit, clock)

@@ -319,7 +319,7 @@ _RECOVERY: Final = (
 )
 
 _GROUPS: Final = (
-    _gauge("logd_groups", "Consumer groups that this node coordinates."),
+    _gauge("logd_groups", "Consumer groups and share groups that this node coordinates."),
     _gauge(
         "logd_groups_loading_partitions",
         "Partitions of __consumer_offsets that this node leads and is still loading.",
@@ -348,6 +348,22 @@ _GROUPS: Final = (
         "group",
         "topic",
         "partition",
+    ),
+    _gauge("logd_share_sessions", "Share sessions on this node; see shares.sessions_max."),
+    _gauge("logd_share_locked_records", "Records that members of share groups hold on this node."),
+    _counter(
+        "logd_share_archived_records_total",
+        "Records that a share group has given up without a dead letter: `rejected`, at the "
+        "delivery `limit`, or `removed` by retention or a trim.",
+        "group",
+        "reason",
+    ),
+    _counter("logd_share_dead_letters_total", "Dead letters stored for a share group.", "group"),
+    _gauge(
+        "logd_share_dead_letters_waiting",
+        "Failed records of a share group whose dead letters are not stored yet. They hold the "
+        "group back.",
+        "group",
     ),
 )
 

@@ -1,4 +1,7 @@
-"""What the headers of `on_error.dead_letter` say about a record, and the finding for a topic."""
+"""What the headers of a dead letter say about its record, and the finding for a topic.
+
+`on_error.dead_letter` writes one kind of these headers, and a share group the other.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from logd_wire.words import counted
 
+from logd.model.share_settings import DEAD_LETTER_HEADER
 from logd.reports.attention import WARNING, Finding
 from logd.reports.commands import command_on
 
@@ -13,6 +17,8 @@ if TYPE_CHECKING:
     from logd_client import Record
 
 HEADER_PREFIX: Final = "logd-dlq-"
+HEADER_PREFIXES: Final = (HEADER_PREFIX, DEAD_LETTER_HEADER)
+_TOPIC_HEADERS: Final = {f"{prefix}topic": prefix for prefix in HEADER_PREFIXES}
 _CHARACTERS_MAX: Final = 300
 
 
@@ -22,22 +28,29 @@ class DeadLetter(NamedTuple):
     topic: str
     partition: int | None
     cause: str
+    #: Otherwise it only names its record, and there is nothing to send back.
+    is_copy: bool = True
 
 
 def dead_letter_of(record: Record[Any, Any]) -> DeadLetter | None:
     """None for any other record, and for a dead letter that is back in its own topic."""
+    # A record that has failed in both ways has both kinds, and the later one counts.
+    kinds = [_TOPIC_HEADERS[name] for name, _ in record.headers if name in _TOPIC_HEADERS]
+    prefix = kinds[-1] if kinds else HEADER_PREFIX
     fields = {
-        name.removeprefix(HEADER_PREFIX): value.decode(errors="replace")[:_CHARACTERS_MAX]
+        name.removeprefix(prefix): value.decode(errors="replace")[:_CHARACTERS_MAX]
         for name, value in record.headers
-        if value and name.startswith(HEADER_PREFIX)
+        if value and name.startswith(prefix)
     }
     if fields.get("topic", record.topic) == record.topic:
         return None
     number, kind = fields.get("partition", ""), fields.get("exception", "").rpartition(".")[2]
-    cause = ": ".join(filter(None, [kind, " ".join(fields.get("reason", "").split())]))
-    return DeadLetter(
-        fields["topic"], int(number) if number.isdecimal() else None, cause or "unknown"
-    )
+    reason = fields.get("reason" if prefix == HEADER_PREFIX else "message", "")
+    cause = ": ".join(filter(None, [kind, " ".join(reason.split())]))
+    is_bare = record.key is None and record.value is None
+    is_bare &= all(name.startswith(DEAD_LETTER_HEADER) for name, _ in record.headers)
+    partition = int(number) if number.isdecimal() else None
+    return DeadLetter(fields["topic"], partition, cause or "unknown", is_copy=not is_bare)
 
 
 def redrive_command(topic: str, origin: str, group: str) -> str:

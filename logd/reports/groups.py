@@ -25,6 +25,7 @@ def summary_document(each: GroupInfo) -> dict[str, Any]:
         "state": each.state,
         "members": each.members,
         "epoch": each.group_epoch,
+        "type": each.type,
     }
 
 
@@ -32,6 +33,7 @@ def group_document(group: GroupDescription, lags: Sequence[GroupLag]) -> dict[st
     """A group with its members, and its lag by partition, by topic and in all."""
     return {
         "group": group.group_id,
+        "type": group.type,
         "state": group.state,
         "epoch": group.group_epoch,
         "assignment_epoch": group.assignment_epoch,

@@ -150,7 +150,12 @@ class BackupHandlers:
         group_id, step = request.group_id, request.mirror_step
         if not step:
             await self._backups.restore_offsets(
-                caller, request.backup_id, group_id, offsets, copied=request.copied
+                caller,
+                request.backup_id,
+                group_id,
+                offsets,
+                copied=request.copied,
+                is_share=request.is_share,
             )
             return pb.RestoreOffsetsResponse()
         if step not in list(MirrorStep):

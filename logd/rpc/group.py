@@ -95,6 +95,7 @@ class GroupHandlers:
                 state=each.state,
                 members=each.members,
                 group_epoch=each.group_epoch,
+                is_share=each.is_share,
                 lag=None if found is None else await self._lag_response(found, pacer),
                 lag_refused=found is None and each.group_id in lags,
             )
@@ -112,10 +113,11 @@ class GroupHandlers:
             assignment_epoch=group.assignment_epoch,
             assignor=group.assignor,
             members=[
-                values.member_message(member, self._name)
+                values.member_message(member, self._name, is_share=group.is_share)
                 async for member in Pacer(self._edge.clock).each(group.members)
             ],
             coordinator=self._edge.leader_hint(state),
+            is_share=group.is_share,
         )
 
     async def group_lag(

@@ -152,7 +152,7 @@ def lag_message(lag: Lag, name: Callable[[TopicId], str]) -> group_pb2.Partition
 
 
 def member_message(
-    member: MemberDescription, name: Callable[[TopicId], str]
+    member: MemberDescription, name: Callable[[TopicId], str], *, is_share: bool = False
 ) -> group_pb2.GroupMember:
     """One member."""
     return group_pb2.GroupMember(
@@ -171,5 +171,5 @@ def member_message(
         session_timeout_ms=member.session_timeout_ms,
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         silent_ms=member.silent_ms,
-        protocol="classic" if member.is_classic else "consumer",
+        protocol="share" if is_share else "classic" if member.is_classic else "consumer",
     )

@@ -44,6 +44,7 @@ _LIMITS: Final[dict[type[Message], RequestLimits]] = {
     peer_pb2.IdentifyRequest: RequestLimits(16 * KIB, 1_000),
     peer_pb2.HeartbeatRequest: RequestLimits(16 * KIB, 1_000),
     # A chunk, and room for what is said about it.
+    peer_pb2.AppendDeadLettersRequest: RequestLimits(8 * MIB + 64 * KIB, 1_000),
     peer_pb2.SnapshotChunkRequest: RequestLimits(4 * MIB + 64 * KIB, 1_000),
 }
 

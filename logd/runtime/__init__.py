@@ -6,6 +6,7 @@ cluster       finds or founds the cluster, joins it, and stays a member
 messages      sends to and consumes from the queues of any node; queues in memory; dead letters
 quotas        measures what teams hold, and refuses what exceeds a quota
 transactions  coordinates transactional ids, and admits and ends transactions in partitions
+shares        delivers and locks the records of share groups in the partitions that this node leads
 groups        has a machine for each partition of `__consumer_offsets` that this node leads
 queues        has a machine for each partition of a queue that this node leads
 machines      runs any machine whose log is a partition

@@ -22,6 +22,7 @@ from logd.model.levels import METADATA_VERSION
 from logd.model.node_status import ConnectionStatus, NodeStatus, QuorumStatus
 from logd.model.queue_stats import QueueStats
 from logd.model.quotas import QuotaUse
+from logd.model.share_windows import WindowAnswer, WindowChange
 from logd.model.transactions import Leftover, Marker, Serial, Transactional, Verdict
 from logd.model.vitals import Vitals
 from logd.runtime.relay_frames import RelaySource, RelayStream
@@ -37,6 +38,8 @@ ADDITIONS_MAX: Final = 200
 LEFTOVERS_MAX: Final = 1_000
 #: In one `AskQueues`, which is answered without a pause.
 ASKED_QUEUES_MAX: Final = 100
+#: In one `KeepWindows`.
+WINDOW_CHANGES_MAX: Final = 500
 
 
 @dataclass(frozen=True, slots=True)
@@ -399,10 +402,46 @@ class AskTransactions(Call[TransactionOutcomes]):
     leftovers: tuple[Leftover, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class WindowsKept(PeerAnswer):
+    #: In the order of the changes. What is granted is committed.
+    answers: tuple[WindowAnswer, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class KeepWindows(Call[WindowsKept]):
+    """A call that opens and stores windows of a share group at its coordinator."""
+
+    group_id: str
+    changes: tuple[WindowChange, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DeadLettersAppended(PeerAnswer):
+    """The batch is committed."""
+
+
+@dataclass(frozen=True, slots=True)
+class AppendDeadLetters(Call[DeadLettersAppended]):
+    """A call that appends a share group's dead letters at the leader of their partition."""
+
+    topic_id: TopicId
+    partition: int
+    batch: bytes
+
+
+ShareCall = KeepWindows | AppendDeadLetters
 TransactionCall = WriteMarkers | AddToTransaction | AskTransactions
 StatusCall = AskStatus | AskConnections | CloseConnection | AskQuorum | AskUse
 DataCall = (
-    AskBounds | AskDenials | AskQueues | AwaitMetadata | StatusCall | ReadRange | TransactionCall
+    AskBounds
+    | AskDenials
+    | AskQueues
+    | AwaitMetadata
+    | StatusCall
+    | ReadRange
+    | TransactionCall
+    | ShareCall
 )
 #: Every call, so that mypy finds one that a handler does not answer.
 PeerCall = Identify | Submit[Reply] | NodeHeartbeat | SnapshotChunk | DataCall

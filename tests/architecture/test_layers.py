@@ -33,6 +33,7 @@ PACKAGES = [
     "logd/node/logins",
     "logd/runtime/cluster",
     "logd/runtime/groups",
+    "logd/runtime/shares",
     "logd/runtime/machines",
     "logd/runtime/tier",
     "logd/runtime/repair",

@@ -220,6 +220,7 @@ GRPC = {
 PARTITION = [{"name": "t", "partitions": [{}]}]
 SETTINGS = [{"resource_type": 2, "resource_name": "t"}]
 FLUSH = [{**SETTINGS[0], "configs": [{"name": "flush", "value": "batch"}]}]
+SHARE = {**G, "member_id": "m"}
 ACL = {"operation": 3, "permission_type": 3}
 FILTER = {**ACL, "resource_type_filter": 2}
 KAFKA = {
@@ -260,6 +261,26 @@ KAFKA = {
     "LeaveGroup": needs("READ group g", "UNKNOWN_MEMBER_ID", **G, members=[{"member_id": "m"}]),
     "ConsumerGroupHeartbeat": needs(CONSUMER, **JOIN, subscribed_topic_names=["t"]),
     "ConsumerGroupDescribe": needs("DESCRIBE group g", "GROUP_ID_NOT_FOUND", group_ids=["g"]),
+    "ShareGroupHeartbeat": needs(
+        CONSUMER, "GROUP_ID_NOT_FOUND", **SHARE, subscribed_topic_names=["t"]
+    ),
+    "ShareGroupDescribe": needs("DESCRIBE group g", "GROUP_ID_NOT_FOUND", group_ids=["g"]),
+    "ShareFetch": needs(
+        CONSUMER, **SHARE, max_records=1, topics=[{"topic_id": ID, "partitions": [{}]}]
+    ),
+    "ShareAcknowledge": needs(
+        "READ group g", "SHARE_SESSION_NOT_FOUND", **SHARE, share_session_epoch=1
+    ),
+    "DescribeShareGroupOffsets": needs(
+        "DESCRIBE group g, DESCRIBE topic t",
+        groups=[{**G, "topics": [{"topic_name": "t", "partitions": [0]}]}],
+    ),
+    "AlterShareGroupOffsets": needs(
+        "READ group s, READ topic t", group_id="s", topics=[{"topic_name": "t", "partitions": [{}]}]
+    ),
+    "DeleteShareGroupOffsets": needs(
+        "DELETE group g", "GROUP_ID_NOT_FOUND", **G, topics=[{"topic_name": "t"}]
+    ),
     "OffsetCommit": needs(CONSUMER, **G, topics=PARTITION),
     "OffsetFetch": needs(
         "DESCRIBE group g, DESCRIBE topic t",

@@ -72,6 +72,7 @@ from logd.model.node_status import (
 from logd.model.queue_stats import QueueStats
 from logd.model.quotas import Measure, Quota, QuotaUse, Scope
 from logd.model.schemas import Compatibility, SchemaType
+from logd.model.share_windows import WindowAnswer, WindowChange
 from logd.model.topology import Arguments, Binding, Exchange
 from logd.model.transactions import (
     COORDINATOR_PARTITIONS,
@@ -169,6 +170,8 @@ def _of(kind: Any, name: str, how: Drawing) -> Any_:
 
 def _plain(kind: Any, name: str, how: Drawing) -> Any_:
     text, flag = how.texts(), st.just(True) if how.full else st.booleans()
+    small = how.numbers(INT32_MAX)
+    runs = st.lists(st.sampled_from([256, 2**40 + 12]), min_size=how.full, max_size=3).map(tuple)
     plain: dict[Any, Any_] = {
         bool: flag,
         int: how.numbers(
@@ -184,6 +187,10 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
             QueueStats, *[how.numbers(INT32_MAX)] * (len(QueueStats._fields) - 1), flag
         ),
         TopicId: ids,
+        WindowChange: st.builds(
+            WindowChange, ids, small, small, st.integers(1, INT64_MAX), small, small, runs
+        ),
+        WindowAnswer: st.builds(WindowAnswer, flag, small, runs, small, flag),
         DirectoryId: ids,
         NodeId: how.numbers(NODE_ID_MAX)
         | (st.just(NO_NODE) if name in _MAY_BE_NO_NODE and not how.full else st.nothing()),

@@ -14,6 +14,7 @@ from logd.consensus.messages import Body, HeartbeatRequest, Message
 from logd.metadata import ProducerIdBlock
 from logd.model.ids import NO_NODE, ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.model.node_status import NodeStatus, QuorumStatus
+from logd.model.share_windows import WindowAnswer
 from logd.model.transactions import Serial, Verdict
 from logd.rpc.api import Methods
 from logd.rpc.peers.handlers import PEER_SERVICES, build_peer_methods
@@ -23,6 +24,7 @@ from logd.rpc.server import RpcServer
 from logd.runtime.adapters import SystemClock, SystemRng
 from logd.runtime.peers import (
     AddToTransaction,
+    AppendDeadLetters,
     AskBounds,
     AskConnections,
     AskDenials,
@@ -38,9 +40,11 @@ from logd.runtime.peers import (
     CloseConnection,
     ConnectionClosed,
     ConnectionsTold,
+    DeadLettersAppended,
     DenialsTold,
     Identified,
     Identify,
+    KeepWindows,
     MarkersWritten,
     MetadataFollowed,
     NodeHeartbeat,
@@ -59,6 +63,7 @@ from logd.runtime.peers import (
     Submitted,
     TransactionOutcomes,
     UseTold,
+    WindowsKept,
     WriteMarkers,
 )
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, ReplicaSource
@@ -157,6 +162,10 @@ class FakePeerHandler:
                 return PartitionsAdded((Serial(3, 4),) * len(call.additions))
             case AskTransactions():
                 return TransactionOutcomes(Serial(3, 4), (Verdict.OPEN,) * len(call.leftovers))
+            case KeepWindows():
+                return WindowsKept((WindowAnswer(True, 5, (257,), 3),) * len(call.changes))
+            case AppendDeadLetters():
+                return DeadLettersAppended()
             case AskBounds():
                 return BoundsTold(tuple(Bounds(0, 7, 9) for _ in call.queries))
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from logd_proto.v1 import exchange_pb2 as logd_dot_v1_dot_exchange__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14logd/v1/backup.proto\x12\x07logd.v1\x1a\x16logd/v1/exchange.proto\"\x15\n\x13ReadMetadataRequest\"%\n\x14ReadMetadataResponse\x12\r\n\x05image\x18\x01 \x01(\x0c\"X\n\x0eReadLogRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x11\n\tbytes_max\x18\x04 \x01(\x05\"\x8c\x01\n\x0fReadLogResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x13\n\x0b\x63leaned_end\x18\x04 \x01(\x03\x12\x15\n\rforgotten_end\x18\x05 \x01(\x03\x12\x12\n\nsize_bytes\x18\x06 \x01(\x03\"q\n\x16RestoreMetadataRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x11\n\tsource_id\x18\x02 \x01(\x0c\x12\x0c\n\x04step\x18\x03 \x01(\t\x12\x0f\n\x07records\x18\x04 \x03(\x0c\x12\x12\n\nrequest_id\x18\x05 \x01(\x0c\"\x19\n\x17RestoreMetadataResponse\"\xf7\x01\n\x13RestoreTopicRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x06 \x03(\x0b\x32(.logd.v1.RestoreTopicRequest.ConfigEntry\x12\x14\n\x0cleader_epoch\x18\x07 \x01(\x05\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14RestoreTopicResponse\"\xb7\x01\n\x11RestoreLogRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x05 \x01(\x03\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x10\n\x08position\x18\x07 \x01(\x05\x12\x0e\n\x06\x66reeze\x18\x08 \x01(\x08\x12\x13\n\x0b\x62\x61se_offset\x18\t \x01(\x03\"(\n\x12RestoreLogResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\"\xea\x01\n\x15RestoreOffsetsRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x10\n\x08group_id\x18\x03 \x01(\t\x12\x36\n\x07offsets\x18\x04 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\x12\x13\n\x0bmirror_step\x18\x05 \x01(\t\x12\x0e\n\x06\x63opied\x18\x06 \x01(\x08\x1a=\n\x06Offset\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x10\n\x08metadata\x18\x03 \x01(\t\"_\n\x16RestoreOffsetsResponse\x12\r\n\x05moved\x18\x01 \x01(\x08\x12\x36\n\x07offsets\x18\x02 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\";\n\x13SetOriginalsRequest\x12$\n\toriginals\x18\x01 \x03(\x0b\x32\x11.logd.v1.Original\"\x16\n\x14SetOriginalsResponse\"\xd9\x01\n\x13\x43reateMirrorRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x05 \x03(\x0b\x32(.logd.v1.CreateMirrorRequest.ConfigEntry\x12\x15\n\rvalidate_only\x18\x06 \x01(\x08\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14\x43reateMirrorResponse\"\xe8\x01\n\x12\x41lterMirrorRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12>\n\nset_config\x18\x02 \x03(\x0b\x32*.logd.v1.AlterMirrorRequest.SetConfigEntry\x12\x15\n\rdelete_config\x18\x03 \x03(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x13\n\x0b\x63omplete_ms\x18\x05 \x01(\x03\x12\x0e\n\x06\x66inish\x18\x06 \x01(\x08\x1a\x30\n\x0eSetConfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x15\n\x13\x41lterMirrorResponse\"@\n\x0bMirrorLease\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x0e\n\x06holder\x18\x02 \x01(\t\x12\x0f\n\x07problem\x18\x03 \x01(\t\"\\\n\x13LeaseMirrorsRequest\x12\x0e\n\x06holder\x18\x01 \x01(\t\x12$\n\x06topics\x18\x02 \x03(\x0b\x32\x14.logd.v1.MirrorLease\x12\x0f\n\x07release\x18\x03 \x01(\x08\"<\n\x14LeaseMirrorsResponse\x12$\n\x06topics\x18\x01 \x03(\x0b\x32\x14.logd.v1.MirrorLease2\x81\x06\n\x06\x42\x61\x63kup\x12K\n\x0cReadMetadata\x12\x1c.logd.v1.ReadMetadataRequest\x1a\x1d.logd.v1.ReadMetadataResponse\x12<\n\x07ReadLog\x12\x17.logd.v1.ReadLogRequest\x1a\x18.logd.v1.ReadLogResponse\x12T\n\x0fRestoreMetadata\x12\x1f.logd.v1.RestoreMetadataRequest\x1a .logd.v1.RestoreMetadataResponse\x12K\n\x0cRestoreTopic\x12\x1c.logd.v1.RestoreTopicRequest\x1a\x1d.logd.v1.RestoreTopicResponse\x12\x45\n\nRestoreLog\x12\x1a.logd.v1.RestoreLogRequest\x1a\x1b.logd.v1.RestoreLogResponse\x12Q\n\x0eRestoreOffsets\x12\x1e.logd.v1.RestoreOffsetsRequest\x1a\x1f.logd.v1.RestoreOffsetsResponse\x12K\n\x0cSetOriginals\x12\x1c.logd.v1.SetOriginalsRequest\x1a\x1d.logd.v1.SetOriginalsResponse\x12K\n\x0c\x43reateMirror\x12\x1c.logd.v1.CreateMirrorRequest\x1a\x1d.logd.v1.CreateMirrorResponse\x12H\n\x0b\x41lterMirror\x12\x1b.logd.v1.AlterMirrorRequest\x1a\x1c.logd.v1.AlterMirrorResponse\x12K\n\x0cLeaseMirrors\x12\x1c.logd.v1.LeaseMirrorsRequest\x1a\x1d.logd.v1.LeaseMirrorsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14logd/v1/backup.proto\x12\x07logd.v1\x1a\x16logd/v1/exchange.proto\"\x15\n\x13ReadMetadataRequest\"%\n\x14ReadMetadataResponse\x12\r\n\x05image\x18\x01 \x01(\x0c\"X\n\x0eReadLogRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x11\n\tbytes_max\x18\x04 \x01(\x05\"\x8c\x01\n\x0fReadLogResponse\x12\x0f\n\x07\x62\x61tches\x18\x01 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x13\n\x0b\x63leaned_end\x18\x04 \x01(\x03\x12\x15\n\rforgotten_end\x18\x05 \x01(\x03\x12\x12\n\nsize_bytes\x18\x06 \x01(\x03\"q\n\x16RestoreMetadataRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x11\n\tsource_id\x18\x02 \x01(\x0c\x12\x0c\n\x04step\x18\x03 \x01(\t\x12\x0f\n\x07records\x18\x04 \x03(\x0c\x12\x12\n\nrequest_id\x18\x05 \x01(\x0c\"\x19\n\x17RestoreMetadataResponse\"\xf7\x01\n\x13RestoreTopicRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x06 \x03(\x0b\x32(.logd.v1.RestoreTopicRequest.ConfigEntry\x12\x14\n\x0cleader_epoch\x18\x07 \x01(\x05\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14RestoreTopicResponse\"\xb7\x01\n\x11RestoreLogRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12\x14\n\x0cstart_offset\x18\x05 \x01(\x03\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x10\n\x08position\x18\x07 \x01(\x05\x12\x0e\n\x06\x66reeze\x18\x08 \x01(\x08\x12\x13\n\x0b\x62\x61se_offset\x18\t \x01(\x03\"(\n\x12RestoreLogResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\"\xfc\x01\n\x15RestoreOffsetsRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\x0c\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x10\n\x08group_id\x18\x03 \x01(\t\x12\x36\n\x07offsets\x18\x04 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\x12\x13\n\x0bmirror_step\x18\x05 \x01(\t\x12\x0e\n\x06\x63opied\x18\x06 \x01(\x08\x12\x10\n\x08is_share\x18\x07 \x01(\x08\x1a=\n\x06Offset\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06offset\x18\x02 \x01(\x03\x12\x10\n\x08metadata\x18\x03 \x01(\t\"_\n\x16RestoreOffsetsResponse\x12\r\n\x05moved\x18\x01 \x01(\x08\x12\x36\n\x07offsets\x18\x02 \x03(\x0b\x32%.logd.v1.RestoreOffsetsRequest.Offset\";\n\x13SetOriginalsRequest\x12$\n\toriginals\x18\x01 \x03(\x0b\x32\x11.logd.v1.Original\"\x16\n\x14SetOriginalsResponse\"\xd9\x01\n\x13\x43reateMirrorRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x38\n\x06\x63onfig\x18\x05 \x03(\x0b\x32(.logd.v1.CreateMirrorRequest.ConfigEntry\x12\x15\n\rvalidate_only\x18\x06 \x01(\x08\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x16\n\x14\x43reateMirrorResponse\"\xe8\x01\n\x12\x41lterMirrorRequest\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12>\n\nset_config\x18\x02 \x03(\x0b\x32*.logd.v1.AlterMirrorRequest.SetConfigEntry\x12\x15\n\rdelete_config\x18\x03 \x03(\t\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x13\n\x0b\x63omplete_ms\x18\x05 \x01(\x03\x12\x0e\n\x06\x66inish\x18\x06 \x01(\x08\x1a\x30\n\x0eSetConfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x15\n\x13\x41lterMirrorResponse\"@\n\x0bMirrorLease\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x0e\n\x06holder\x18\x02 \x01(\t\x12\x0f\n\x07problem\x18\x03 \x01(\t\"\\\n\x13LeaseMirrorsRequest\x12\x0e\n\x06holder\x18\x01 \x01(\t\x12$\n\x06topics\x18\x02 \x03(\x0b\x32\x14.logd.v1.MirrorLease\x12\x0f\n\x07release\x18\x03 \x01(\x08\"<\n\x14LeaseMirrorsResponse\x12$\n\x06topics\x18\x01 \x03(\x0b\x32\x14.logd.v1.MirrorLease2\x81\x06\n\x06\x42\x61\x63kup\x12K\n\x0cReadMetadata\x12\x1c.logd.v1.ReadMetadataRequest\x1a\x1d.logd.v1.ReadMetadataResponse\x12<\n\x07ReadLog\x12\x17.logd.v1.ReadLogRequest\x1a\x18.logd.v1.ReadLogResponse\x12T\n\x0fRestoreMetadata\x12\x1f.logd.v1.RestoreMetadataRequest\x1a .logd.v1.RestoreMetadataResponse\x12K\n\x0cRestoreTopic\x12\x1c.logd.v1.RestoreTopicRequest\x1a\x1d.logd.v1.RestoreTopicResponse\x12\x45\n\nRestoreLog\x12\x1a.logd.v1.RestoreLogRequest\x1a\x1b.logd.v1.RestoreLogResponse\x12Q\n\x0eRestoreOffsets\x12\x1e.logd.v1.RestoreOffsetsRequest\x1a\x1f.logd.v1.RestoreOffsetsResponse\x12K\n\x0cSetOriginals\x12\x1c.logd.v1.SetOriginalsRequest\x1a\x1d.logd.v1.SetOriginalsResponse\x12K\n\x0c\x43reateMirror\x12\x1c.logd.v1.CreateMirrorRequest\x1a\x1d.logd.v1.CreateMirrorResponse\x12H\n\x0b\x41lterMirror\x12\x1b.logd.v1.AlterMirrorRequest\x1a\x1c.logd.v1.AlterMirrorResponse\x12K\n\x0cLeaseMirrors\x12\x1c.logd.v1.LeaseMirrorsRequest\x1a\x1d.logd.v1.LeaseMirrorsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -61,33 +61,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RESTORELOGRESPONSE']._serialized_start=954
   _globals['_RESTORELOGRESPONSE']._serialized_end=994
   _globals['_RESTOREOFFSETSREQUEST']._serialized_start=997
-  _globals['_RESTOREOFFSETSREQUEST']._serialized_end=1231
-  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_start=1170
-  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_end=1231
-  _globals['_RESTOREOFFSETSRESPONSE']._serialized_start=1233
-  _globals['_RESTOREOFFSETSRESPONSE']._serialized_end=1328
-  _globals['_SETORIGINALSREQUEST']._serialized_start=1330
-  _globals['_SETORIGINALSREQUEST']._serialized_end=1389
-  _globals['_SETORIGINALSRESPONSE']._serialized_start=1391
-  _globals['_SETORIGINALSRESPONSE']._serialized_end=1413
-  _globals['_CREATEMIRRORREQUEST']._serialized_start=1416
-  _globals['_CREATEMIRRORREQUEST']._serialized_end=1633
+  _globals['_RESTOREOFFSETSREQUEST']._serialized_end=1249
+  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_start=1188
+  _globals['_RESTOREOFFSETSREQUEST_OFFSET']._serialized_end=1249
+  _globals['_RESTOREOFFSETSRESPONSE']._serialized_start=1251
+  _globals['_RESTOREOFFSETSRESPONSE']._serialized_end=1346
+  _globals['_SETORIGINALSREQUEST']._serialized_start=1348
+  _globals['_SETORIGINALSREQUEST']._serialized_end=1407
+  _globals['_SETORIGINALSRESPONSE']._serialized_start=1409
+  _globals['_SETORIGINALSRESPONSE']._serialized_end=1431
+  _globals['_CREATEMIRRORREQUEST']._serialized_start=1434
+  _globals['_CREATEMIRRORREQUEST']._serialized_end=1651
   _globals['_CREATEMIRRORREQUEST_CONFIGENTRY']._serialized_start=697
   _globals['_CREATEMIRRORREQUEST_CONFIGENTRY']._serialized_end=742
-  _globals['_CREATEMIRRORRESPONSE']._serialized_start=1635
-  _globals['_CREATEMIRRORRESPONSE']._serialized_end=1657
-  _globals['_ALTERMIRRORREQUEST']._serialized_start=1660
-  _globals['_ALTERMIRRORREQUEST']._serialized_end=1892
-  _globals['_ALTERMIRRORREQUEST_SETCONFIGENTRY']._serialized_start=1844
-  _globals['_ALTERMIRRORREQUEST_SETCONFIGENTRY']._serialized_end=1892
-  _globals['_ALTERMIRRORRESPONSE']._serialized_start=1894
-  _globals['_ALTERMIRRORRESPONSE']._serialized_end=1915
-  _globals['_MIRRORLEASE']._serialized_start=1917
-  _globals['_MIRRORLEASE']._serialized_end=1981
-  _globals['_LEASEMIRRORSREQUEST']._serialized_start=1983
-  _globals['_LEASEMIRRORSREQUEST']._serialized_end=2075
-  _globals['_LEASEMIRRORSRESPONSE']._serialized_start=2077
-  _globals['_LEASEMIRRORSRESPONSE']._serialized_end=2137
-  _globals['_BACKUP']._serialized_start=2140
-  _globals['_BACKUP']._serialized_end=2909
+  _globals['_CREATEMIRRORRESPONSE']._serialized_start=1653
+  _globals['_CREATEMIRRORRESPONSE']._serialized_end=1675
+  _globals['_ALTERMIRRORREQUEST']._serialized_start=1678
+  _globals['_ALTERMIRRORREQUEST']._serialized_end=1910
+  _globals['_ALTERMIRRORREQUEST_SETCONFIGENTRY']._serialized_start=1862
+  _globals['_ALTERMIRRORREQUEST_SETCONFIGENTRY']._serialized_end=1910
+  _globals['_ALTERMIRRORRESPONSE']._serialized_start=1912
+  _globals['_ALTERMIRRORRESPONSE']._serialized_end=1933
+  _globals['_MIRRORLEASE']._serialized_start=1935
+  _globals['_MIRRORLEASE']._serialized_end=1999
+  _globals['_LEASEMIRRORSREQUEST']._serialized_start=2001
+  _globals['_LEASEMIRRORSREQUEST']._serialized_end=2093
+  _globals['_LEASEMIRRORSRESPONSE']._serialized_start=2095
+  _globals['_LEASEMIRRORSRESPONSE']._serialized_end=2155
+  _globals['_BACKUP']._serialized_start=2158
+  _globals['_BACKUP']._serialized_end=2927
 # @@protoc_insertion_point(module_scope)

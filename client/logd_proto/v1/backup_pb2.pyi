@@ -121,7 +121,7 @@ class RestoreLogResponse(_message.Message):
     def __init__(self, end_offset: _Optional[int] = ...) -> None: ...
 
 class RestoreOffsetsRequest(_message.Message):
-    __slots__ = ("backup_id", "topic_id", "group_id", "offsets", "mirror_step", "copied")
+    __slots__ = ("backup_id", "topic_id", "group_id", "offsets", "mirror_step", "copied", "is_share")
     class Offset(_message.Message):
         __slots__ = ("partition", "offset", "metadata")
         PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -137,13 +137,15 @@ class RestoreOffsetsRequest(_message.Message):
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
     MIRROR_STEP_FIELD_NUMBER: _ClassVar[int]
     COPIED_FIELD_NUMBER: _ClassVar[int]
+    IS_SHARE_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     topic_id: bytes
     group_id: str
     offsets: _containers.RepeatedCompositeFieldContainer[RestoreOffsetsRequest.Offset]
     mirror_step: str
     copied: bool
-    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ..., mirror_step: _Optional[str] = ..., copied: bool = ...) -> None: ...
+    is_share: bool
+    def __init__(self, backup_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., group_id: _Optional[str] = ..., offsets: _Optional[_Iterable[_Union[RestoreOffsetsRequest.Offset, _Mapping]]] = ..., mirror_step: _Optional[str] = ..., copied: bool = ..., is_share: bool = ...) -> None: ...
 
 class RestoreOffsetsResponse(_message.Message):
     __slots__ = ("moved", "offsets")

@@ -180,20 +180,22 @@ class ListGroupsResponse(_message.Message):
     def __init__(self, groups: _Optional[_Iterable[_Union[ListedGroup, _Mapping]]] = ...) -> None: ...
 
 class ListedGroup(_message.Message):
-    __slots__ = ("group_id", "state", "members", "group_epoch", "lag", "lag_refused")
+    __slots__ = ("group_id", "state", "members", "group_epoch", "lag", "lag_refused", "is_share")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     GROUP_EPOCH_FIELD_NUMBER: _ClassVar[int]
     LAG_FIELD_NUMBER: _ClassVar[int]
     LAG_REFUSED_FIELD_NUMBER: _ClassVar[int]
+    IS_SHARE_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     state: str
     members: int
     group_epoch: int
     lag: GroupLagResponse
     lag_refused: bool
-    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., members: _Optional[int] = ..., group_epoch: _Optional[int] = ..., lag: _Optional[_Union[GroupLagResponse, _Mapping]] = ..., lag_refused: bool = ...) -> None: ...
+    is_share: bool
+    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., members: _Optional[int] = ..., group_epoch: _Optional[int] = ..., lag: _Optional[_Union[GroupLagResponse, _Mapping]] = ..., lag_refused: bool = ..., is_share: bool = ...) -> None: ...
 
 class DescribeGroupRequest(_message.Message):
     __slots__ = ("group_id",)
@@ -202,7 +204,7 @@ class DescribeGroupRequest(_message.Message):
     def __init__(self, group_id: _Optional[str] = ...) -> None: ...
 
 class DescribeGroupResponse(_message.Message):
-    __slots__ = ("group_id", "state", "group_epoch", "assignment_epoch", "assignor", "members", "coordinator")
+    __slots__ = ("group_id", "state", "group_epoch", "assignment_epoch", "assignor", "members", "coordinator", "is_share")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     GROUP_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -210,6 +212,7 @@ class DescribeGroupResponse(_message.Message):
     ASSIGNOR_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     COORDINATOR_FIELD_NUMBER: _ClassVar[int]
+    IS_SHARE_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     state: str
     group_epoch: int
@@ -217,7 +220,8 @@ class DescribeGroupResponse(_message.Message):
     assignor: str
     members: _containers.RepeatedCompositeFieldContainer[GroupMember]
     coordinator: _common_pb2.LeaderHint
-    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., group_epoch: _Optional[int] = ..., assignment_epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., coordinator: _Optional[_Union[_common_pb2.LeaderHint, _Mapping]] = ...) -> None: ...
+    is_share: bool
+    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., group_epoch: _Optional[int] = ..., assignment_epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., coordinator: _Optional[_Union[_common_pb2.LeaderHint, _Mapping]] = ..., is_share: bool = ...) -> None: ...
 
 class GroupMember(_message.Message):
     __slots__ = ("member_id", "instance_id", "rack", "client_id", "client_host", "member_epoch", "state", "subscription", "subscription_pattern", "assignment", "revoking", "target", "session_timeout_ms", "rebalance_timeout_ms", "silent_ms", "protocol")

@@ -1920,3 +1920,65 @@ class SchemaChangeReply(_message.Message):
     message: str
     hint: str
     def __init__(self, changed: bool = ..., schema_id: _Optional[int] = ..., numbers: _Optional[_Iterable[int]] = ..., stale: bool = ..., refusal: _Optional[int] = ..., message: _Optional[str] = ..., hint: _Optional[str] = ...) -> None: ...
+
+class KeepWindowsRequest(_message.Message):
+    __slots__ = ("sender", "group_id", "changes")
+    class Change(_message.Message):
+        __slots__ = ("topic_id", "partition", "leader_epoch", "opening", "version", "start_offset", "runs")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        OPENING_FIELD_NUMBER: _ClassVar[int]
+        VERSION_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        RUNS_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        leader_epoch: int
+        opening: int
+        version: int
+        start_offset: int
+        runs: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., opening: _Optional[int] = ..., version: _Optional[int] = ..., start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ...) -> None: ...
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    group_id: str
+    changes: _containers.RepeatedCompositeFieldContainer[KeepWindowsRequest.Change]
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., group_id: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[KeepWindowsRequest.Change, _Mapping]]] = ...) -> None: ...
+
+class KeepWindowsResponse(_message.Message):
+    __slots__ = ("answers",)
+    class Answer(_message.Message):
+        __slots__ = ("is_granted", "start_offset", "runs", "stored_epoch", "is_new")
+        IS_GRANTED_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        RUNS_FIELD_NUMBER: _ClassVar[int]
+        STORED_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        IS_NEW_FIELD_NUMBER: _ClassVar[int]
+        is_granted: bool
+        start_offset: int
+        runs: _containers.RepeatedScalarFieldContainer[int]
+        stored_epoch: int
+        is_new: bool
+        def __init__(self, is_granted: bool = ..., start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ..., stored_epoch: _Optional[int] = ..., is_new: bool = ...) -> None: ...
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    answers: _containers.RepeatedCompositeFieldContainer[KeepWindowsResponse.Answer]
+    def __init__(self, answers: _Optional[_Iterable[_Union[KeepWindowsResponse.Answer, _Mapping]]] = ...) -> None: ...
+
+class AppendDeadLettersRequest(_message.Message):
+    __slots__ = ("sender", "topic_id", "partition", "batch")
+    SENDER_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    BATCH_FIELD_NUMBER: _ClassVar[int]
+    sender: PeerSender
+    topic_id: bytes
+    partition: int
+    batch: bytes
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batch: _Optional[bytes] = ...) -> None: ...
+
+class AppendDeadLettersResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -21,6 +21,9 @@ class GroupLogKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     GROUP_LOG_KIND_OFFSET: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_CLASSIC: _ClassVar[GroupLogKind]
     GROUP_LOG_KIND_PENDING: _ClassVar[GroupLogKind]
+    GROUP_LOG_KIND_SHARE_GROUP: _ClassVar[GroupLogKind]
+    GROUP_LOG_KIND_SHARE_MEMBER: _ClassVar[GroupLogKind]
+    GROUP_LOG_KIND_WINDOW: _ClassVar[GroupLogKind]
 GROUP_LOG_KIND_UNSPECIFIED: GroupLogKind
 GROUP_LOG_KIND_EPOCH: GroupLogKind
 GROUP_LOG_KIND_MEMBER: GroupLogKind
@@ -30,6 +33,9 @@ GROUP_LOG_KIND_CURRENT: GroupLogKind
 GROUP_LOG_KIND_OFFSET: GroupLogKind
 GROUP_LOG_KIND_CLASSIC: GroupLogKind
 GROUP_LOG_KIND_PENDING: GroupLogKind
+GROUP_LOG_KIND_SHARE_GROUP: GroupLogKind
+GROUP_LOG_KIND_SHARE_MEMBER: GroupLogKind
+GROUP_LOG_KIND_WINDOW: GroupLogKind
 
 class MetadataRecord(_message.Message):
     __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired")
@@ -422,7 +428,7 @@ class GroupLogKey(_message.Message):
     def __init__(self, kind: _Optional[_Union[GroupLogKind, str]] = ..., group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ...) -> None: ...
 
 class GroupLogRecord(_message.Message):
-    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset", "classic", "pending")
+    __slots__ = ("version", "epoch", "member", "target_epoch", "target", "current", "offset", "classic", "pending", "share_group", "share_member", "window")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     MEMBER_FIELD_NUMBER: _ClassVar[int]
@@ -432,6 +438,9 @@ class GroupLogRecord(_message.Message):
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     CLASSIC_FIELD_NUMBER: _ClassVar[int]
     PENDING_FIELD_NUMBER: _ClassVar[int]
+    SHARE_GROUP_FIELD_NUMBER: _ClassVar[int]
+    SHARE_MEMBER_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_FIELD_NUMBER: _ClassVar[int]
     version: int
     epoch: GroupEpochSet
     member: GroupMemberKept
@@ -441,7 +450,64 @@ class GroupLogRecord(_message.Message):
     offset: GroupOffsetCommitted
     classic: GroupClassicKept
     pending: GroupOffsetCommitted
-    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., classic: _Optional[_Union[GroupClassicKept, _Mapping]] = ..., pending: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ...) -> None: ...
+    share_group: ShareGroupKept
+    share_member: ShareMemberKept
+    window: ShareWindowKept
+    def __init__(self, version: _Optional[int] = ..., epoch: _Optional[_Union[GroupEpochSet, _Mapping]] = ..., member: _Optional[_Union[GroupMemberKept, _Mapping]] = ..., target_epoch: _Optional[_Union[GroupTargetEpochSet, _Mapping]] = ..., target: _Optional[_Union[GroupTargetSet, _Mapping]] = ..., current: _Optional[_Union[GroupCurrentSet, _Mapping]] = ..., offset: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., classic: _Optional[_Union[GroupClassicKept, _Mapping]] = ..., pending: _Optional[_Union[GroupOffsetCommitted, _Mapping]] = ..., share_group: _Optional[_Union[ShareGroupKept, _Mapping]] = ..., share_member: _Optional[_Union[ShareMemberKept, _Mapping]] = ..., window: _Optional[_Union[ShareWindowKept, _Mapping]] = ...) -> None: ...
+
+class ShareGroupKept(_message.Message):
+    __slots__ = ("epoch", "topics")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    topics: _containers.RepeatedCompositeFieldContainer[ShareTopicSeen]
+    def __init__(self, epoch: _Optional[int] = ..., topics: _Optional[_Iterable[_Union[ShareTopicSeen, _Mapping]]] = ...) -> None: ...
+
+class ShareTopicSeen(_message.Message):
+    __slots__ = ("name", "topic_id", "partitions")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    topic_id: bytes
+    partitions: int
+    def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partitions: _Optional[int] = ...) -> None: ...
+
+class ShareMemberKept(_message.Message):
+    __slots__ = ("epoch", "previous_epoch", "rack", "client_id", "client_host", "session_timeout_ms", "topics", "assigned")
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    RACK_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_HOST_FIELD_NUMBER: _ClassVar[int]
+    SESSION_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    ASSIGNED_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    previous_epoch: int
+    rack: str
+    client_id: str
+    client_host: str
+    session_timeout_ms: int
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    assigned: _containers.RepeatedCompositeFieldContainer[GroupPartitions]
+    def __init__(self, epoch: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., rack: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., session_timeout_ms: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ..., assigned: _Optional[_Iterable[_Union[GroupPartitions, _Mapping]]] = ...) -> None: ...
+
+class ShareWindowKept(_message.Message):
+    __slots__ = ("start_offset", "runs", "stored_epoch", "leader_epoch", "opening", "version")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    RUNS_FIELD_NUMBER: _ClassVar[int]
+    STORED_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    OPENING_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    runs: _containers.RepeatedScalarFieldContainer[int]
+    stored_epoch: int
+    leader_epoch: int
+    opening: int
+    version: int
+    def __init__(self, start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ..., stored_epoch: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., opening: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
 
 class GroupPartitions(_message.Message):
     __slots__ = ("topic_id", "partitions")

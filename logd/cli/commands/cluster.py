@@ -128,7 +128,7 @@ supports the new level. It cannot be lowered.
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 22
+  logd cluster level --raise-to 23
 """
 
 

@@ -17,7 +17,7 @@ from logd.cli.terminal.completion import group_ids, topic_names
 if TYPE_CHECKING:
     from logd_client import Admin
 
-app = group("Manage consumer groups, show their lag and replay records.", name="group")
+app = group("Manage consumer and share groups, show their lag and replay records.", name="group")
 
 GroupId = Annotated[str, typer.Argument(metavar="GROUP", autocompletion=group_ids)]
 Watch = Annotated[bool, typer.Option("--watch", "-w", help="Refresh every two seconds.")]
@@ -34,7 +34,7 @@ def _again(watch: bool, show: Callable[[], None]) -> None:
         show()
 
 
-LIST_HELP = """List consumer groups.
+LIST_HELP = """List consumer groups and share groups.
 
 \b
 Examples:
@@ -44,7 +44,7 @@ Examples:
 
 
 def list_groups(ctx: typer.Context) -> None:
-    """List consumer groups."""
+    """List consumer groups and share groups."""
     from logd.cli.connection.connect import open_admin
     from logd.cli.views import group_view
 
@@ -57,7 +57,9 @@ app.command("list", cls=Command, help=LIST_HELP)(list_groups)
 app.command("ls", cls=Command, help="The same as list.", hidden=True)(list_groups)
 
 
-DESCRIBE_HELP = """Describe a consumer group: members, assigned partitions, offsets and lag.
+DESCRIBE_HELP = """Describe a group: members, assigned partitions, offsets and lag.
+
+For a share group, COMMITTED is the offset of its oldest unfinished record.
 
 \b
 Examples:
@@ -175,6 +177,7 @@ out of range for any partition, the command fails and changes nothing.
 it and give that file to --to-file, which also reads the output of `logd group lag`.
 
 A consumer with run(database=...) follows the offsets in its database: delete those too.
+A share group forgets its acknowledgements and delivery counts in the partitions that are reset.
 
 \b
 Examples:
@@ -284,12 +287,14 @@ def delete(
 
 CONFIG_HELP = """Show or change the settings of a group, which need not exist yet.
 
-They apply to Kafka's consumers with group.protocol=consumer. Other consumers choose their own.
+consumer.* applies to Kafka's consumers with group.protocol=consumer; other consumers choose their
+own. share.* and errors.* apply to a share group.
 
 \b
 Examples:
   logd group config mailers
   logd group config mailers -c consumer.session.timeout.ms=2m
+  logd group config thumbnails -c share.auto.offset.reset=earliest
   logd group config mailers --delete-config consumer.session.timeout.ms
 """
 

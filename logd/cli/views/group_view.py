@@ -32,17 +32,15 @@ if TYPE_CHECKING:
 
 
 def emit_list(invocation: Invocation, groups: Sequence[GroupInfo]) -> None:
-    """`logd group list`."""
+    """`logd group list`. The table has a column for the type only if it lists a share group."""
+    header = ["GROUP", "STATE", "MEMBERS", "EPOCH"]
+    if any(each.type == "share" for each in groups):
+        header.append("TYPE")
+    rows = [[it.group_id, it.state, it.members, it.group_epoch, it.type] for it in groups]
     emit(
         invocation,
         document=[summary_document(each) for each in groups],
-        tables=[
-            (
-                "groups",
-                ["GROUP", "STATE", "MEMBERS", "EPOCH"],
-                [[each.group_id, each.state, each.members, each.group_epoch] for each in groups],
-            )
-        ],
+        tables=[("groups", header, [row[: len(header)] for row in rows])],
         names=[each.group_id for each in groups],
     )
 
@@ -165,6 +163,7 @@ _LAG_HEADER = [
 def _summary(group: GroupDescription, document: dict[str, Any]) -> list[list[Any]]:
     return [
         ["group", group.group_id],
+        *([["type", group.type]] if group.type == "share" else []),
         ["state", group.state],
         ["members", len(group.members)],
         ["epoch", group.group_epoch],

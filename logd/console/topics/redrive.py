@@ -18,8 +18,15 @@ from logd.console.topics.reading import Reader, Spans
 from logd.console.topics.view import reader_of
 from logd.console.topics.whole import consume_command, record_at
 from logd.console.web import PageRequest, Problem, Response, command_on
+from logd.model.share_settings import DEAD_LETTER_COPY
 from logd.reports.attention import REDRIVE_GROUP, redrive_group_of
-from logd.reports.dead_letters import HEADER_PREFIX, DeadLetter, dead_letter_of, redrive_command
+from logd.reports.dead_letters import (
+    HEADER_PREFIX,
+    HEADER_PREFIXES,
+    DeadLetter,
+    dead_letter_of,
+    redrive_command,
+)
 
 #: One request reads about so much, and holds it in memory.
 RECORDS_MAX: Final = 20_000
@@ -35,6 +42,9 @@ async def redrive_one(request: PageRequest) -> Response:
     if (letter := dead_letter_of(record)) is None:
         hint = f"It has no header {HEADER_PREFIX}topic that names another topic."
         raise Problem(400, "This record is no dead letter", hint=hint)
+    if not letter.is_copy:
+        hint = f"It only names an offset. The group's {DEAD_LETTER_COPY.name} copies records."
+        raise Problem(400, "This dead letter has no record to send back", hint=hint)
     letters = [(record, letter)]
     origins = await _origins(request, letters)
     shown = f"{consume_command(record)} | {command_on(('produce',), letter.topic, '-J')}"
@@ -118,7 +128,7 @@ async def _read(reader: Reader, spans: Spans) -> tuple[_Letters, dict[int, int]]
             for record in records:
                 if count >= RECORDS_MAX or size >= _BYTES_MAX:
                     return letters, reached
-                if letter := dead_letter_of(record):
+                if (letter := dead_letter_of(record)) and letter.is_copy:
                     letters.append((record, letter))
                 parts = (record.key, record.value, *(value for _, value in record.headers))
                 count, size = count + 1, size + sum(len(each or b"") for each in parts)
@@ -156,7 +166,9 @@ async def _send(request: PageRequest, letters: _Letters, origins: dict[str, rang
                 letter.topic,
                 record.value,
                 key=record.key,
-                headers=[each for each in record.headers if not each[0].startswith(HEADER_PREFIX)],
+                headers=[
+                    each for each in record.headers if not each[0].startswith(HEADER_PREFIXES)
+                ],
                 partition=letter.partition if letter.partition in origins[letter.topic] else None,
             )
             for record, letter in letters

@@ -15,6 +15,7 @@ from logd.groups import (
     MemberDescription,
 )
 from logd.groups.classic.consumers import CONSUMER, encode_assignment, encode_subscription
+from logd.groups.share.refusals import is_share_group
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of
@@ -55,12 +56,12 @@ async def list_groups(call: KafkaCall, request: Fields) -> Fields:
 
 
 def _listed(group: GroupListing) -> Fields:
-    is_classic = group.protocol_type or not group.members
+    is_classic = not group.is_share and (group.protocol_type or not group.members)
     return {
         "group_id": group.group_id,
         "protocol_type": _protocol_type(group),
         "group_state": _CLASSIC_STATES[group.state] if is_classic else group.state.title(),
-        "group_type": "classic" if is_classic else "consumer",
+        "group_type": "classic" if is_classic else "share" if group.is_share else "consumer",
     }
 
 
@@ -73,6 +74,8 @@ async def _describe(call: KafkaCall, group_id: str) -> Fields:
     await groups.wait_loaded(group_id)
     try:
         group, _ = await groups.describe(call.caller, group_id)
+        if group.is_share:
+            raise GroupNotFoundError(is_share_group(group_id).message)
     except GroupNotFoundError as error:
         is_told = call.version >= _FIRST_DESCRIBE_WITH_NOT_FOUND
         return {"group_state": "Dead", **(refusal(code_of(error), error) if is_told else {})}

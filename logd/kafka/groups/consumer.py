@@ -15,13 +15,12 @@ from logd.groups import (
     GroupSettings,
     Heartbeat,
     MemberDescription,
-    Partitions,
 )
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code
 from logd.kafka.groups.coordinator import describe_each, explain, refusal, refused_code
-from logd.kafka.groups.members import by_topic, client_id_of, host_of
+from logd.kafka.groups.members import client_id_of, heartbeat_response, host_of, named_partitions
 
 _BOUNDS: Final = GroupSettings()
 _CLASSIC_MEMBER: Final = 0
@@ -39,17 +38,7 @@ async def heartbeat(call: KafkaCall, request: Fields) -> Fields:
         return refusal(Code.GROUP_ID_NOT_FOUND, error)
     except LogdError as error:
         return refusal(refused_code(call, request["group_id"], error), error)
-    response: Fields = {
-        "member_id": reply.member_id,
-        "member_epoch": reply.member_epoch,
-        "heartbeat_interval_ms": reply.heartbeat_interval_ms,
-    }
-    if reply.assignment is not None:
-        held = by_topic(reply.assignment)
-        response["assignment"] = {
-            "topic_partitions": [{"topic_id": each, "partitions": held[each]} for each in held]
-        }
-    return response
+    return heartbeat_response(reply)
 
 
 def _said(call: KafkaCall, request: Fields) -> Heartbeat:
@@ -86,7 +75,7 @@ async def _describe(call: KafkaCall, group_id: str) -> Fields:
         return refusal(refused_code(call, group_id, error), error)
     if group.protocol_type or not group.members:
         # Clients go on with DescribeGroups.
-        other = GroupNotFoundError(f"group {group_id!r} is classic or empty")
+        other = GroupNotFoundError(f"group {group_id!r} is classic, empty or a share group")
         return refusal(Code.GROUP_ID_NOT_FOUND, other)
     return {
         "group_state": group.state.title(),
@@ -107,19 +96,9 @@ def _member(call: KafkaCall, member: MemberDescription) -> Fields:
         "client_host": host_of(member),
         "subscribed_topic_names": member.topics,
         "subscribed_topic_regex": member.pattern or None,
-        "assignment": _named(call, member.assigned),
-        "target_assignment": _named(call, member.target),
+        "assignment": named_partitions(call, member.assigned),
+        "target_assignment": named_partitions(call, member.target),
         "member_type": _CLASSIC_MEMBER if member.is_classic else _CONSUMER_MEMBER,
-    }
-
-
-def _named(call: KafkaCall, partitions: Partitions) -> Fields:
-    name_of = call.edge.services.topics.name_of
-    return {
-        "topic_partitions": [
-            {"topic_id": topic_id, "topic_name": name_of(topic_id), "partitions": numbers}
-            for topic_id, numbers in by_topic(partitions).items()
-        ]
     }
 
 

@@ -126,7 +126,8 @@ async def find_coordinator(call: KafkaCall, request: Fields) -> Fields:
 async def _find(call: KafkaCall, key_type: int, key: str) -> Fields:
     if key_type not in (_GROUP_KEY, _TRANSACTION_KEY):
         unknown = InvalidRequestError(
-            f"key type {key_type} is not served", hint="use a consumer group"
+            f"key type {key_type} is not served",
+            hint="a share group has key type 0, like any group",
         )
         return refusal(Code.INVALID_REQUEST, unknown)
     services, is_group = call.edge.services, key_type == _GROUP_KEY

@@ -11,7 +11,7 @@ import json
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from logd.kafka.schema import access, admin, groups, records, transactions
+from logd.kafka.schema import access, admin, groups, records, shares, transactions
 
 NO_UUID: Final = bytes(16)
 _ZEROS: Final = {
@@ -91,6 +91,6 @@ def _versions(text: str | None) -> range:
 
 SCHEMAS: Final = {
     schema.name: schema
-    for module in (access, admin, groups, records, transactions)
+    for module in (access, admin, groups, records, shares, transactions)
     for schema in map(Schema, module.TABLE.split("\n\n"))
 }

@@ -13,6 +13,7 @@ from logd.rpc.peers import (
     bounds_codec,
     cluster_codec,
     range_codec,
+    share_codec,
     status_codec,
     transaction_codec,
     use_codec,
@@ -201,6 +202,22 @@ _TABLE: Final = (
         decode_call=transaction_codec.decode_leftovers_call,
         encode_answer=transaction_codec.encode_leftovers_answer,
         decode_answer=transaction_codec.decode_leftovers_answer,
+    ),
+    PeerMethod(
+        "KeepWindows",
+        peers.KeepWindows,
+        encode_call=share_codec.encode_windows_call,
+        decode_call=share_codec.decode_windows_call,
+        encode_answer=share_codec.encode_windows_answer,
+        decode_answer=share_codec.decode_windows_answer,
+    ),
+    PeerMethod(
+        "AppendDeadLetters",
+        peers.AppendDeadLetters,
+        encode_call=share_codec.encode_letters_call,
+        decode_call=share_codec.decode_letters_call,
+        encode_answer=share_codec.encode_letters_answer,
+        decode_answer=share_codec.decode_letters_answer,
     ),
 )
 PEER_METHODS: Final[tuple[PeerMethod[Any], ...]] = _TABLE

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, Protocol, assert_never
+from typing import Final, Protocol, TypeVar, assert_never
 
 from logd_wire.errors import (
     ErrorCode,
@@ -45,6 +45,7 @@ from logd.runtime.cluster.node_removal import refusal_of_removed
 from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.peers import (
     AddToTransaction,
+    AppendDeadLetters,
     AskBounds,
     AskConnections,
     AskDenials,
@@ -62,6 +63,7 @@ from logd.runtime.peers import (
     DenialsTold,
     Identified,
     Identify,
+    KeepWindows,
     MetadataFollowed,
     NodeHeartbeat,
     PeerAnswer,
@@ -70,6 +72,7 @@ from logd.runtime.peers import (
     QueuesTold,
     RangeRead,
     ReadRange,
+    ShareCall,
     SnapshotChunk,
     StatusCall,
     Submit,
@@ -81,6 +84,8 @@ from logd.runtime.quorum.controller import Controller
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.relay_frames import RelaySource
 from logd.runtime.replica_frames import ReplicaServer, ReplicaSource
+
+T = TypeVar("T")
 
 #: How long a leader may take to be sure that it is one; the caller gives up before.
 HEARTBEAT_TIMEOUT_MS: Final = 5_000
@@ -135,6 +140,7 @@ class PeerService:
         self._queues: QueuesHere | None = None
         self._status: Callable[[StatusCall], Awaitable[PeerAnswer]] | None = None
         self._transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]] | None = None
+        self._shares: Callable[[ShareCall], Awaitable[PeerAnswer]] | None = None
 
     def introduce(self, identity: PeerIdentity) -> None:
         """The data directory is open: answer as `identity`."""
@@ -151,9 +157,11 @@ class PeerService:
         status: Callable[[StatusCall], Awaitable[PeerAnswer]],
         denials: Callable[[], tuple[Denial, ...]],
         transactions: Callable[[TransactionCall], Awaitable[PeerAnswer]],
+        shares: Callable[[ShareCall], Awaitable[PeerAnswer]],
     ) -> None:
         """The node serves clients: accept relays and transactions, and report denied calls."""
         self._transactions = transactions
+        self._shares = shares
         self._queues = queues
         self._status = status
         self._denials = denials
@@ -209,23 +217,21 @@ class PeerService:
             case AskBounds():
                 return BoundsTold(await member.bounds.here(call.queries))
             case ReadRange():
-                return await self._read_range(call)
+                return await self._served(self.ranges)(call)
             case AskDenials():
                 return DenialsTold(self._denials())
             case AskQueues():
-                return self._served_queues().tell(call)
+                return self._served(self._queues).tell(call)
             case AwaitMetadata():
                 await member.metadata.wait_applied(call.applied_index)
                 await member.metadata.wait_followed()
                 return MetadataFollowed()
             case AskStatus() | AskConnections() | CloseConnection() | AskQuorum() | AskUse():
-                if self._status is None:
-                    raise self._not_yet("is starting")
-                return await self._status(call)
+                return await self._served(self._status)(call)
             case WriteMarkers() | AddToTransaction() | AskTransactions():
-                if self._transactions is None:
-                    raise self._not_yet("is starting")
-                return await self._transactions(call)
+                return await self._served(self._transactions)(call)
+            case KeepWindows() | AppendDeadLetters():
+                return await self._served(self._shares)(call)
             case _:
                 assert_never(call)
 
@@ -244,17 +250,12 @@ class PeerService:
 
     async def on_relay(self, sender: PeerIdentity, source: RelaySource) -> None:
         _check_directory(sender, await self._admit(sender))
-        await self._served_queues().serve(source)
+        await self._served(self._queues).serve(source)
 
-    def _served_queues(self) -> QueuesHere:
-        if self._queues is None:
+    def _served(self, part: T | None) -> T:
+        if part is None:
             raise self._not_yet("is starting")
-        return self._queues
-
-    async def _read_range(self, call: ReadRange) -> RangeRead:
-        if self.ranges is None:
-            raise self._not_yet("is starting")
-        return await self.ranges(call)
+        return part
 
     async def _heartbeat(self, call: NodeHeartbeat, member: Member) -> PeerAnswer:
         if self.timekeeper is not None:

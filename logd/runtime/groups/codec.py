@@ -8,7 +8,7 @@ the one that was.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar, assert_never
@@ -34,7 +34,6 @@ from logd.groups.records import (
     OffsetCommitted,
     OffsetKey,
     OffsetPending,
-    Partitions,
     PendingKey,
     RecordKey,
     TargetEpoch,
@@ -43,7 +42,18 @@ from logd.groups.records import (
     TargetMember,
     key_of,
 )
-from logd.model.ids import ID_BYTES, TopicId, TopicPartitionId
+from logd.groups.share_records import (
+    ShareGroupKept,
+    ShareGroupKey,
+    ShareKey,
+    ShareMemberKept,
+    ShareMemberKey,
+    ShareRecord,
+    WindowKept,
+    WindowKey,
+)
+from logd.runtime.groups.partition_codec import grouped, topic_id_in, ungrouped
+from logd.runtime.groups.share_codec import fill_share_value, share_record_from
 
 M = TypeVar("M", bound=Message)
 
@@ -55,6 +65,9 @@ _CURRENT: Final = pb.GROUP_LOG_KIND_CURRENT
 _OFFSET: Final = pb.GROUP_LOG_KIND_OFFSET
 _CLASSIC: Final = pb.GROUP_LOG_KIND_CLASSIC
 _PENDING: Final = pb.GROUP_LOG_KIND_PENDING
+_SHARE_GROUP: Final = pb.GROUP_LOG_KIND_SHARE_GROUP
+_SHARE_MEMBER: Final = pb.GROUP_LOG_KIND_SHARE_MEMBER
+_WINDOW: Final = pb.GROUP_LOG_KIND_WINDOW
 #: The field of a value that goes with a kind of key.
 _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
     {
@@ -66,6 +79,9 @@ _FIELDS: Final[Mapping[int, str]] = MappingProxyType(
         _OFFSET: "offset",
         _CLASSIC: "classic",
         _PENDING: "pending",
+        _SHARE_GROUP: "share_group",
+        _SHARE_MEMBER: "share_member",
+        _WINDOW: "window",
     }
 )
 #: The least version that can express each kind. Any node may come to coordinate a group, so a kind
@@ -81,6 +97,9 @@ _VERSIONS: Final[Mapping[str, int]] = MappingProxyType(
         "offset": 1,
         "classic": 2,
         "pending": 3,
+        "share_group": 5,
+        "share_member": 5,
+        "window": 5,
     }
 )
 #: Of a classic member in a mixed group.
@@ -120,10 +139,18 @@ def _encode_key(key: RecordKey) -> bytes:
             producer = b"".join(tag + varint(each % 2**64) for tag, each in numbers if each)
             return _offset_key(_PENDING, key) + producer
         case _:
-            assert_never(key)
+            return _encode_share_key(key)
 
 
-def _offset_key(kind: int, of: OffsetKey | PendingKey | OffsetCommitted) -> bytes:
+def _encode_share_key(key: ShareKey) -> bytes:
+    if isinstance(key, WindowKey):
+        return _offset_key(_WINDOW, key)
+    if isinstance(key, ShareMemberKey):
+        return _key_bytes(_SHARE_MEMBER, key.group_id, key.member_id)
+    return _key_bytes(_SHARE_GROUP, key.group_id)
+
+
+def _offset_key(kind: int, of: OffsetKey | PendingKey | WindowKey | OffsetCommitted) -> bytes:
     start = _key_bytes(kind, of.group_id, "", of.topic_id)
     return start + b"\x28" + varint(of.partition % 2**64) if of.partition else start
 
@@ -159,12 +186,22 @@ def _key_from(message: pb.GroupLogKey) -> RecordKey:
         return CurrentKey(group_id, message.member_id)
     if message.kind == _CLASSIC:
         return ClassicKey(group_id)
-    topic_id, partition = _topic_id(message.topic_id), message.partition
+    if message.kind in (_SHARE_GROUP, _SHARE_MEMBER, _WINDOW):
+        return _share_key_from(message)
+    topic_id, partition = topic_id_in(message.topic_id), message.partition
     if message.kind == _PENDING:
         return PendingKey(
             group_id, topic_id, partition, message.producer_id, message.producer_epoch
         )
     return OffsetKey(group_id, topic_id, partition)
+
+
+def _share_key_from(message: pb.GroupLogKey) -> ShareKey:
+    if message.kind == _SHARE_GROUP:
+        return ShareGroupKey(message.group_id)
+    if message.kind == _SHARE_MEMBER:
+        return ShareMemberKey(message.group_id, message.member_id)
+    return WindowKey(message.group_id, topic_id_in(message.topic_id), message.partition)
 
 
 # --- records -------------------------------------------------------------------------------------
@@ -190,7 +227,8 @@ def _value_of(
     | TargetMember
     | CurrentMember
     | OffsetPending
-    | ClassicKept,
+    | ClassicKept
+    | ShareRecord,
 ) -> pb.GroupLogRecord:
     message = pb.GroupLogRecord()
     match record:
@@ -206,15 +244,17 @@ def _value_of(
             message.target_epoch.epoch = record.epoch
         case TargetMember():
             message.target.SetInParent()
-            message.target.partitions.extend(_grouped(record.partitions))
+            message.target.partitions.extend(grouped(record.partitions))
         case CurrentMember():
             message.current.epoch = record.epoch
             message.current.previous_epoch = record.previous_epoch
             message.current.state = record.state.value
-            message.current.assigned.extend(_grouped(record.assigned))
-            message.current.revoking.extend(_grouped(record.revoking))
+            message.current.assigned.extend(grouped(record.assigned))
+            message.current.revoking.extend(grouped(record.revoking))
         case ClassicKept():
             message.classic.CopyFrom(_classic_message(record))
+        case WindowKept() | ShareGroupKept() | ShareMemberKept():
+            fill_share_value(message, record)
         case _:
             assert_never(record)
     is_mixed = isinstance(record, MemberKept) and record.protocols
@@ -254,14 +294,16 @@ def _record_from(key: pb.GroupLogKey, message: pb.GroupLogRecord) -> GroupRecord
     if key.kind == _TARGET_EPOCH:
         return TargetEpoch(group_id, message.target_epoch.epoch)
     if key.kind == _TARGET:
-        return TargetMember(group_id, member_id, _partitions(message.target.partitions))
+        return TargetMember(group_id, member_id, ungrouped(message.target.partitions))
     if key.kind == _CURRENT:
         return _current(group_id, member_id, message.current)
     if key.kind == _CLASSIC:
         return _classic(group_id, message.classic)
     if key.kind == _PENDING:
         return OffsetPending(_offset(key, message.pending), key.producer_id, key.producer_epoch)
-    return _offset(key, message.offset)
+    if key.kind == _OFFSET:
+        return _offset(key, message.offset)
+    return share_record_from(_share_key_from(key), message)
 
 
 def _parse(message: M, data: bytes) -> M:
@@ -330,8 +372,8 @@ def _current(group_id: str, member_id: str, message: pb.GroupCurrentSet) -> Curr
         message.epoch,
         message.previous_epoch,
         state,
-        _partitions(message.assigned),
-        _partitions(message.revoking),
+        ungrouped(message.assigned),
+        ungrouped(message.revoking),
     )
 
 
@@ -348,7 +390,7 @@ def _fill_offset(message: pb.GroupOffsetCommitted, committed: OffsetCommitted) -
 def _offset(key: pb.GroupLogKey, message: pb.GroupOffsetCommitted) -> OffsetCommitted:
     return OffsetCommitted(
         key.group_id,
-        _topic_id(key.topic_id),
+        topic_id_in(key.topic_id),
         key.partition,
         message.offset,
         message.leader_epoch,
@@ -404,27 +446,3 @@ def _classic(group_id: str, kept: pb.GroupClassicKept) -> ClassicKept:
     return ClassicKept(
         group_id, kept.generation, kept.protocol_type, kept.protocol, kept.leader_id, members
     )
-
-
-def _grouped(partitions: Partitions) -> list[pb.GroupPartitions]:
-    numbers: dict[TopicId, list[int]] = {}
-    for topic_id, number in partitions:
-        numbers.setdefault(topic_id, []).append(number)
-    return [
-        pb.GroupPartitions(topic_id=topic_id, partitions=sorted(numbers[topic_id]))
-        for topic_id in sorted(numbers)
-    ]
-
-
-def _partitions(message: Iterable[pb.GroupPartitions]) -> Partitions:
-    return frozenset(
-        TopicPartitionId(_topic_id(each.topic_id), number)
-        for each in message
-        for number in each.partitions
-    )
-
-
-def _topic_id(value: bytes) -> TopicId:
-    if len(value) != ID_BYTES:
-        raise DataLossError(f"an id in a group's log has {len(value)} bytes, not {ID_BYTES}")
-    return TopicId(value)

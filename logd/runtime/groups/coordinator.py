@@ -5,7 +5,7 @@ coordinates it, and the coordinators of the partitions that this node leads.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
@@ -38,13 +38,16 @@ from logd.groups import (
 from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
 from logd.groups.mirrored import MirrorOffsets, MirrorStep, OffsetsHere
+from logd.groups.share.members import ShareHeartbeat
+from logd.groups.share.refusals import is_share_group
 from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage
 from logd.model.access import Mode, TokenGroups
 from logd.model.ids import TopicPartitionId
-from logd.model.levels import CLASSIC_LEVEL, MIXED_LEVEL
+from logd.model.levels import CLASSIC_LEVEL, MIXED_LEVEL, SHARE_LEVEL
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
+from logd.model.share_windows import WindowAnswer, WindowChange
 from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.accepted_losses import follow_loss, new_losses
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
@@ -133,7 +136,9 @@ class GroupCoordinator:
         self._clock = clock
         self._steady = steady
         self._spawn = spawn
-        settings = GroupSettings(**asdict(config.groups))
+        settings = GroupSettings(
+            **asdict(config.groups), share_members_max=config.shares.members_max
+        )
         self._context = MachineContext(
             noun=_TOPIC.noun,
             new_machine=lambda: Groups(
@@ -243,6 +248,10 @@ class GroupCoordinator:
         fresh_id = self.new_member_id(request.member.instance_id or request.member.client_id)
 
         def join(groups: Groups, ticket: int, now_ms: int) -> Decision[None]:
+            if request.group_id in groups.shares.groups:
+                # Classic clients know this refusal by the code of its base class.
+                refusal = is_share_group(request.group_id)
+                raise error_for(refusal.code, refusal.message, hint=refusal.hint)
             return groups.classic_handler.join(request, fresh_id, ticket, now_ms)
 
         return await self._mixing(request.group_id, lambda: driver.answer_to(join, Joined))
@@ -301,6 +310,40 @@ class GroupCoordinator:
         await _admitted(driver, request, admit)
         return await driver.decide(commit)
 
+    # --- share groups ------------------------------------------------------------------------
+
+    async def share_heartbeat(self, said: ShareHeartbeat) -> HeartbeatReply:
+        """All records of a share group follow from a join or a move, which raise the level."""
+        driver = self._coordinators.driver_of(said.group_id)
+        if said.member_epoch == JOINING:
+            await require_level(self._metadata, SHARE_LEVEL)
+        return await driver.decide(lambda groups, now_ms, _: groups.share_heartbeat(said, now_ms))
+
+    async def move_share_group(self, request: Commit) -> Outcomes:
+        """Set start offsets, as `commit` sets committed ones."""
+        driver = self._coordinators.driver_of(request.group_id)
+        await require_level(self._metadata, SHARE_LEVEL)
+        ends = await self._ends(request.offsets)
+
+        def move(groups: Groups, _now_ms: int, _wall_ms: int) -> Decision[Outcomes]:
+            decision = groups.move_share_group(request, ends)
+            self._losses.committing(groups, request, decision.reply)
+            return decision
+
+        return await driver.decide(move)
+
+    async def keep_windows(
+        self, group_id: str, changes: Sequence[WindowChange]
+    ) -> tuple[WindowAnswer, ...]:
+        """Open and store windows for the leader of their partitions."""
+
+        def keep(groups: Groups, _now: int, _wall: int) -> Decision[tuple[WindowAnswer, ...]]:
+            decision = groups.shares.keep(group_id, changes)
+            self._losses.storing(groups, decision.records)
+            return decision
+
+        return await self.decide(group_id, keep)
+
     # --- all clients -------------------------------------------------------------------------
 
     async def heartbeat(self, said: Heartbeat, wait_ms: int) -> HeartbeatReply:
@@ -328,10 +371,14 @@ class GroupCoordinator:
 
         return await driver.decide(commit)
 
-    async def restore_offsets(self, request: Commit) -> None:
+    async def restore_offsets(self, request: Commit, *, is_share: bool = False) -> None:
         """Store offsets from a backup."""
         driver = self._coordinators.driver_of(request.group_id)
-        await driver.decide(lambda groups, now, wall: groups.restore_offsets(request, now, wall))
+        if is_share:
+            await require_level(self._metadata, SHARE_LEVEL)
+        await driver.decide(
+            lambda groups, now, wall: groups.restore_offsets(request, now, wall, is_share=is_share)
+        )
         await self._let_removed_notice(driver)
 
     async def mirror_offsets(self, request: MirrorOffsets) -> OffsetsHere:

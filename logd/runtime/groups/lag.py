@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import count
 
@@ -23,6 +23,8 @@ class Position:
     partition: TopicPartitionId
     member_id: str
     offset: int
+    #: Offsets beyond `offset` that a share group has finished.
+    finished: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +46,9 @@ def positions(groups: Groups, group_id: str) -> Pausing[list[Position]]:
 
     The result is as of this call, whatever the machine decides during the pauses.
     """
-    return _positions(groups.stored_offsets(group_id), groups.owners(group_id))
+    return _positions(
+        groups.stored_offsets(group_id), groups.owners(group_id), groups.shares.finished(group_id)
+    )
 
 
 def positions_of_many(
@@ -54,7 +58,9 @@ def positions_of_many(
 
 
 def _positions(
-    stored: Iterable[tuple[TopicId, int, int]], owners: Iterable[tuple[TopicPartitionId, str]]
+    stored: Iterable[tuple[TopicId, int, int]],
+    owners: Iterable[tuple[TopicPartitionId, str]],
+    finished: Mapping[tuple[TopicId, int], int],
 ) -> Pausing[list[Position]]:
     #: Member id and offset, by topic and number. Numbers sort much faster than pairs.
     topics: defaultdict[TopicId, dict[int, tuple[str, int]]] = defaultdict(dict)
@@ -70,7 +76,8 @@ def _positions(
     found = []
     for topic_id in sorted(topics):
         for number in sorted(topics[topic_id]):
-            found.append(Position(TopicPartitionId(topic_id, number), *topics[topic_id][number]))
+            at = TopicPartitionId(topic_id, number)
+            found.append(Position(at, *topics[topic_id][number], finished.get(at, 0)))
             yield from pause_if_due(done)
     return found
 
@@ -94,7 +101,7 @@ def _lag(position: Position, answer: BoundsAnswer, wall_ms: int) -> Lag:
         return Lag(position, answer, -1, -1, None)
     # What retention took is not to be finished any more; what is not committed yet is not there.
     records = max(answer.high_watermark - max(position.offset, answer.start_offset), 0)
-    records -= answer.skipped
+    records -= answer.skipped + (position.finished if position.offset >= answer.start_offset else 0)
     if records <= 0:
         return Lag(position, answer, 0, 0, None)
     appended_ms = answer.append_time_ms

@@ -14,7 +14,8 @@ from dataclasses import replace
 from itertools import islice, takewhile
 from typing import Any, Final, NamedTuple
 
-from logd.groups import Commit, Groups, Outcomes
+from logd.groups import Commit, GroupRecord, Groups, Outcomes
+from logd.groups.share_records import WindowKept
 from logd.metadata import ClusterImage
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.names import TRANSACTION_TOPIC_ID
@@ -137,11 +138,23 @@ class Losses:
             before = groups.stored_offset(*key)
             if before < 0 or not (commit.member_id or commit.transaction):
                 self._passed.pop(key, None)
-                continue
-            told, _ = self._starts.get(partition, (0, 0))
-            start = max(self._own_start(partition), told)
-            if before < start <= each.offset and (lost := self._gap(key, before, start)):
-                self._note_passed(key, lost, start)
+            else:
+                self._moving(key, before, each.offset)
+
+    def storing(self, groups: Groups, records: Iterable[GroupRecord]) -> None:
+        """Look at windows that are decided, and not yet applied."""
+        for each in records:
+            if isinstance(each, WindowKept):
+                partition = TopicPartitionId(each.topic_id, each.partition)
+                before = groups.shares.groups[each.group_id].windows.get(partition)
+                if before is not None and before.start_offset >= 0:
+                    self._moving((each.group_id, partition), before.start_offset, each.start_offset)
+
+    def _moving(self, key: _Key, before: int, after: int) -> None:
+        told, _ = self._starts.get(key[1], (0, 0))
+        start = max(self._own_start(key[1]), told)
+        if before < start <= after and (lost := self._gap(key, before, start)):
+            self._note_passed(key, lost, start)
 
     def _note_passed(self, key: _Key, lost: int, start: int) -> None:
         earlier, _ = self._passed.pop(key, (0, 0))

@@ -15,6 +15,7 @@ from logd.groups import (
     PendingKey,
     TargetMember,
 )
+from logd.groups.share_records import ShareKey
 
 
 class ParkedHeartbeats:
@@ -76,7 +77,7 @@ def _moved_group(record: GroupRecord) -> str:
     match record:
         case CurrentMember() | TargetMember():
             return record.group_id
-        case Forgotten() if not isinstance(record.key, OffsetKey | PendingKey):
+        case Forgotten() if not isinstance(record.key, OffsetKey | PendingKey | ShareKey):
             return record.key.group_id
         case _:
             return ""

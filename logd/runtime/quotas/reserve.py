@@ -10,14 +10,15 @@ from logd_wire.limits import MIB
 from logd_wire.records import RecordView
 
 from logd.model.quotas import Quota
+from logd.model.share_settings import DEAD_LETTER_HEADER
 from logd.model.topic_config import TopicConfig
 from logd.runtime.queues.roles import senders_of
 
 #: In limits: one for a copy of the backlog, one for leases and results.
 _RESERVE_LIMITS: Final = 2
 _RESERVE_BYTES_MIN: Final = MIB
-#: The headers of logd's consumer, of Kafka Connect and of Spring for Kafka.
-_DEAD_LETTER_PREFIXES: Final = ("logd-dlq-", "__connect.errors.", "kafka_dlt-")
+#: The headers of logd's consumer, of share groups, of Kafka Connect and of Spring for Kafka.
+_DEAD_LETTER_PREFIXES: Final = ("logd-dlq-", DEAD_LETTER_HEADER, "__connect.errors.", "kafka_dlt-")
 _SCHEDULE_KINDS: Final = (b"schedule", b"chain")
 
 

@@ -23,8 +23,8 @@ KAFKA_PYTHON = {
     for module in ("admin", "consumer", "metadata", "producer", "sasl")
     for name, value in vars(getattr(kafka.protocol, module)).items()
 }
-#: kafka-python has no KIP-848.
-KIO_ONLY = {"ConsumerGroupHeartbeat", "ConsumerGroupDescribe"}
+#: kafka-python has no KIP-848, and no share groups.
+KIO_ONLY = {name for name in SCHEMAS if name.startswith("ConsumerGroup") or "Share" in name}
 
 
 def messages(name):

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from bench import install
-from bench.servers.peers import start_kafka
+from bench.servers.peers import ONE_NODE_SHARES, start_kafka
 from tests.compat.kafka_clients.scenario import CODECS
 from tests.support.needs import need_program
 from tests.support.nodes import ROOT, environment
@@ -79,7 +79,7 @@ def kafka_broker(folder):
         with pytest.MonkeyPatch.context() as patch:
             # Takes precedence over the benchmark's options, which are for speed.
             patch.setenv("_JAVA_OPTIONS", "-Xms64m -Xmx512m -XX:TieredStopAtLevel=1")
-            address = start_kafka(processes, "default", 1)
+            address = start_kafka(processes, "default", 1, ONE_NODE_SHARES)
         yield address
     finally:
         processes.kill()

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+from functools import partial
 
 from logd.kafka.apis import APIS
 from logd.kafka.schema import SCHEMAS
@@ -20,20 +21,20 @@ def blocks(text):
     return re.findall(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
+def run_block(node, folder, language, code):
+    path = os.pathsep.join((os.path.dirname(sys.executable), os.environ["PATH"]))
+    return subprocess.check_output(
+        [language, "-ec" if language == "sh" else "-c", code.replace("127.0.0.1:9092", node.kafka)],
+        env=environment(LOGD_BOOTSTRAP=node.grpc, PATH=path),
+        cwd=folder,
+        text=True,
+        timeout=PATIENCE_S,
+    )
+
+
 def test_the_examples(tmp_path):
     def run(language, code):
-        path = os.pathsep.join((os.path.dirname(sys.executable), os.environ["PATH"]))
-        return subprocess.check_output(
-            [
-                language,
-                "-ec" if language == "sh" else "-c",
-                code.replace("127.0.0.1:9092", node.kafka),
-            ],
-            env=environment(LOGD_BOOTSTRAP=node.grpc, PATH=path),
-            cwd=tmp_path,
-            text=True,
-            timeout=PATIENCE_S,
-        )
+        return run_block(node, tmp_path, language, code)
 
     readme = [
         (language, re.sub(r"(?m)^(\. |make ).*", "", code))  # Without the setup.
@@ -47,6 +48,24 @@ def test_the_examples(tmp_path):
     assert with_kafka == "b'tea'\n"
     assert "mailers\torders\t0\t0\t0\t1\t1\t" in rewound
     assert "b'tea'" in with_logd
+
+
+def test_the_guide_to_share_groups(tmp_path):
+    setup, member, letters, redrive, operating = blocks(
+        (ROOT / "docs/streams/share-groups.md").read_text()
+    )
+    rejecting = member[0], member[1].replace("ACCEPT", "REJECT")
+    with serve() as node:
+        run = partial(run_block, node, tmp_path)
+        run(*setup), run(*letters)
+        assert run(*rejecting) == "b'cat.png' 1\n"
+        run("sh", "logd consume dlq.images -o start -n 1")
+        run(*redrive)
+        assert run(*member) == "b'cat.png' 1\n"
+        assert run("sh", "logd group list").split()[-1] == "share"
+        printed = run(*operating)
+    assert "type\tshare" in printed and "thumbnails\timages\t0\t2\t0\t2\t0\t" in printed
+    assert "images\t0\t2\t0\n" in printed
 
 
 def test_the_list_of_served_requests():

@@ -77,3 +77,30 @@ def test_java_tools(address):
     reset = "--reset-offsets --group tools --topic tools --shift-by -3 --execute"
     assert tool(groups, reset).endswith("NEW-OFFSET tools tools 0 1")
     assert '"partition":"tools-0"' in tool("LogDirsCommand", "--describe --topic-list tools")
+
+
+def test_the_tools_of_share_groups(address):
+    def tool(name, words, text=""):
+        main = (
+            "kafka.admin.ConfigCommand" if name == "configs" else f"org.apache.kafka.tools.{name}"
+        )
+        return output(java(main, "--bootstrap-server", address), words, text)
+
+    groups, consumer = "consumer.group.ShareGroupCommand", "consumer.ConsoleShareConsumer"
+    tool("TopicCommand", "--create --topic shared")
+    tool("ConsoleProducer", "--topic shared", "a\nb\nc\n")
+    earliest = "--alter --group sharers --add-config share.auto.offset.reset=earliest"
+    assert "Completed" in tool("configs", earliest)
+    member = "--topic shared --group sharers --max-messages"
+    assert tool(consumer, f"{member} 3") == "a b c"
+    assert "sharers Empty" in tool(groups, "--list --state")
+    # Kafka stores the start offset later than the lag.
+    described = tool(groups, "--describe --group sharers")
+    assert described.endswith(("sharers shared 0 3 0", "sharers shared 0 0 0"))
+    assert tool(groups, "--describe --group sharers --state").endswith("Empty 0")
+    reset = "--reset-offsets --group sharers --topic shared --to-earliest --execute"
+    assert tool(groups, reset).endswith("NEW-OFFSET sharers shared 0 0")
+    assert tool(consumer, f"{member} 3") == "a b c"
+    assert "Successful" in tool(groups, "--delete-offsets --group sharers --topic shared")
+    assert "successful" in tool(groups, "--delete --group sharers")
+    assert "sharers" not in tool(groups, "--list")

@@ -132,3 +132,16 @@ async def test_commands_leave_out_the_default_protocol(console):
     async with console_at(console.address, security_protocol="PLAINTEXT") as visitor:
         page = await visitor.get("/topics")
     assert f"-b {console.address}" in page.text and "security.protocol" not in page.text
+
+
+async def test_a_share_group_s_dead_letters_are_sent_back_if_they_are_copies(console):
+    await fail(console)
+    cause = {"topic": "t", "partition": "1", "message": "Offset rejected by client."}
+    headers = {f"__dlq.errors.{name}": text for name, text in cause.items()}
+    async with Producer(console.address) as producer:
+        await producer.send("dead", None, headers=headers)
+        await producer.send("dead", b"1", key=b"k", headers={"own": "1"} | headers)
+    assert "Offset rejected by client." in text_of(await console.get("/topics/dead"))
+    assert (await console.post("/topics/dead/records/0/0/redrive")).status_code == 400
+    await agree(console, await console.post("/topics/dead/redrive"))
+    assert await sent_back(console) == [b"1"]

@@ -84,6 +84,7 @@ IRRELEVANT = {
     "remote.log.delete.on.disable": _REMOVES,
     "remote.storage.enable": _REMOVES,
     "deletion.protection": "It refuses deletions, and no batch.",
+    "errors.deadletterqueue.group.enable": "Only the writer of dead letters checks it.",
     "mirror.complete.ms": "It only reports a mirror's progress.",
     **{
         each.name: "Python admits each batch of a queue, as the trial of `queue` shows."

@@ -27,6 +27,7 @@ from logd.app import running_node
 from logd.model.node_config import load_node_config
 from logd.node.node import Node
 from logd.observe import METRICS
+from logd.runtime.shares.shares import SessionKey
 from tests.integration.http.conftest import Answer, Client
 from tests.support.certificates import Authority
 from tests.support.issuer import Issuer
@@ -239,6 +240,7 @@ async def test_every_metric_of_the_catalogue_is_shown_and_no_other(tmp_path: Pat
             await app.queue("emails").counts()
         async with Admin(node.config.listeners.advertised) as admin:
             await admin.set_quota(topic="orders", partitions=5)
+        node.broker.shares.open(SessionKey("workers", "a", "ann"), owner=None)
         text = (await get(node, "/metrics")).body.decode()
         text = (await get(node, "/metrics")).body.decode()
         families = {family.name: family for family in parse_text(text)}

@@ -29,7 +29,7 @@ async def alter(cluster, values, operation=0, api="IncrementalAlterConfigs", cal
 async def described(cluster, caller=ROOT):
     [told] = (await kafka(cluster, caller, "DescribeConfigs", resources=[GROUP]))["results"]
     found = {each["name"]: (each["value"], each["config_source"]) for each in told["configs"]}
-    return told["error_code"] or found
+    return told["error_code"] or {name: found[name] for name in DEFAULTS}
 
 
 async def beat(cluster, **fields):

@@ -222,8 +222,9 @@ async def patiently(client, api, version, **fields):
 
 async def test_a_late_commit_of_v1_does_not_end_the_next_transaction(kafka):
     old, other = await kafka.connect(), await kafka.connect()
-    (feature,) = (await other.call("ApiVersions", 3))["finalized_features"]
-    assert (feature["name"], feature["max_version_level"]) == ("transaction.version", 2)
+    features = (await other.call("ApiVersions", 3))["finalized_features"]
+    levels = {each["name"]: each["max_version_level"] for each in features}
+    assert levels == {"share.version": 1, "transaction.version": 2}
     for key_type, key in enumerate("gx"):
         await patiently(old, "FindCoordinator", 2, key=key, key_type=key_type)
     first = Producer(partial(patiently, old))

@@ -109,7 +109,7 @@ def test_a_kind_of_later_times_is_refused_in_words() -> None:
         assert "newer version" in caught.value.hint
 
 
-@pytest.mark.parametrize("version", [-1, 0, 5])
+@pytest.mark.parametrize("version", [-1, 0, 6])
 def test_another_version_is_refused_in_words(version: int) -> None:
     key, _ = encode_group_record(TargetEpoch("mailers", 1))
     message = pb.GroupLogRecord(version=version)

@@ -70,7 +70,9 @@ class GroupAdmin:
         answers = await patiently(self._clock, self._rng, self._timeout_ms, ask)
         # Two nodes may both tell of a group that moves.
         found = {
-            each.group_id: GroupInfo(each.group_id, each.state, each.members, each.group_epoch)
+            each.group_id: GroupInfo(
+                each.group_id, each.state, each.members, each.group_epoch, _type(each)
+            )
             for answer in answers
             for each in answer.groups
         }
@@ -88,6 +90,7 @@ class GroupAdmin:
             assignor=answer.assignor,
             members=tuple(_member(each) for each in answer.members),
             coordinator=answer.coordinator.leader_id,
+            type=_type(answer),
         )
 
     async def group_lag(self, group_id: str) -> list[GroupLag]:
@@ -328,6 +331,10 @@ def _check_move(to: object, shift: object, topics: object) -> None:
             f"{to!r} is not a valid position for a group",
             hint="Offset.BEGINNING, Offset.END, a datetime, or offsets by partition",
         )
+
+
+def _type(group: pb.ListedGroup | pb.DescribeGroupResponse) -> str:
+    return "share" if group.is_share else "consumer"
 
 
 def _held(topics: Iterable[pb.TopicPartitions]) -> tuple[TopicPartition, ...]:

@@ -1,0 +1,1 @@
+"""Share groups on logd and on Kafka, with Java's share consumer."""
