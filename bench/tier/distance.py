@@ -18,6 +18,8 @@ _PIPE_BYTES = 1 << 20
 
 
 def _copy(source: socket.socket, target: socket.socket, before_each: Callable[[], None]) -> None:
+    if sys.platform != "linux":
+        raise OSError("the distance needs Linux, whose splice copies without this process")
     out, into = os.pipe()
     fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
     with contextlib.suppress(OSError):

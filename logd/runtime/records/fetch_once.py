@@ -326,9 +326,7 @@ class OnceFetcher:
     def _news(self, survey: Survey, reads: list[Read], results: Results) -> News:
         """Also notes what the client is told, and which position is read next."""
         if survey.read_committed:
-            for position, _, view, _ in reads:
-                if isinstance(read := results.get(position), ReadResult):
-                    position.aborted = view.aborted(position.offset, read.next_offset)
+            _note_aborted(reads, results)
         news: News = {}
         waiting: dict[Position, None] = {}
         served: dict[Position, None] = {}
@@ -356,6 +354,12 @@ class OnceFetcher:
         if survey.is_new and survey.available <= RESERVE_BYTES and not (waiting or self._lingers):
             self._lingers = self.readers.linger(self._end_linger, len(self.positions), len(served))
         return news
+
+
+def _note_aborted(reads: list[Read], results: Results) -> None:
+    for position, _, view, _ in reads:
+        if isinstance(read := results.get(position), ReadResult):
+            position.aborted = view.aborted(position.offset, read.next_offset)
 
 
 def _count_read(partition: Partition, offset: int, result: ReadResult) -> None:
