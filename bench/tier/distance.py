@@ -18,15 +18,14 @@ _PIPE_BYTES = 1 << 20
 
 
 def _copy(source: socket.socket, target: socket.socket, before_each: Callable[[], None]) -> None:
-    if sys.platform != "linux":
-        raise OSError("the distance needs Linux, whose splice copies without this process")
     out, into = os.pipe()
-    fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
-    with contextlib.suppress(OSError):
-        while size := os.splice(source.fileno(), into, _PIPE_BYTES):
-            before_each()
-            while size:
-                size -= os.splice(out, target.fileno(), size)
+    if sys.platform == "linux":
+        fcntl.fcntl(into, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
+        with contextlib.suppress(OSError):
+            while size := os.splice(source.fileno(), into, _PIPE_BYTES):
+                before_each()
+                while size:
+                    size -= os.splice(out, target.fileno(), size)
     with contextlib.suppress(OSError):
         target.shutdown(socket.SHUT_RDWR)
     os.close(out)
