@@ -14,8 +14,6 @@ from logd.model.names import INTERNAL_PREFIX, check_topic_name
 from logd.model.settings import Kind, Setting, StoredSetting, Value
 from logd.model.units import INT32_MAX
 
-#: Begins the names of the headers that say where a dead letter comes from.
-DEAD_LETTER_HEADER: Final = "__dlq.errors."
 _LOCK_MS_MIN: Final = 1_000
 _LOCK_MS_MAX: Final = 3_600_000
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from logd_wire.words import counted
 
-from logd.model.share_settings import DEAD_LETTER_HEADER
+from logd.model.share_letters import DEAD_LETTER_HEADER, is_bare_letter
 from logd.reports.attention import WARNING, Finding
 from logd.reports.commands import command_on
 
@@ -47,8 +47,7 @@ def dead_letter_of(record: Record[Any, Any]) -> DeadLetter | None:
     number, kind = fields.get("partition", ""), fields.get("exception", "").rpartition(".")[2]
     reason = fields.get("reason" if prefix == HEADER_PREFIX else "message", "")
     cause = ": ".join(filter(None, [kind, " ".join(reason.split())]))
-    is_bare = record.key is None and record.value is None
-    is_bare &= all(name.startswith(DEAD_LETTER_HEADER) for name, _ in record.headers)
+    is_bare = is_bare_letter(record.key, record.value, record.headers)
     partition = int(number) if number.isdecimal() else None
     return DeadLetter(fields["topic"], partition, cause or "unknown", is_copy=not is_bare)
 

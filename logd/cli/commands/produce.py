@@ -208,7 +208,7 @@ def produce(
     if empty_is_null and json_lines:
         invocation.warn_of_unused("-Z", 'with -J: a tombstone has "payload": null')
     recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
-    parser = _parser(invocation, recipe, delimiter, raw, skip)
+    parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
     options = {
         "compression_type": codec.value if codec else None,
         "acks": None if acks is None else (0 if acks is Acks.NONE else _acks(acks)),
@@ -311,7 +311,7 @@ def _input(file: str | None, invocation: Invocation) -> Iterator[BinaryIO]:
 
 
 def _parser(
-    invocation: Invocation, recipe: Recipe, delimiter: str | None, raw: bool, skip: int
+    invocation: Invocation, topic: str, recipe: Recipe, delimiter: str | None, raw: bool, skip: int
 ) -> Parser:
     from logd.cli.input.record_parser import Parser
 
@@ -322,7 +322,7 @@ def _parser(
     ends = b"\n" if raw else None
     if delimiter is not None and not (ends := _bytes_of("-D", delimiter)):
         raise UsageProblem("-D: the delimiter must not be empty")
-    return Parser(recipe, warn_once, delimiter=ends, skip=skip)
+    return Parser(recipe, warn_once, delimiter=ends, skip=skip, topic=topic)
 
 
 def _send(

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import exact_json
 
+from logd.model.share_letters import DEAD_LETTER_HEADER, is_bare_letter
+
 if TYPE_CHECKING:
     from logd_wire import Headers
 
@@ -18,6 +20,8 @@ EXACT: Final[dict[str, Any]] = {
     "object_pairs_hook": exact_json.unique_members,
 }
 SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
+_ORIGIN: Final = f"{DEAD_LETTER_HEADER}topic"
+_ORIGIN_BYTES: Final = _ORIGIN.encode()
 #: What `consume -J` and kcat write.
 _ENVELOPE_FIELDS = frozenset(
     {"topic", "partition", "offset", "tstype", "ts", "broker"}
@@ -73,6 +77,17 @@ def read_envelope(
         for at in range(0, len(items), 2)
     ]
     return value, key, tuple(headers), document.get("ts")
+
+
+def is_bare_letter_from(topic: str, line: bytes) -> bool:
+    """Whether the line is a dead letter that only names a record of `topic`."""
+    if _ORIGIN_BYTES not in line:
+        return False
+    try:
+        value, key, headers, _ = read_envelope(line, lambda _: None)
+    except ValueError:
+        return False
+    return (_ORIGIN, topic.encode()) in headers and is_bare_letter(key, value, headers)
 
 
 def _part(

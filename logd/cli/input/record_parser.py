@@ -14,9 +14,10 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
-from logd.cli.input.envelopes import SCHEMA_OPTIONS, read_envelope
+from logd.cli.input.envelopes import SCHEMA_OPTIONS, is_bare_letter_from, read_envelope
 from logd.cli.input.lines import Warn, split, text_lines, unchanged_lines
 from logd.cli.input.template import InputTemplate
+from logd.model.share_letters import WHY_BARE
 
 if TYPE_CHECKING:
     from logd.cli.input.json_values import Encoder
@@ -83,13 +84,20 @@ class Parser:
     """Reads one input. With a `delimiter`, no byte is changed. `skip`: lines to leave out."""
 
     def __init__(
-        self, recipe: Recipe, warn: Warn, *, delimiter: bytes | None = None, skip: int = 0
+        self,
+        recipe: Recipe,
+        warn: Warn,
+        *,
+        delimiter: bytes | None = None,
+        skip: int = 0,
+        topic: str = "",
     ) -> None:
         self.skip = skip
         #: What messages call a piece of input.
         self.unit = "line" if delimiter in (None, b"\n", b"\r\n", b"\r") else "input record"
         self._recipe = recipe
         self._warn = warn
+        self._topic = topic
         self._delimiter = delimiter
         self._is_text = recipe.parses and delimiter is None
         self._parsed_lines = 0
@@ -145,6 +153,11 @@ class Parser:
         if (self._is_text or self._recipe.envelopes) and min(lines) < b"!":
             wanted = [bool(line.strip()) or self._blank_is_record(line) for line in lines]
             lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
+        if self._recipe.envelopes:
+            wanted = [not is_bare_letter_from(self._topic, line) for line in lines]
+            if not all(wanted):
+                self._warn(f"dead letters without a copy are not sent back: {WHY_BARE}")
+                lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
         records: list[Record] = []
         problem = None
         try:

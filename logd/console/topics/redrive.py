@@ -18,6 +18,7 @@ from logd.console.topics.reading import Reader, Spans
 from logd.console.topics.view import reader_of
 from logd.console.topics.whole import consume_command, record_at
 from logd.console.web import PageRequest, Problem, Response, command_on
+from logd.model.share_letters import WHY_BARE
 from logd.model.share_settings import DEAD_LETTER_COPY
 from logd.reports.attention import REDRIVE_GROUP, redrive_group_of
 from logd.reports.dead_letters import (
@@ -84,10 +85,12 @@ async def _redrive(
     request: PageRequest, topic: TopicInfo, reader: Reader, groups: list[str]
 ) -> Response:
     unread = await unread_spans(request.clients, reader, topic, groups)
-    letters, reached = await _read(reader, _as_asked(unread, request.text("asked")))
+    letters, reached, bare = await _read(reader, _as_asked(unread, request.text("asked")))
     to = request.url("topics", topic.name)
+    skipped = f" Skipped {counted(bare, 'dead letter')} without a copy: {WHY_BARE}." if bare else ""
     if not letters:
-        return request.done(f"Group {groups[0]} has no dead letters left to send back.", to=to)
+        text = f"Group {groups[0]} has no dead letters left to send back.{skipped}"
+        return request.done(text, to=to)
     origins = await _origins(request, letters)
     # No command sorts records by a header.
     shown = redrive_command(topic.name, min(origins), groups[0]) if len(origins) == 1 else ""
@@ -105,7 +108,7 @@ async def _redrive(
     )
     await _send(request, letters, origins)
     await _commit(request, topic, groups, {n: offset for n, offset in reached.items() if unread[n]})
-    return request.done(f"Sent {_in_words(letters)}.{more}", to=to, command=shown)
+    return request.done(f"Sent {_in_words(letters)}.{skipped}{more}", to=to, command=shown)
 
 
 def _as_asked(unread: Spans, asked: str) -> Spans:
@@ -119,21 +122,24 @@ def _as_asked(unread: Spans, asked: str) -> Spans:
         raise Problem(400, "The field `asked` is damaged", hint="Send them back again.") from None
 
 
-async def _read(reader: Reader, spans: Spans) -> tuple[_Letters, dict[int, int]]:
-    """The first dead letters of `spans`, and the offsets behind them."""
+async def _read(reader: Reader, spans: Spans) -> tuple[_Letters, dict[int, int], int]:
+    """The first copies in `spans`, the offsets behind them, and how many letters had no copy."""
     letters: list[tuple[RawRecord, DeadLetter]] = []
     reached, count, size = {number: span.start for number, span in spans.items()}, 0, 0
+    bare = 0
     async with aclosing(reader.read(spans)) as found:
         async for records in found:
             for record in records:
                 if count >= RECORDS_MAX or size >= _BYTES_MAX:
-                    return letters, reached
+                    return letters, reached, bare
                 if (letter := dead_letter_of(record)) and letter.is_copy:
                     letters.append((record, letter))
+                elif letter:
+                    bare += 1
                 parts = (record.key, record.value, *(value for _, value in record.headers))
                 count, size = count + 1, size + sum(len(each or b"") for each in parts)
                 reached[record.partition] = record.offset + 1
-    return letters, {number: span.stop for number, span in spans.items()}
+    return letters, {number: span.stop for number, span in spans.items()}, bare
 
 
 async def _origins(request: PageRequest, letters: _Letters) -> dict[str, range]:

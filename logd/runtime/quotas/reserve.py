@@ -10,7 +10,7 @@ from logd_wire.limits import MIB
 from logd_wire.records import RecordView
 
 from logd.model.quotas import Quota
-from logd.model.share_settings import DEAD_LETTER_HEADER
+from logd.model.share_letters import DEAD_LETTER_HEADER
 from logd.model.topic_config import TopicConfig
 from logd.runtime.queues.roles import senders_of
 

@@ -23,9 +23,10 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
 from logd.groups.share.window import Run
 from logd.metadata import TopicImage
-from logd.model.ids import NO_NODE
+from logd.model.ids import NO_NODE, NodeId
 from logd.model.queue_config import is_queue
-from logd.model.share_settings import DEAD_LETTER_HEADER, DEAD_LETTER_TARGET, ShareConfig
+from logd.model.share_letters import DEAD_LETTER_HEADER
+from logd.model.share_settings import DEAD_LETTER_COPY, DEAD_LETTER_TARGET, ShareConfig
 from logd.model.share_windows import RecordState
 from logd.runtime.peers import AppendDeadLetters, DeadLettersAppended
 from logd.runtime.records.partition import Partition
@@ -102,10 +103,7 @@ class DeadLetters:
                 # No replica has these records any more.
                 letters = _letters(work, {}, max(error.next_offset, place.offset + 1))
             call = AppendDeadLetters(target.topic_id, state.partition, letters.batch)
-            if state.leader_id == host.config.node.id:
-                await self.append(call)
-            else:
-                await host.ask(state.leader_id, call, timeout_ms=_TIMEOUT_MS)
+            await self._send(call, target, state.leader_id)
         if letters.uncopied:
             context.warn(
                 group_id,
@@ -115,6 +113,22 @@ class DeadLetters:
             )
         end = letters.end
         return [run._replace(end=min(run.end, end)) for run in failed if run.first < end]
+
+    async def _send(self, call: AppendDeadLetters, target: TopicImage, leader_id: NodeId) -> None:
+        host = self._context.host
+        try:
+            if leader_id == host.config.node.id:
+                await self.append(call)
+            else:
+                await host.ask(leader_id, call, timeout_ms=_TIMEOUT_MS)
+        except InvalidRecordError as error:
+            if not host.topic_config(target).compacts:
+                raise
+            raise InvalidConfigError(
+                f"topic {target.name} is compacted, and a dead letter has no key",
+                hint=f"use a topic that is not compacted; {DEAD_LETTER_COPY.name}=true on the "
+                "group is enough only if every record has a key and can be copied",
+            ) from error
 
     async def append(self, call: AppendDeadLetters) -> DeadLettersAppended:
         host = self._context.host

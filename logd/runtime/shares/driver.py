@@ -211,7 +211,10 @@ class WindowDriver:
     def _archive(self, window: Window) -> None:
         for run in window.failed:
             self._count(_REASONS[run.state], run.end - run.first)
-            if run.state is RecordState.EXHAUSTED:
+            if self._keeper.config.dead_letter_topic == self.partition.topic:
+                text = f"has given up offset {run.first} of {self.partition.name} without a dead"
+                self._warn("loop", f"{text} letter, because that is its own dead-letter topic")
+            elif run.state is RecordState.EXHAUSTED:
                 text = f"has given up offset {run.first} of {self.partition.name} at its delivery"
                 self._warn(
                     "limit", f"{text} limit; errors.deadletterqueue.topic.name keeps such records"

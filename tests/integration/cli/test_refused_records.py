@@ -54,3 +54,18 @@ def test_only_the_culprits_fail(node: Shell, code: ErrorCode, bulk: bool) -> Non
     assert len(told) == 295 and all(isinstance(each, RecordMetadata) for each in told.values())
     stored = node.out("consume", topic, "-e", "-f", r"%o %T %v\n").decode().splitlines()
     assert stored[1:] == [f"{at.offset} {at.timestamp_ms} {n}" for n, at in sorted(told.items())]
+
+
+def test_a_dead_letter_without_a_copy_is_not_sent_back_but_can_be_moved(node: Shell) -> None:
+    headers = {"__dlq.errors.topic": "origin", "__dlq.errors.offset": "7"}
+    with Producer(node.environ["LOGD_BOOTSTRAP"]) as producer:
+        for value in (None, "copy", None):
+            producer.send("dlq.origin", value, headers=headers, partition=0)
+    letters = node.out("consume", "dlq.origin", "-e", "-J")
+    done = node.run("produce", "origin", "-J", stdin=letters)
+    assert done.returncode == 0 and b"without a copy are not sent back" in done.stderr
+    assert node.out("consume", "origin", "-e") == b"copy\n"
+    node.out("produce", "origin", "-J", stdin=letters.splitlines()[0])
+    assert node.out("consume", "origin", "-e") == b"copy\n"
+    node.out("produce", "dlq.moved", "-J", stdin=letters)
+    assert len(node.out("consume", "dlq.moved", "-e", "-J").splitlines()) == 3

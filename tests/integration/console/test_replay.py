@@ -143,5 +143,6 @@ async def test_a_share_group_s_dead_letters_are_sent_back_if_they_are_copies(con
         await producer.send("dead", b"1", key=b"k", headers={"own": "1"} | headers)
     assert "Offset rejected by client." in text_of(await console.get("/topics/dead"))
     assert (await console.post("/topics/dead/records/0/0/redrive")).status_code == 400
-    await agree(console, await console.post("/topics/dead/redrive"))
+    done = await agree(console, await console.post("/topics/dead/redrive"))
+    assert "Skipped 1 dead letter without a copy" in text_of(done)
     assert await sent_back(console) == [b"1"]

@@ -98,7 +98,7 @@ def test_a_record_that_is_too_large_or_gone_is_named_and_holds_nothing_back(capl
     run(scenario)
 
 
-def test_a_group_that_reads_its_own_dead_letters_does_not_store_them_again():
+def test_a_group_that_reads_its_own_dead_letters_does_not_store_them_again(caplog):
     async def scenario(cluster):
         await cluster.create_topic("dlq.t", config=TARGET)
         await begin(cluster, 0, **COPIED)
@@ -106,6 +106,65 @@ def test_a_group_that_reads_its_own_dead_letters_does_not_store_them_again():
         a = await Member(cluster, topic="dlq.t").join()
         assert await a.fetch(verdicts=[(it, REJECT) for it in await a.fetch()]) == []
         assert len(letters(cluster)) == 1
+        assert "offset 0 of dlq.t-0 without a dead letter" in caplog.text
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("node", [1, 3])
+def test_a_compacted_topic_holds_letters_without_keys_back_and_the_log_has_the_remedy(caplog, node):
+    async def scenario(cluster):
+        a = await apart(cluster, records=0)
+        await cluster.create_topic("dlq.t", config=TARGET | {"cleanup.policy": "compact"})
+        await configure(cluster, **NAMED)
+        await lead(cluster, node, "dlq.t")
+        await write(cluster, 1, key=b"k")
+        await a.say(REJECT, *await a.fetch())
+        await until(lambda: "use a topic that is not compacted" in caplog.text)
+        assert "give every record a key" not in caplog.text
+        await configure(cluster, **COPIED)
+        await until(lambda: gauges(cluster).dead_letters[GROUP] == 1)
+
+    run(scenario, nodes=3)
+
+
+def test_a_late_acknowledgement_fails_until_the_group_has_passed_its_record():
+    async def scenario(cluster):
+        await cluster.create_topic("dlq.t", config=TARGET)
+        limits = {"share_delivery_count_limit": 2, "share_record_lock_duration_ms": 1_000}
+        a = await begin(cluster, 1, **NAMED, **limits)
+        [held] = await a.fetch()
+        await asyncio.sleep(2)
+        assert await a.say(ACCEPT, held)
+        assert await a.fetch()
+        await until(lambda: gauges(cluster).dead_letters[GROUP] == 1)
+        assert not await a.say(ACCEPT, held)
+        assert len(letters(cluster)) == 1
+
+    run(scenario)
+
+
+def test_clearing_the_topic_s_name_discards_the_letters_that_wait():
+    async def scenario(cluster):
+        a = await begin(cluster, 2, **NAMED)
+        await a.say(REJECT, *await a.fetch())
+        assert await position(cluster) == (0, 2)
+        await configure(cluster, errors_deadletterqueue_topic_name="")
+        await until(lambda: gauges(cluster).archived[GROUP, "rejected"] == 2)
+        assert await position(cluster) == (2, 0)
+
+    run(scenario)
+
+
+def test_a_deleted_group_keeps_its_settings():
+    async def scenario(cluster):
+        await (await begin(cluster, 0, **NAMED)).leave()
+        await cluster.admin().delete_group(GROUP)
+        await cluster.create_topic("dlq.t", config=TARGET)
+        await write(cluster, 1)
+        a = await Member(cluster).join()
+        await a.say(REJECT, *await a.fetch())
+        await until(lambda: gauges(cluster).dead_letters[GROUP] == 1)
 
     run(scenario)
 
