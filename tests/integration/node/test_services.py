@@ -123,6 +123,7 @@ def test_every_operation_refuses_a_caller_without_rights():
             if (kind, name) != ("policies", "counts")  # a detail of `visible`
             if kind != "monitoring" or name not in AFTER_HTTP_LOGIN
             if kind != "status" or name not in FOR_THE_NODE
+            if (kind, name) != ("records", "look_up_all")  # each of its lookups has a caller
             if (kind, name) != ("schemas", "close")  # the node calls it at its stop
         ]
         assert operations
