@@ -110,7 +110,7 @@ class ShareGroupService:
         self._access = access
         self._audit = audit
 
-    def connection(self, caller: Caller) -> ShareConnection:
+    def new_connection(self, caller: Caller) -> ShareConnection:
         return ShareConnection(caller, self._broker, self._access)
 
     async def heartbeat(self, caller: Caller, said: ShareHeartbeat) -> HeartbeatReply:

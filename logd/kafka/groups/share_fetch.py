@@ -48,7 +48,7 @@ class _Sharing:
 
     def __init__(self, session: KafkaSession) -> None:
         services = session.edge.services
-        self.connection = services.share_groups.connection(session.caller)
+        self.connection = services.share_groups.new_connection(session.caller)
         self.throttle = services.quotas.throttle(
             session.caller.principal, session.share.client_id, Measure.CONSUME_RATE
         )
