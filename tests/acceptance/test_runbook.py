@@ -14,6 +14,7 @@ from logd_client import Admin, App
 
 from tests.acceptance.sick.cluster import FAULTS, SickCluster
 from tests.integration.cli.conftest import Shell, clean_environ
+from tests.support import s3
 from tests.support.mirror import MirrorProcess
 from tests.support.nodes import ROOT, RealNode
 from tests.support.quorum import wait_for
@@ -206,6 +207,32 @@ def test_records_are_damaged(operator, cluster):
     assert "0 to 0" in operator.step(code=1)
     operator.step()
     operator.check_serves(kept="second\n")
+
+
+def test_the_tier_is_blocked_or_damaged(operator, tmp_path):
+    (folder := tmp_path / "minio").mkdir()
+    with s3.minio(folder) as server:
+        store = server.store("tier")
+        settings = server.env | {
+            "LOGD__TIER__LOCATION": server.url("tier"),
+            "LOGD__RETENTION__CHECK__INTERVAL__MS": "200ms",
+        }
+        with RealNode(tmp_path / "data", settings=settings) as node, Admin(node.address) as admin:
+            operator.set_up(node)
+            operator.aside("topic alter orders -cremote.storage.enable=true")
+            operator.aside("topic alter orders -clocal.retention.bytes=0")
+            wait_for(
+                "the records are only in the tier",
+                lambda: admin.describe_topic("orders").partitions[0].tier.local_start_offset == 2,
+            )
+            [key] = (each.key for each in store.list() if not each.key.endswith("owner"))
+            content = store.get(key)
+            store.delete([key])
+            assert operator.shell.run("consume", "orders", "-o", "start", "-e").returncode
+            operator.diagnose()
+            store.put(key, content)
+            assert "intact" in operator.step()
+            operator.check_serves()
 
 
 @pytest.mark.usefixtures("node")
