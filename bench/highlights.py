@@ -103,14 +103,18 @@ HIGHLIGHTS: Final = (
 )
 _SMALL_REQUESTS: Final = Highlight(
     "Small requests",
-    "small",
-    "small-requests",
+    "partitions",
+    "many-partitions-and-their-readers",
     "a second",
     "Kafka",
     "When 300 producers send one record in each request to 24 partitions, one node serves {} "
     "requests\na second, and Kafka {}. With 1 000 partitions, they serve {} and {}.",
     tuple(
-        ("One record a request", f"Kafka's port, {partitions} partitions | {server}", "a second")
+        (
+            "One record a request",
+            f"The highest rate, {partitions} partitions | {server}",
+            "records a second",
+        )
         for partitions in ("24", "1 000")
         for server in ("logd", "Kafka")
     ),
@@ -155,7 +159,7 @@ def _commits(block: str) -> str:
 
 
 def small_requests(block: str) -> str:
-    """The README's paragraph, from the published tables of `bench.small`."""
+    """The README's paragraph, from the published tables of `bench.partitions`."""
     return f"{_sentences(_SMALL_REQUESTS, block)} Measured at {_commits(block)}."
 
 

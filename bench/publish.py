@@ -127,7 +127,8 @@ def with_highlights(manual: str, details: str) -> str:
 
 def with_small_requests(readme: str, details: str) -> str:
     """The README, with its figures on small requests taken from the page of tables."""
-    return filled(readme, "small requests", highlights.small_requests(_split(details, "small")[1]))
+    block = _split(details, "partitions")[1]
+    return filled(readme, "small requests", highlights.small_requests(block))
 
 
 def publish(documents: Sequence[Document], root: Path) -> None:
@@ -164,7 +165,7 @@ def publish_part(name: str, folder: Path, root: Path) -> str:
     sheet = tables.results(document | current)
     details = sheet.framed(sheet.details) if sheet.details else ""
     pages = _pages(root, {name: (details, sheet.comparisons)})
-    if name == "small":
+    if name == "partitions":
         pages["README.md"] = with_small_requests((root / "README.md").read_text(), pages[_DETAILS])
     for path, text in pages.items():
         (root / path).write_text(text)
