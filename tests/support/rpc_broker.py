@@ -191,7 +191,7 @@ class FakeBroker:
         self.budgets = {"produce": self.budget}
         # Without partitions, the compiled produce path leaves every batch to `append`.
         self.partitions_by_id, self.takes_writes = {}, True
-        self.driver = SimpleNamespace(tails=SimpleNamespace(release=lambda: None))
+        self.driver = SimpleNamespace(tails=SimpleNamespace(release=lambda: None, delayed_runs=0))
         self.quotas = QuotaKeeper(self, NodeId(1), SystemClock(), None)
         self.budget_peak = 0
         self._connections: dict[str, ConnectionBudget] = {}

@@ -24,7 +24,7 @@ class CountingClock:
     def monotonic_ms(self) -> int:
         return 0
 
-    monotonic_ns = monotonic_ms
+    monotonic_ns = wall_ms = monotonic_ms
 
     async def sleep_ms(self, milliseconds: float) -> None:
         self.pauses.append(milliseconds)
