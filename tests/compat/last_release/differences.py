@@ -19,6 +19,11 @@ DIFFERENCES = {
             )
         ),
         Difference(
+            "tests.compat.kafka_clients.test_pages.test_the_list_of_served_requests",
+            "Right contains 7 more items",
+            "Its page lacks the seven requests of share groups. All others have the same versions.",
+        ),
+        Difference(
             "tests.integration.bullmq.test_package.test_the_package_passes_its_own_tests",
             "did not match the regular expression /LOGD_OAUTH_TOKEN_FILE is set/",
             "It expects the refusal of any token file. The package reads the file, and refuses "
