@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from logd_wire.errors import (
@@ -12,6 +13,7 @@ from logd_wire.errors import (
 
 from logd.groups import (
     JOINING,
+    GroupDescription,
     GroupSettings,
     Heartbeat,
     MemberDescription,
@@ -67,22 +69,37 @@ async def describe(call: KafkaCall, request: Fields) -> Fields:
 
 
 async def _describe(call: KafkaCall, group_id: str) -> Fields:
+    return await described_group(call, group_id, _other_kind, _member)
+
+
+def _other_kind(group_id: str, group: GroupDescription) -> LogdError | None:
+    if group.protocol_type or not group.members:
+        # Clients go on with DescribeGroups.
+        return GroupNotFoundError(f"group {group_id!r} is classic, empty or a share group")
+    return None
+
+
+async def described_group(
+    call: KafkaCall,
+    group_id: str,
+    other_kind: Callable[[str, GroupDescription], LogdError | None],
+    member: Callable[[KafkaCall, MemberDescription], Fields],
+) -> Fields:
+    """A consumer or share group. `other_kind` refuses one that the request is not for."""
     groups = call.edge.services.groups
     await groups.wait_loaded(group_id)
     try:
         group, _ = await groups.describe(call.caller, group_id)
     except LogdError as error:
         return refusal(refused_code(call, group_id, error), error)
-    if group.protocol_type or not group.members:
-        # Clients go on with DescribeGroups.
-        other = GroupNotFoundError(f"group {group_id!r} is classic, empty or a share group")
+    if (other := other_kind(group_id, group)) is not None:
         return refusal(Code.GROUP_ID_NOT_FOUND, other)
     return {
         "group_state": group.state.title(),
         "group_epoch": group.group_epoch,
         "assignment_epoch": group.assignment_epoch,
         "assignor_name": group.assignor,
-        "members": [_member(call, each) for each in group.members],
+        "members": [member(call, each) for each in group.members],
     }
 
 

@@ -6,12 +6,12 @@ from typing import Final
 
 from logd_wire.errors import LogdError
 
-from logd.groups import MemberDescription
+from logd.groups import GroupDescription, MemberDescription
 from logd.groups.share.members import ShareHeartbeat
 from logd.groups.share.refusals import is_consumer_group
 from logd.kafka.codec import Fields
 from logd.kafka.edge import Api, KafkaCall
-from logd.kafka.errors import Code
+from logd.kafka.groups.consumer import described_group
 from logd.kafka.groups.coordinator import describe_each, refusal, refused_code
 from logd.kafka.groups.members import client_id_of, heartbeat_response, host_of, named_partitions
 
@@ -38,21 +38,11 @@ async def describe(call: KafkaCall, request: Fields) -> Fields:
 
 
 async def _describe(call: KafkaCall, group_id: str) -> Fields:
-    groups = call.edge.services.groups
-    await groups.wait_loaded(group_id)
-    try:
-        group, _ = await groups.describe(call.caller, group_id)
-    except LogdError as error:
-        return refusal(refused_code(call, group_id, error), error)
-    if not group.is_share:
-        return refusal(Code.GROUP_ID_NOT_FOUND, is_consumer_group(group_id))
-    return {
-        "group_state": group.state.title(),
-        "group_epoch": group.group_epoch,
-        "assignment_epoch": group.assignment_epoch,
-        "assignor_name": group.assignor,
-        "members": [_member(call, each) for each in group.members],
-    }
+    return await described_group(call, group_id, _other_kind, _member)
+
+
+def _other_kind(group_id: str, group: GroupDescription) -> LogdError | None:
+    return None if group.is_share else is_consumer_group(group_id)
 
 
 def _member(call: KafkaCall, member: MemberDescription) -> Fields:
