@@ -1,4 +1,4 @@
-"""The five results that open the performance page, and the README's on small requests.
+"""The five results that open the performance page, of which the README repeats the last.
 
 They quote the tables of bench/RESULTS.md, so they agree with those tables whichever benchmark was
 published last, and each result keeps the commit of its own table.
@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from bench.sheet import Comparison, spaced
+from bench.sheet import Comparison, two_digits
 
 
 class Highlight(NamedTuple):
@@ -29,6 +29,24 @@ class Highlight(NamedTuple):
     scale: int = 1
 
 
+_SMALL_REQUESTS: Final = Highlight(
+    "Small requests",
+    "partitions",
+    "many-partitions-and-their-readers",
+    "a second",
+    "Kafka",
+    "When 300 producers send one record in each request to 24 partitions, one node serves {} "
+    "requests\na second, and Kafka {}. With 1 000 partitions, they serve {} and {}.",
+    tuple(
+        (
+            "One record a request",
+            f"The highest rate, {partitions} partitions | {server}",
+            "records a second",
+        )
+        for partitions in ("24", "1 000")
+        for server in ("logd", "Kafka")
+    ),
+)
 HIGHLIGHTS: Final = (
     Highlight(
         "Writing a stream from Python",
@@ -88,36 +106,7 @@ HIGHLIGHTS: Final = (
             ("One node", "pika on a RabbitMQ quorum queue", "median, ms"),
         ),
     ),
-    Highlight(
-        "Hundreds of connections",
-        "crowd",
-        "many-clients",
-        "a second",
-        "Kafka",
-        "With one record in each request, logd serves {} requests a second, and Kafka {}.",
-        (
-            ("Lone requests", "Kafka's port | logd", "a second"),
-            ("Lone requests", "Kafka's port | Kafka", "a second"),
-        ),
-    ),
-)
-_SMALL_REQUESTS: Final = Highlight(
-    "Small requests",
-    "partitions",
-    "many-partitions-and-their-readers",
-    "a second",
-    "Kafka",
-    "When 300 producers send one record in each request to 24 partitions, one node serves {} "
-    "requests\na second, and Kafka {}. With 1 000 partitions, they serve {} and {}.",
-    tuple(
-        (
-            "One record a request",
-            f"The highest rate, {partitions} partitions | {server}",
-            "records a second",
-        )
-        for partitions in ("24", "1 000")
-        for server in ("logd", "Kafka")
-    ),
+    _SMALL_REQUESTS,
 )
 #: Two figures within this ratio are called about equal.
 _EQUAL: Final = 1.1
@@ -149,7 +138,7 @@ def _sentences(highlight: Highlight, block: str) -> str:
     elif marks[1] and not lost:
         # A marked figure understates the peer.
         verdict = "undecided"
-    shown = (f"{each:.2f}" if highlight.unit == "ms" else spaced(each) for each in figures)
+    shown = (f"{each:.2f}" if highlight.unit == "ms" else two_digits(each) for each in figures)
     caveat = " The table has a caveat on this run." * any(marks)
     return f"**{highlight.title}: {verdict}.** {highlight.text.format(*shown)}{caveat}"
 

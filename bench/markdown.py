@@ -8,7 +8,7 @@ from bench.figures import NOTES, Document, Figures, distinct, figures_of
 from bench.goals import GOAL_HEADS, GOALS
 from bench.grid import LANES
 from bench.plots import bars
-from bench.sheet import Comparison, commits_of, lost_rows, spaced, table
+from bench.sheet import Comparison, commits_of, lost_rows, table, two_digits
 
 #: Phase -> lane -> the head of its column.
 _COLUMNS = {
@@ -42,7 +42,7 @@ _PEER_HEADS = ["Workload", "Faster peer", "Unit", "the peer", "logd"]
 
 
 def _cell(found: Figures | None) -> str:
-    return f"**{spaced(found.rate / 1e3)}** ({found.cpu})" if found else ""
+    return f"**{two_digits(found.rate / 1e3)}** ({found.cpu})" if found else ""
 
 
 def _titles(documents: Sequence[Document], *, paced: bool) -> dict[str, str]:
@@ -193,7 +193,7 @@ def headline(documents: Sequence[Document]) -> str:
     """The README's sentence. Raises KeyError when a lane of it was not measured."""
     sent, read = (figures_of(documents, "everyday", phase) for phase in _COLUMNS)
     send, produce, iterate, poll = (
-        spaced(round(lanes[name].rate, -3))
+        two_digits(lanes[name].rate)
         for lanes in (sent, read)
         for name in ("logd-each", "confluent-each")
     )

@@ -6,6 +6,8 @@ import math
 from collections.abc import Sequence
 from html import escape
 
+from bench.sheet import two_digits
+
 _WIDTH = 900
 _LABEL_WIDTH = 330
 _ROW = 24
@@ -27,7 +29,7 @@ def bars(title: str, rows: Sequence[tuple[str, float, float, float]]) -> str:
             f"<rect x='{_LABEL_WIDTH}' y='{y}' width='{end - _LABEL_WIDTH:.1f}' height='16' "
             f"fill='{colour}'/>"
             f"<line x1='{left:.1f}' x2='{right:.1f}' y1='{y + 8}' y2='{y + 8}' stroke='#111'/>"
-            f"<text x='{max(end, right) + 6:.1f}' y='{y + 12}'>{value:,.0f}</text>"
+            f"<text x='{max(end, right) + 6:.1f}' y='{y + 12}'>{two_digits(value)}</text>"
         )
     return "".join(parts) + "</svg>"
 

@@ -30,6 +30,12 @@ def spaced(number: float) -> str:
     return f"{number:,.0f}".replace(",", " ")
 
 
+def two_digits(rate: float) -> str:
+    """A measured rate. Rounds differ by more than a tenth, so a third digit would show noise."""
+    short = float(f"{rate:.2g}")
+    return f"{short:g}" if short < 10 else spaced(short)
+
+
 def rounded(number: float) -> str:
     """With one decimal below 100."""
     return f"{number:.1f}" if number < 100 else spaced(number)

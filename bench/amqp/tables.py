@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import product
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table, two_digits
 
 FILE = "amqp.json"
 SYSTEMS = ("logd-amqp", "rabbitmq")
@@ -37,7 +37,7 @@ def results(document: Document) -> Sheet:
     for title, *both in _pairs(document, PLACES):
         row = [title]
         for phase in ("in", "out"):
-            row += [f"**{spaced(each[phase])}** {_cpu(each, phase)}" for each in both]
+            row += [f"**{two_digits(each[phase])}** {_cpu(each, phase)}" for each in both]
             row.append(f"{both[0][phase] / both[1][phase]:.2f}")
             ours, theirs = (each[phase] for each in both)
             comparisons.append(

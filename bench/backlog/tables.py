@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bench.figures import Document, medians
-from bench.sheet import Sheet, goal_table, judged, rounded, spaced, table
+from bench.sheet import Sheet, goal_table, judged, rounded, spaced, table, two_digits
 
 FILE = "backlog.json"
 _COLUMNS = {
@@ -17,7 +17,7 @@ _COLUMNS = {
 
 def results(document: Document) -> Sheet:
     runs = medians(document)
-    rates = [[name, spaced(rate)] for name, rate in runs.pop("fair", {}).items()]
+    rates = [[name, two_digits(rate)] for name, rate in runs.pop("fair", {}).items()]
     rows = [
         [name, *(rounded(found[key]) if key in found else "" for key in _COLUMNS)]
         for name, found in runs.items()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from statistics import median
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, spaced, table, two_digits
 
 FILE = "bullmq.json"
 LANES = {"logd": "logd", "redis-sync": "Redis, synced", "redis": "Redis, as shipped"}
@@ -32,7 +32,7 @@ def results(document: Document) -> Sheet:
         rates.append(
             [
                 title,
-                *(spaced(runs[name][phase]) if name in runs else "" for name in LANES),
+                *(two_digits(runs[name][phase]) if name in runs else "" for name in LANES),
                 *(f"{pick(synced):.2f}" if synced else "" for pick in (median, min, max)),
                 f"{median(shipped):.2f}" if shipped else "",
             ]

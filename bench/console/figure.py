@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from bench.figures import Document
 from bench.runner import new_document
-from bench.sheet import Sheet, spaced, table
+from bench.sheet import Sheet, spaced, table, two_digits
 
 
 class Figure(NamedTuple):
@@ -35,14 +35,17 @@ class Figure(NamedTuple):
         return ", ".join(words + ["**missed**"] * self.missed)
 
 
-def _shown(number: float | None) -> str:
+def _shown(number: float | None, unit: str) -> str:
     if number is None:
         return ""
+    if unit.endswith("/s"):
+        return two_digits(number)
     return f"{number:.2f}" if abs(number) < 10 else spaced(number)
 
 
 def _cells(figure: Figure) -> list[str]:
-    return [figure.name, figure.unit, _shown(figure.value), _shown(figure.worst)]
+    numbers = (_shown(each, figure.unit) for each in (figure.value, figure.worst))
+    return [figure.name, figure.unit, *numbers]
 
 
 class Report:

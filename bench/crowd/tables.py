@@ -22,6 +22,7 @@ from bench.sheet import (
     rounded,
     spaced,
     table,
+    two_digits,
 )
 
 FILE = "crowd.json"
@@ -87,7 +88,7 @@ def _columns(row: str) -> dict[str, Callable[[_Figures], str]]:
     cpu = {f"server CPU for a {each}, µs": _show("cpu", rounded)}
     match row:
         case "lone" | "fanout":
-            columns = {"a second": _show("rate"), **waits, **cpu}
+            columns = {"a second": _show("rate", two_digits), **waits, **cpu}
         case "readers":
             columns = waits | cpu
         case "consumers":
@@ -96,7 +97,7 @@ def _columns(row: str) -> dict[str, Callable[[_Figures], str]]:
             columns = {**cpu, "added memory, MiB": _show("mib", rounded), **waits}
         case _:
             columns = {label: _show(f"{port}.p95", rounded) for port, label in _PORTS.items()}
-            columns["neighbour served, a second"] = _show("served")
+            columns["neighbour served, a second"] = _show("served", two_digits)
     return columns | {
         "server + load, cores": _cores,
         "steal time, %": _show("steal"),

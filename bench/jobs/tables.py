@@ -6,7 +6,16 @@ from collections.abc import Iterator
 
 from bench.figures import Document, medians
 from bench.jobs.lanes import LANES
-from bench.sheet import Comparison, Sheet, baseline_table, goal_table, judged, spaced, table
+from bench.sheet import (
+    Comparison,
+    Sheet,
+    baseline_table,
+    goal_table,
+    judged,
+    spaced,
+    table,
+    two_digits,
+)
 
 FILE = "jobs.json"
 #: Ends the name of a run of another checkout.
@@ -43,7 +52,10 @@ def _rates(runs: _Medians) -> str:
     rows = [
         [
             lane.label,
-            *(spaced(found[phase]) if phase in found else "" for phase in ("send", "work", "both")),
+            *(
+                two_digits(found[phase]) if phase in found else ""
+                for phase in ("send", "work", "both")
+            ),
             f"{found['both'] / fastest:.2f}" if fastest else "",
             " + ".join(spaced(found[f"both.{who}"]) for who in ("sender", "server", "worker")),
         ]
@@ -74,7 +86,7 @@ def _delayed(found: dict[str, float]) -> str:
         ]
         for who, title in (("leader", "leader"), ("next", "next leader"))
     ]
-    rates = f"{spaced(found['with'])}; {spaced(found['without'])}"
+    rates = f"{two_digits(found['with'])}; {two_digits(found['without'])}"
     rows += [
         ["pause after `kill -9` of the leader", f"{found['pause_s']:.1f} s"],
         ["other jobs a second through this queue; through an empty one", rates],

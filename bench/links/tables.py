@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, table, two_digits
 
 FILE = "links.json"
 OURS, THEIRS = CLIENTS = ("logd", "confluent-kafka")
@@ -43,7 +43,8 @@ def results(document: Document) -> Sheet:
     rows = [
         [
             f"{link.title}: {client}",
-            *(f"{found[key]:.3g}" for key in ("produce", "consume", "commit")),
+            *(two_digits(found[key]) for key in ("produce", "consume")),
+            f"{found['commit']:.3g}",
         ]
         for name, link in LINKS.items()
         for client in CLIENTS

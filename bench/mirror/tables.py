@@ -8,7 +8,16 @@ from typing import Final
 
 from bench.figures import Document
 from bench.mirror.backlogs import FOR_RATES
-from bench.sheet import Comparison, Sheet, goal_table, judged, mark, rounded, spaced, table
+from bench.sheet import (
+    Comparison,
+    Sheet,
+    goal_table,
+    judged,
+    mark,
+    rounded,
+    table,
+    two_digits,
+)
 
 FILE: Final = "mirror.json"
 OURS: Final = "logd mirror"
@@ -29,7 +38,7 @@ def _comparisons(document: Document) -> Iterator[tuple[Comparison, str]]:
 def results(document: Document) -> Sheet:
     compared = list(_comparisons(document))
     rates = [
-        [c.workload, spaced(c.ours), spaced(c.theirs) + marks, f"{c.ours / c.theirs:.2f}"]
+        [c.workload, two_digits(c.ours), two_digits(c.theirs) + marks, f"{c.ours / c.theirs:.2f}"]
         for c, marks in compared
     ]
     memory = [

@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from bench.figures import Document, medians
 from bench.partitions.plan import RATES, ROWS, Load, Run
-from bench.sheet import Comparison, Sheet, goal_table, judged, mark, rounded, spaced, table
+from bench.sheet import (
+    Comparison,
+    Sheet,
+    goal_table,
+    judged,
+    mark,
+    rounded,
+    spaced,
+    table,
+    two_digits,
+)
 
 FILE = "partitions.json"
 _SERVERS = {"logd": "logd", "kafka": "Kafka", "baseline": "the baseline"}
@@ -33,6 +43,10 @@ def _label(run: Run, document: Document) -> str:
         + f", {spaced(run.rate)} a second" * bool(run.rate)
         + f", {run.nodes} nodes" * (run.nodes > 1)
     )
+
+
+def _shown(name: str, value: float) -> str:
+    return two_digits(value) if name == "rate" else rounded(value)
 
 
 def _measured(document: Document) -> list[str]:
@@ -74,7 +88,7 @@ def results(document: Document) -> Sheet:
         [
             _label(run, document),
             _SERVERS[run.system] + mark(found),
-            *(rounded(found[name]) if name in found else "" for name in names),
+            *(_shown(name, found[name]) if name in found else "" for name in names),
             f"{found['server']:.2f} + {found['load']:.2f}",
             *(spaced(found[name]) for name in ("mib", "steal")),
         ]

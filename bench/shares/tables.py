@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, table, two_digits
 
 FILE = "shares.json"
 OURS, THEIRS = SYSTEMS = ("logd", "Kafka")
@@ -45,7 +45,7 @@ def _comparisons(document: Document) -> list[Comparison]:
 def results(document: Document) -> Sheet:
     runs = medians(document)
     rows = [
-        [name, f"{runs[name]['rate'] / 1000:.0f}", f"{runs[name]['server_us']:.2f}"]
+        [name, two_digits(runs[name]["rate"] / 1000), f"{runs[name]['server_us']:.2f}"]
         for load in LOADS
         for name in map(load.run_name, SYSTEMS)
         if name in runs

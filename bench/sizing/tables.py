@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bench.figures import Document, medians
-from bench.sheet import Sheet, spaced, table
+from bench.sheet import Sheet, spaced, table, two_digits
 
 FILE = "sizing.json"
 #: Run -> its words in the tables.
@@ -27,7 +27,9 @@ _COMPACTION = {"tight-compaction": "compacting 4 GiB in 512 MiB of room"}
 _MEMBERS = {"member-logd": "`aio.Consumer`", "member-kafka": "confluent-kafka"}
 
 
-def _shown(number: float) -> str:
+def _shown(name: str, number: float) -> str:
+    if name.endswith(("/s", "a second")):
+        return two_digits(number)
     return f"{number:.2g}" if abs(number) < 10 else spaced(number)
 
 
@@ -37,12 +39,12 @@ def results(document: Document) -> Sheet:
     def side_by_side(title: str, columns: Mapping[str, str]) -> str:
         found = {head: runs[run] for run, head in columns.items() if run in runs}
         names = dict.fromkeys(name for figures in found.values() for name in figures)
-        rows = [[name, *(_shown(each[name]) for each in found.values())] for name in names]
+        rows = [[name, *(_shown(name, each[name]) for each in found.values())] for name in names]
         return table([title, *found], rows)
 
     def cases(chosen: Mapping[str, str]) -> str:
         rows = [
-            [words * (number == 0), name, _shown(value)]
+            [words * (number == 0), name, _shown(name, value)]
             for run, words in chosen.items()
             for number, (name, value) in enumerate(runs.get(run, {}).items())
         ]

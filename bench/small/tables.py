@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from itertools import product
 
 from bench.figures import Document, medians
@@ -16,8 +16,9 @@ from bench.sheet import (
     rounded,
     spaced,
     table,
+    two_digits,
 )
-from bench.small.plan import ROWS, SYSTEMS, Run, Shape
+from bench.small.plan import ROWS, SYSTEMS, Row, Run, Shape
 
 FILE = "small.json"
 _SERVERS = {
@@ -34,6 +35,8 @@ _FIGURES = {
     "mib": "memory, MiB",
 }
 _REPLAY_FIGURES = {"rate": "MiB of values a second", "cpu": "server CPU for a MiB, µs"}
+#: `bench.partitions` publishes these rates, so that each has one source.
+_UNPUBLISHED = ("few", "many")
 _WAITS = ("p50", "p99", "quiet.p95", "behind")
 
 _Figures = dict[str, float]
@@ -75,9 +78,10 @@ def goals(document: Document) -> str:
     return goal_table(["Goal", "figure"], rows)
 
 
-def _cells(found: _Figures, waits: Sequence[str]) -> list[str]:
+def _cells(found: _Figures, row: Row) -> list[str]:
+    waits = () if row.backlog else _WAITS
     return [
-        f"**{spaced(found['rate'])}**{mark(found)}",
+        f"**{two_digits(found['rate'])}**{mark(found)}",
         *(rounded(found[name]) if name in found else "" for name in waits),
         rounded(found["cpu"]),
         f"{found['server']:.2f} + {found['load']:.2f}",
@@ -96,11 +100,11 @@ def _about(document: Document) -> str:
     )
 
 
-def _table(document: Document, heads: Sequence[str], *, replays: bool) -> str:
+def _table(document: Document, heads: Sequence[str], names: Container[str]) -> str:
     rows = [
-        [_label(run, document), _SERVERS[run.system], *_cells(found, () if replays else _WAITS)]
+        [_label(run, document), _SERVERS[run.system], *_cells(found, ROWS[run.row])]
         for run, found in _runs(document).items()
-        if bool(ROWS[run.row].backlog) == replays
+        if run.row in names
     ]
     shared = ["server + load, cores", _FIGURES["mib"], "steal time, %", "failed"]
     return table([*heads, *shared], rows, 2)
@@ -121,16 +125,19 @@ def results(document: Document) -> Sheet:
     runs = _runs(document)
     heads = ["One record a request", "server", "a second", "median, ms", "p99, ms"]
     heads += [_FIGURES["quiet.p95"], "the group's lag, ms", _FIGURES["cpu"]]
+    replays = {name for name, row in ROWS.items() if row.backlog}
     parts = [
-        _table(document, heads, replays=False),
-        _table(document, ["Stored records", "server", *_REPLAY_FIGURES.values()], replays=True),
+        _table(document, heads, ROWS.keys() - {*replays, *_UNPUBLISHED}),
+        _table(document, ["Stored records", "server", *_REPLAY_FIGURES.values()], replays),
     ]
     comparisons = [
         _comparison(run, document, ours, theirs)
         for run, ours in runs.items()
-        if run.system == "logd" and (theirs := runs.get(run._replace(system="kafka")))
+        if run.system == "logd" and run.row not in _UNPUBLISHED
+        if (theirs := runs.get(run._replace(system="kafka")))
     ]
-    return Sheet(document, _about(document), list(filter(None, parts)), comparisons=comparisons)
+    unpublished = [_table(document, heads, _UNPUBLISHED)]
+    return Sheet(document, _about(document), list(filter(None, parts)), unpublished, comparisons)
 
 
 def beside_baseline(document: Document) -> str:

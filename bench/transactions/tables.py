@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bench.figures import Document, medians
-from bench.sheet import Comparison, Sheet, goal_table, judged, mark, spaced, table
+from bench.sheet import Comparison, Sheet, goal_table, judged, mark, spaced, table, two_digits
 from bench.transactions.lanes import ABORTED_IN_A_READ, GOALS, LANES, Run
 
 FILE = "transactions.json"
@@ -48,7 +48,7 @@ def _with(runs: dict[str, _Figures], figure: str) -> Iterator[tuple[list[str], _
 def results(document: Document) -> Sheet:
     runs = medians(document)
     rates = [
-        [*head, f"**{spaced(found['rate'])}**{mark(found)}", f"{found['server']:.2f}"]
+        [*head, f"**{two_digits(found['rate'])}**{mark(found)}", f"{found['server']:.2f}"]
         for head, found in _with(runs, "rate")
     ]
     waits = [

@@ -131,7 +131,7 @@ def test_the_page_gets_the_medians_and_says_when_the_load_was_busy(tmp_path):
     runs = {"lone grpc 1 logd": [{"rate": rate, **busy} for rate in (1, 1_234, 9_000)]}
     (tmp_path / tables.FILE).write_text(json.dumps(document_of(runs)))
     publish_part("crowd", tmp_path, tmp_path)
-    assert "| gRPC | logd | **1 234** |  |  |  | 1.00 + 0.90 ¶ | 31 | 0 |" in page.read_text()
+    assert "| gRPC | logd | **1 200** |  |  |  | 1.00 + 0.90 ¶ | 31 | 0 |" in page.read_text()
     assert "¶ The load used" in page.read_text()
 
 

@@ -23,7 +23,7 @@ def test_the_readme_quotes_the_table_of_small_requests():
 @pytest.mark.parametrize(
     ("cell", "words"),
     [
-        ("**2 000** (1 + 2)", "pika: logd leads.** A quorum queue takes 2 000 messages"),
+        ("**1 987** (1 + 2)", "pika: logd leads.** A quorum queue takes 2 000 messages"),
         ("**500**", "pika: RabbitMQ leads."),
         ("**1 050**", "pika: about equal."),
         ("**2 000** §", "1 000 on RabbitMQ. The table has a caveat"),

@@ -108,11 +108,11 @@ def test_goals_are_ratios_and_hold_only_for_their_load():
 
 def test_the_page_gets_the_figures_and_no_baseline(tmp_path):
     copy_pages(tmp_path)
-    rates = {"many 1 logd": 12_345, "many 1 kafka": 23_456, "many 1 baseline": 34_567}
+    rates = {"many 1 logd": 12_345, "many 1 kafka": 23_456, "many 1 baseline": 765_432}
     document = document_of({name: {"rate": rate} for name, rate in rates.items()})
     (tmp_path / tables.FILE).write_text(json.dumps(document))
     publish_part("partitions", tmp_path, tmp_path)
     page = (tmp_path / DETAILS).read_text()
-    assert "| The highest rate, 1 000 partitions | logd | 12 345 |" in page
+    assert "| The highest rate, 1 000 partitions | logd | 12 000 |" in page
     assert "-readers) | The highest rate, 1 000 partitions | Kafka |" in page
-    assert "34 567" not in page
+    assert "770 000" not in page

@@ -185,7 +185,7 @@ def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
     copy_pages(tmp_path)
     with pytest.raises(ValueError, match="no results of 'confluent-each'"):
         publish(everyday()[:2], tmp_path)
-    publish([*everyday(), result("unsynced", "logd-bulk", 777_000)], tmp_path)
+    publish([*everyday(), result("unsynced", "logd-bulk", 7_777_000)], tmp_path)
     readme, manual = (
         (tmp_path / n).read_text() for n in ("README.md", "docs/operating/performance.md")
     )
@@ -195,8 +195,8 @@ def test_results_replace_the_figures_of_the_documents(tmp_path: Path) -> None:
     assert details.count("| Writing |") == 2
     assert "| Everyday, one node | 1 | **500** (1.00 + 0.50) |  | **900** " in details
     assert "## Method" in manual
-    assert "**777**" in details
-    assert "**777**" not in manual
+    assert "**7 800**" in details
+    assert "**7 800**" not in manual
     assert "writes 500 000 JSON records a second" in manual
     assert (tmp_path / "docs/operating/performance.svg").read_text().count("<rect") == 7
 
@@ -218,7 +218,7 @@ def test_everyday_results_leave_the_other_rates_and_their_commit(tmp_path: Path)
 def test_a_rate_of_kafka_is_shown_once() -> None:
     rates = {"confluent": 321_000, "confluent-logd": 642_000}
     text = markdown.results([result("unsynced", lane, rate) for lane, rate in rates.items()])
-    assert text.count("**321**") == text.count("**642**") == text.count("| 2.00 |") == 2
+    assert text.count("**320**") == text.count("**640**") == text.count("| 2.00 |") == 2
 
 
 def test_plots_are_well_formed() -> None:

@@ -122,12 +122,16 @@ def test_neither_a_failure_nor_another_load_meets_a_goal():
 
 def test_the_page_gets_the_figures_and_their_commit_and_no_baseline(tmp_path):
     copy_pages(tmp_path)
-    rates = {"many 1 logd": 12_345, "many 1 kafka": 23_456, "many 1 baseline": 34_567}
+    rates = {"quiet 1 logd": 12_345, "quiet 1 kafka": 23_456, "quiet 1 baseline": 765_432}
+    rates |= {"few 1 logd": 543_210, "few 1 kafka": 654_321}
     document = document_of({name: [{"rate": rate}] for name, rate in rates.items()})
     (tmp_path / tables.FILE).write_text(json.dumps(document | {"commit": "abc123"}))
     publish_part("small", tmp_path, tmp_path)
     page = (tmp_path / DETAILS).read_text()
-    assert "| Kafka's port, 1 000 partitions | logd | **12 345** |" in page
-    assert "(#small-requests) | Kafka's port, 1 000 partitions | Kafka |" in page
-    assert "34 567" not in page
+    assert "a quiet client, 24 partitions | logd | **12 000** |" in page
+    assert "(#small-requests) | Kafka's port with a quiet client, 24 partitions | Kafka |" in page
+    assert "770 000" not in page
+    # The highest rate is printed, and only `bench.partitions` publishes it.
+    assert "| Kafka's port, 24 partitions |" not in page
+    assert "| Kafka's port, 24 partitions | logd | **540 000** |" in str(tables.results(document))
     assert [name for name, why in of_figures(tmp_path) if "abc123" in why] == [f"{DETAILS}, small"]
