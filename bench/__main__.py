@@ -2,7 +2,8 @@
 
     python -m bench [--full] [--only GROUP[:ROUNDS] ...] [--lane LANE ...] [--baseline CHECKOUT]
 
-One JSON file a run, report.html and summary.md, in bench/results.
+It writes to bench/results: a JSON file for each run, the tables in summary.md, and in session.json
+the bare limits and what was skipped.
 """
 
 from __future__ import annotations
@@ -25,7 +26,6 @@ from bench.grid import FULL, LANES, QUICK, Group
 from bench.install import KAFKA_VERSION
 from bench.limits import limits
 from bench.markdown import summary
-from bench.report import page
 from bench.runner import (
     narrator,
     parser_of,
@@ -63,7 +63,6 @@ def _arguments() -> argparse.ArgumentParser:
         metavar="NAME=NUMBER",
         help="change in each group: " + ", ".join(_SETTABLE),
     )
-    parser.add_argument("--report", action="store_true", help="only write the page again")
     return parser
 
 
@@ -99,20 +98,10 @@ def _groups(arguments: argparse.Namespace) -> list[Group]:
     return [replace(group, title=group.title + changes, **dict(arguments.set)) for group in groups]
 
 
-def _write_reports(out: Path) -> None:
-    documents = load(out)
-    session = json.loads((out / "session.json").read_text())
-    (out / "report.html").write_text(page(documents, session))
-    (out / "summary.md").write_text(summary(documents))
-
-
 def main() -> None:
     parser = _arguments()
     arguments = parser.parse_args()
     out: Path = arguments.out
-    if arguments.report:
-        _write_reports(out)
-        return
     try:
         groups = _groups(arguments)
     except ValueError as error:
@@ -141,8 +130,8 @@ def main() -> None:
         minutes = round((time.monotonic() - begin) / 60, 1)
         about = {**facts, "limits": bare, "skipped": session.skipped, "minutes": minutes}
         (out / "session.json").write_text(json.dumps(about, indent=1) + "\n")
-        _write_reports(out)
-        say(f"see {out / 'report.html'} and summary.md beside it")
+        (out / "summary.md").write_text(summary(load(out)))
+        say(f"see {out / 'summary.md'}")
 
 
 if __name__ == "__main__":

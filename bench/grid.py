@@ -35,7 +35,6 @@ LANES = {
         Lane("logd-tls", "logd-tls", "logd", "send_many", "getmany", "logd, TLS and login"),
         Lane("baseline-bulk", "baseline", "logd", "send_many", "getmany", "baseline"),
         Lane("baseline-each", "baseline", "logd", "send", "iterate", "baseline"),
-        Lane("sketch", "sketch", "sketch", "batch", "batch", "bare gRPC and one file"),
         Lane("confluent", "kafka", "confluent", "produce", "consume", _CONFLUENT),
         Lane("confluent-each", "kafka", "confluent", "produce", "poll", _CONFLUENT),
         Lane("confluent-logd", "logd-kafka", "confluent", "produce", "consume", _ON_LOGD),
@@ -146,7 +145,7 @@ _MAIN = Group(
     "unsynced",
     "100 B, one node, not synced",
     UNSYNCED,
-    (*_BOTH, *_BASELINE, "sketch", "rabbit-stream", "rabbit-stream-each", "redis"),
+    (*_BOTH, *_BASELINE, "rabbit-stream", "rabbit-stream-each", "redis"),
     rounds=5,
 )
 _OTHERS = Group(
@@ -160,7 +159,7 @@ _SYNCED = Group(
     "synced",
     "100 B, one node, synced",
     SYNCED,
-    ("logd-bulk", "logd-each", "sketch", *_SAME_CLIENT, "redis", "nats", "rabbit-quorum"),
+    ("logd-bulk", "logd-each", *_SAME_CLIENT, "redis", "nats", "rabbit-quorum"),
     durability="sync",
     rounds=1,
 )
@@ -204,7 +203,7 @@ _PACED = Group(
     "end-to-end",
     "100 B at 1 000 records a second, one node: latency (clients do not linger)",
     UNSYNCED,
-    ("logd-each", "baseline-each", "sketch", *_SAME_CLIENT, "rabbit-stream", "redis"),
+    ("logd-each", "baseline-each", *_SAME_CLIENT, "rabbit-stream", "redis"),
     rate=1_000.0,
     linger_ms=0.0,
 )
@@ -212,7 +211,7 @@ _KIB = Group(
     "1-KiB",
     "1 KiB, one node, not synced",
     UNSYNCED,
-    (*_BOTH, *_BASELINE, "sketch", "rabbit-stream"),
+    (*_BOTH, *_BASELINE, "rabbit-stream"),
     size=1024,
     rounds=5,
 )

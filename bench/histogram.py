@@ -57,14 +57,6 @@ class Histogram:
         found = {name: self.quantile_ns(share) / 1e6 for name, share in QUANTILES}
         return {**found, "max": self.max_ns / 1e6}
 
-    def curve_ms(self) -> list[tuple[float, float]]:
-        """(share of all values, milliseconds) of every bucket, rising: what a plot draws."""
-        points, seen = [], 0
-        for bucket in sorted(self.counts):
-            seen += self.counts[bucket]
-            points.append((seen / self.total, min(_middle_ns(bucket), self.max_ns) / 1e6))
-        return points
-
     def document(self) -> dict[str, object]:
         """As JSON; `from_document` reads it."""
         counts = {str(bucket): count for bucket, count in sorted(self.counts.items())}

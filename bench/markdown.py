@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bench.figures import NOTES, Document, Figures, distinct, figures_of
-from bench.goals import GOAL_HEADS, GOALS
 from bench.grid import LANES
 from bench.plots import bars
 from bench.sheet import Comparison, commits_of, lost_rows, table, two_digits
@@ -37,7 +36,7 @@ _PAIRS = {
     ("confluent-logd", "confluent"): ("confluent-kafka", ("on logd",), "ratio to Kafka"),
     _TLS: ("TLS and login", ("secured", "plaintext"), "ratio"),
 }
-_NO_PEERS = ("logd", "logd-kafka", "logd-tls", "baseline", "sketch")
+_NO_PEERS = ("logd", "logd-kafka", "logd-tls", "baseline")
 _PEER_HEADS = ["Workload", "Faster peer", "Unit", "the peer", "logd"]
 
 
@@ -149,11 +148,6 @@ def results(documents: Sequence[Document]) -> str:
     return _framed(documents, tables)
 
 
-def goals(documents: Sequence[Document]) -> str:
-    """Those that were measured."""
-    return table(GOAL_HEADS, [goal.row(documents) for goal in GOALS if goal.measure(documents)])
-
-
 def comparisons(documents: Sequence[Document]) -> list[Comparison]:
     """Every call of a peer beside our call of the same kind, and beside the same call on logd."""
     found = {}
@@ -222,5 +216,5 @@ def chart(documents: Sequence[Document]) -> str:
 
 def summary(documents: Sequence[Document]) -> str:
     """The text of summary.md."""
-    parts = [results(documents), goals(documents), faster_peers(documents)] if documents else []
+    parts = [results(documents), faster_peers(documents)] if documents else []
     return "\n\n".join(parts) + "\n"

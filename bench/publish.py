@@ -201,7 +201,6 @@ def main() -> None:
         publish(documents, ROOT)
     except ValueError as error:
         parser.error(str(error))
-    print(markdown.goals(documents))
 
 
 if __name__ == "__main__":

@@ -205,6 +205,5 @@ def _phase(outcomes: Sequence[Outcome], server_cpu: Document) -> Document:
         "client_peak_bytes": max(o.peak_bytes for o in outcomes),
         "settings": outcomes[0].settings,
         "latency_ms": latency.summary_ms() or None,
-        "histogram": latency.document() if latency.total else None,
         "client": outcomes[0].versions,
     }

@@ -1,4 +1,4 @@
-"""How each system is started: this project's nodes, the sketch, Kafka, NATS, RabbitMQ and Redis.
+"""How each system is started: this project's nodes, Kafka, NATS, RabbitMQ and Redis.
 
 `durability` is `none` (the operating system writes when it likes), `sync` (synced before every
 acknowledgement) or `default` (as the system comes). Data lies in the folder of `processes`.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Mapping
@@ -96,16 +95,6 @@ def _wait_in_service(processes: Processes, address: str, nodes: int, login: dict
         if time.monotonic() > deadline:
             raise ServerError(f"{address}: {missing}")
         time.sleep(0.1)
-
-
-def start_sketch(processes: Processes, durability: str, _nodes: int) -> str:
-    (port,) = free_ports(1)
-    path = processes.folder / "sketch.log-data"
-    sync = "nosync" if durability == "none" else "sync"
-    command = [sys.executable, "-m", "bench.servers.sketch", str(port), sync, str(path)]
-    processes.start("sketch", command, own().environment())
-    processes.wait_for_port(port)
-    return f"{HOST}:{port}"
 
 
 _JVM = (
@@ -284,7 +273,6 @@ SYSTEMS: dict[str, tuple[Callable[..., str], tuple[str, ...]]] = {
     "logd-tls": (partial(start_logd, secured=True), ()),
     "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
     "logd-amqp": (partial(start_logd, amqp=True), ("clients",)),
-    "sketch": (start_sketch, ()),
     "kafka": (start_kafka, ("clients", "kafka")),
     "nats": (start_nats, ("clients", "nats")),
     "redis": (start_redis, ("clients", "redis")),

@@ -7,7 +7,6 @@ import importlib.util
 import pytest
 
 from bench.__main__ import chosen
-from bench.goals import GOALS
 from bench.grid import FULL, LANES, QUICK, SERVERS_SHIPPED, SHIPPED, SYNCED, UNSYNCED
 from bench.servers.peers import SYSTEMS
 
@@ -26,14 +25,6 @@ def test_groups_are_told_apart_and_know_their_lanes(groups: tuple[object, ...]) 
         assert set(group.lanes) <= set(LANES)
         if group.rate < 0:
             assert group.rate_of in {before.name for before in every[:at]}
-
-
-def test_every_goal_is_measured_by_the_quick_run() -> None:
-    groups = {group.name: group for group in QUICK}
-    for goal in GOALS:
-        lanes = groups[goal.group].lanes
-        assert goal.lane in lanes
-        assert not goal.other or goal.other in lanes
 
 
 def test_both_comparisons_are_always_there() -> None:

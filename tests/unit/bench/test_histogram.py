@@ -59,9 +59,3 @@ def test_a_time_before_it_was_due_counts_as_none() -> None:
 
 def test_nothing_counted_has_no_summary() -> None:
     assert Histogram().summary_ms() == {}
-
-
-def test_the_curve_rises_to_everything() -> None:
-    curve = histogram_of(10**6, 2 * 10**6, 2 * 10**6, 50 * 10**6).curve_ms()
-    assert [share for share, _ in curve] == [0.25, 0.75, 1.0]
-    assert [ms for _, ms in curve] == pytest.approx([1, 2, 50], rel=1 / 64)

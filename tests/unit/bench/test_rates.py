@@ -1,8 +1,7 @@
-"""The report, from results that are made up."""
+"""The tables of `python -m bench`, from results that are made up."""
 
 from __future__ import annotations
 
-import re
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -12,12 +11,10 @@ import pytest
 
 from bench import markdown
 from bench.figures import NOTES
-from bench.goals import GOALS, Goal
 from bench.grid import LANES, QUICK
 from bench.histogram import Histogram
-from bench.plots import bars, curves
+from bench.plots import bars
 from bench.publish import publish
-from bench.report import page
 from bench.session import medians_of
 from tests.unit.bench.pages import DETAILS, copy_pages
 
@@ -34,8 +31,6 @@ SESSION: dict[str, Any] = {
         "load_1m": 0.1,
     },
     "versions": {"python": "3.11", "kafka": "4.0"},
-    "limits": {"page cache, MB/s": 1100},
-    "skipped": ["nats: SKIPPED, there is no go here"],
 }
 
 
@@ -51,7 +46,6 @@ def result(group: str, lane: str, rate: int, *, latency_ns: int = 0) -> dict[str
         "client_cpu_seconds": 0.5,
         "server_cpu_seconds": 0.25,
         "latency_ms": latency.summary_ms() or None,
-        "histogram": latency.document() if latency.total else None,
         "compiler_cpu_seconds": 0.0,
         "client_start_bytes": 2**20,
         "client_peak_bytes": 2**25,
@@ -70,62 +64,10 @@ def result(group: str, lane: str, rate: int, *, latency_ns: int = 0) -> dict[str
     }
 
 
-def goal(text: str) -> Goal:
-    (found,) = (goal for goal in GOALS if goal.text == text)
-    return found
-
-
-def test_a_goal_is_the_ratio_of_medians() -> None:
-    ours = [result("unsynced", "logd-bulk", rate) for rate in (100, 900, 600)]
-    theirs = [result("unsynced", "confluent", rate) for rate in (200, 300, 1_000)]
-    found = goal("send_many / confluent-kafka")
-    assert found.measure([*ours, *theirs]) == 2.0
-    assert found.met(2.0)
-    assert not found.met(1.99)
-    assert found.measure(ours) is None
-
-
-def test_a_latency_is_met_from_below() -> None:
-    ours = result("end-to-end", "logd-each", 1_000, latency_ns=4_000_000)
-    theirs = result("end-to-end", "confluent", 1_000, latency_ns=3_000_000)
-    ratio = goal("end to end, p99 / Kafka's").measure([ours, theirs])
-    assert ratio is not None
-    assert not goal("end to end, p99 / Kafka's").met(ratio)
-    alone = goal("end to end at 1 000 records a second, p99, ms")
-    assert alone.measure([ours]) == 4.0
-    assert alone.met(4.0)
-
-
 def test_medians_are_by_lane() -> None:
     documents = [result("unsynced", "redis", rate) for rate in (1, 5, 3)]
     assert medians_of(documents, "unsynced", "send") == {"redis": 3}
     assert medians_of(documents, "synced", "send") == {}
-
-
-def test_the_page_says_what_was_measured_how_and_what_was_not() -> None:
-    documents = [
-        result("unsynced", "logd-bulk", 2_000_000),
-        result("unsynced", "confluent", 500_000),
-        result("end-to-end", "logd-each", 1_000, latency_ns=2_500_000),
-    ]
-    text = page(documents, SESSION)
-    for expected in (
-        "2,000,000 (2,000,000 to 2,000,000)",
-        "python -m bench",
-        "a &lt;processor&gt;",
-        "like for like: nobody syncs before an acknowledgement",
-        "page cache, MB/s",
-        "there is no go here",
-        ">not met<",
-        ">met<",
-        "linger.ms=50",
-        "flush=none",
-        "0.25 + 0.12",
-        "not measured",
-    ):
-        assert expected in text, expected
-    assert "<script" not in text
-    assert not re.search(r"(src|href)=", text), "the page needs nothing else"
 
 
 @pytest.mark.parametrize(
@@ -135,7 +77,6 @@ def test_a_lane_that_waits_is_flagged(client: float, server: float, idle: bool) 
     document = result("unsynced", "confluent", 155_000)
     document["read"] |= {"client_cpu_seconds": client, "server_cpu_seconds": server}
     assert (NOTES["†"] in markdown.results([document])) == idle
-    assert ("†</td>" in page([document], SESSION)) == idle
 
 
 def test_a_cold_jvm_is_flagged() -> None:
@@ -168,8 +109,6 @@ def test_like_is_compared_with_like() -> None:
         "| Everyday, one node: logd iterate | Kafka, confluent-kafka poll | 1 000 a second "
         "| 600 | 500 |"
     ]
-    row = goal("everyday: iteration / poll").row(everyday())
-    assert row[1:] == ["at least 1.5", "0.83", "1.00 + 0.50", "2.00 + 1.00", "not met"]
 
 
 def test_a_peer_with_a_shorter_wait_is_faster() -> None:
@@ -221,11 +160,7 @@ def test_a_rate_of_kafka_is_shown_once() -> None:
     assert text.count("**320**") == text.count("**640**") == text.count("| 2.00 |") == 2
 
 
-def test_plots_are_well_formed() -> None:
+def test_the_chart_is_well_formed() -> None:
     drawn = bars("a & b", [("logd <x>", 10.0, 8.0, 12.0), ("other", 5.0, 5.0, 5.0)])
     ElementTree.fromstring(drawn)
     assert drawn.count("<rect") == 2
-    drawn = curves("latency", [("one", [(0.5, 1.0), (0.99, 10.0), (1.0, 30.0)])])
-    ElementTree.fromstring(drawn)
-    assert drawn.count("<polyline") == 1
-    assert curves("nothing", []) == ""
