@@ -1,6 +1,7 @@
 """The README, the tutorial and the guides run as written, in the manual's order, on one node.
 
-Each page meets the topics, groups, queues and files that the pages before it have left.
+Each page meets the topics, groups, queues and files that the pages before it have left. They share
+one home too, in which `logd dev up` remembers its cluster.
 """
 
 import contextlib
@@ -94,17 +95,20 @@ def jobs_of(queue):
 
 
 def readme(reader, page):
-    assert "\ndocker compose -f cluster/docker-compose.yml up --build --wait\n" in page
+    compose = "\ndocker compose -f cluster/docker-compose.yml up --build --wait\n"
+    assert compose in page
     for target in re.findall(r"(?m)^make (\S+)", page):
         assert f"\n{target}:" in (ROOT / "Makefile").read_text()
     # The tests of the wheels cover the install, and `make cluster-test` the containers.
-    # The tutorial's last part runs `logd dev up`.
-    page = re.sub(r"```sh\nlogd dev up .*\n```\n", "", page)
-    page = re.sub(r"(?m)^(make|python3 -m venv|\.|pip install|docker compose) .*\n", "", page)
+    # This reader has no Docker, and starts the plain processes in its place.
+    plain = re.search(r"```sh(\nlogd dev up .*\n)```\n", page)
+    page = page.replace(plain[0], "").replace(compose, plain[1])
+    page = page.replace("dev up", "dev up --console-port 0").replace("17171", str(free_ports(9)))
+    page = re.sub(r"(?m)^(make|python3 -m venv|\.|pip install) .*\n", "", page)
     page = re.sub(r"(?m)^logd bench \w+", r"\g<0> --records 1000 --no-bare", page)
     outputs = {
         "# logd": "",
-        "Three nodes": "… in service …",
+        "Three nodes": "… 1 … in service … 2 … in service … 3 … in service …",
         "The Python client": "partition …, offset 0 … b'hello' …",
         "Replay from the command line": "assam oolong sencha assam oolong TOPIC … 2 oolong",
         "Throughput benchmarks": "… produce … records_per_second … consume … records_per_second …",
@@ -116,6 +120,8 @@ def readme(reader, page):
             reader.follow(section)
             assert shows(outputs.pop(section.partition("\n")[0]), reader.printed), section
     assert not outputs
+    # Without --delete, the home keeps this cluster and its ports until the tutorial's last part.
+    reader.follow("```sh\nlogd dev down\n```")
 
 
 def tutorial(reader, page):
@@ -127,11 +133,10 @@ def tutorial_on_three_nodes(reader):
     port = free_ports(9)
     reader.environ["LOGD_BOOTSTRAP"] = address = f"127.0.0.1:{port}"
     _, page = (ROOT / "docs/tutorial.md").read_text().split(THREE_NODES)
+    # This stands for the default port. A cluster that remembers another one refuses it.
     page = page.replace("logd dev up\n", f"logd dev up --base-port {port} --console-port 0\n")
-    try:
-        reader.follow(page.replace("localhost:7171", address))
-    finally:
-        Shell(reader.environ).process("dev", "down", "--delete", "-y")
+    page = page.replace("--delete\n", "--delete -y\n")
+    reader.follow(page.replace("localhost:7171", address))
 
 
 def producing(reader, page):
@@ -270,19 +275,27 @@ GUIDES = {
 }
 
 
+@pytest.fixture
+def home(tmp_path):
+    """The reader's environment. No local cluster outlives the test."""
+    environ = clean_environ(tmp_path) | {"XDG_STATE_HOME": str(tmp_path)}
+    yield environ
+    Shell(environ).process("dev", "down", "--delete", "-y")
+
+
 @pytest.mark.timeout(900)
-def test_the_guides_work_in_order_on_one_node(tmp_path, monkeypatch):
+def test_the_guides_work_in_order_on_one_node(tmp_path, monkeypatch, home):
     port = free_ports(3)
     grpc, kafka, registry = (f"127.0.0.1:{port + each}" for each in range(3))
 
     def read(path):
-        page = re.sub(r"localhost:1?7171", grpc, (ROOT / path).read_text())
+        page = (ROOT / path).read_text().replace("localhost:7171", grpc)
         return page.replace("127.0.0.1:9092", kafka).replace("localhost:8081", registry)
 
     (folder := tmp_path / "shop").mkdir()
     monkeypatch.syspath_prepend(folder)
     monkeypatch.setenv("LOGD_BOOTSTRAP", grpc)
-    environ = clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": grpc, "XDG_STATE_HOME": str(tmp_path)}
+    environ = home | {"LOGD_BOOTSTRAP": grpc}
     listeners = {"KAFKA": kafka, "SCHEMA_REGISTRY": registry, "ADMIN": "", "AMQP": ""}
     settings = {f"LOGD__LISTENERS__{name}": value for name, value in listeners.items()}
     page = read("README.md")
