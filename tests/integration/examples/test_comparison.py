@@ -39,6 +39,7 @@ def test_the_benchmarks_bear_the_throughput_out():
         return int(re.search(rf"\| {row} \| \**([\d ]+)", page)[1].replace(" ", ""))
 
     assert first_figure(r"Everyday, one node \| \d+") * 1000 >= 200_000
+    assert first_figure(r"The highest rate, 24 partitions \| logd") > 100_000
     assert first_figure(r"The highest rate, 1 000 partitions \| logd") >= 20_000
     assert first_figure("logd, `send_many`, coroutine") >= 20_000
     assert first_figure("logd, blocking `send` in a loop, function") >= 200
