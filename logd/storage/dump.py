@@ -16,9 +16,10 @@ from logd.storage.aborted import ABORTED_SUFFIX, decode_aborted
 from logd.storage.cleaner.state import FILE_NAME as STATE_FILE
 from logd.storage.cleaner.state import decode_state
 from logd.storage.damage import Damage
+from logd.storage.data_dir import LEDGER, parse_partition_name
 from logd.storage.epochs import FILE_NAME as EPOCHS_FILE
 from logd.storage.epochs import decode_epochs
-from logd.storage.files import read_all
+from logd.storage.files import Files, read_all
 from logd.storage.journal_format import JournalName, parse_journal_name, read_frames
 from logd.storage.layout import (
     COPY_SUFFIX,
@@ -31,6 +32,8 @@ from logd.storage.ledger import Ledger, partition_label
 from logd.storage.producers import decode_snapshot
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery_point import point_parts
+from logd.storage.replay import JournaledLog, Replay, Run
+from logd.storage.restored_files import RestoredFiles
 from logd.storage.segment import (
     DIGEST_SUFFIX,
     INDEX_SUFFIX,
@@ -73,12 +76,35 @@ def dump_file(path: str | Path, *, verify: bool = False) -> Iterator[DumpEntry]:
         name = name.removesuffix(suffix)
     if name.endswith(LOG_SUFFIX):
         base = offset_in_name(name, LOG_SUFFIX)
-        return _verified(target, base or 0) if verify else _headers(target)
+        files = _with_journal(target)
+        return _verified(files, target.name, base or 0) if verify else _headers(files, target.name)
     if name == "ledger":
         return _ledger(target)
     if (journal := parse_journal_name(name)) is not None:
         return _journal(target, journal)
     return _sidecar(target, name)
+
+
+def _with_journal(segment: Path) -> Files:
+    """The folder of a segment, in which it also has the last batches that only the journal has."""
+    folder = segment.parent.resolve()
+    key, data_directory = parse_partition_name(folder.name), folder.parent.parent
+    if key is None:
+        return RealFiles(folder)
+    try:
+        files = RealFiles(data_directory)
+        replay = Replay(files, Ledger.read(files, LEDGER).floors)
+    except (OSError, ConfigError):
+        # A checkpoint has just deleted the journal, or only the segment can be read.
+        return RealFiles(folder)
+    base, size = offset_in_name(segment.name, LOG_SUFFIX), segment.stat().st_size
+    # What the file has is shown as it is, also where a start would mend it.
+    lacking = [
+        Run(run.segment_base, max(run.position, size), run.data[max(size - run.position, 0) :])
+        for run in replay.logs.get(key, JournaledLog()).runs
+        if run.segment_base == base and run.end > size
+    ]
+    return RestoredFiles(folder, {segment.name: lacking} if lacking else {})
 
 
 def _batch_entry(position: int, header: BatchHeader, marker: MarkerRecord | None) -> DumpEntry:
@@ -108,8 +134,8 @@ def _batch_entry(position: int, header: BatchHeader, marker: MarkerRecord | None
     return DumpEntry("batch", position, fields)
 
 
-def _headers(path: Path) -> Iterator[DumpEntry]:
-    file = RealFiles(path.parent).open(path.name, read_only=True)
+def _headers(files: Files, name: str) -> Iterator[DumpEntry]:
+    file = files.open(name, read_only=True)
     try:
         size = file.size()
         position = 0
@@ -128,12 +154,11 @@ def _headers(path: Path) -> Iterator[DumpEntry]:
         file.close()
 
 
-def _verified(path: Path, base: int) -> Iterator[DumpEntry]:
-    files = RealFiles(path.parent)
-    size = files.size(path.name)
+def _verified(files: Files, name: str, base: int) -> Iterator[DumpEntry]:
+    size = files.size(name)
     with Walker.over(
         files,
-        path.name,
+        name,
         segment_base=base,
         end_position=size,
         expected=base,

@@ -50,6 +50,10 @@ class RestoredFiles(RealFiles):
         file = super().open(path, create=create, exclusive=exclusive, read_only=read_only)
         return _RestoredFile(file, self._runs[path]) if path in self._runs else file
 
+    def size(self, path: str) -> int:
+        runs = self._runs.get(path)
+        return max(super().size(path), runs[-1].end if runs else 0)
+
     def list_dir(self, path: str) -> list[Entry]:
         return [
             entry._replace(size=max(entry.size, runs[-1].end))

@@ -69,6 +69,17 @@ def test_verify_names_a_damaged_frame_and_the_offsets_that_only_it_had(
     assert cut == [] and f"offsets {2 * number} to {2 * number + 1}" in whole[0]
 
 
+@pytest.mark.parametrize("flags", [(), ("--verify",)])
+def test_dump_of_a_segment_has_the_batches_that_only_the_journal_has(shell, data, flags):
+    (segment,) = (data / "partitions" / partition_label(WHOLE)).glob("*.log")
+    segment.write_bytes(b"")
+    batches = json.loads(shell.out("log", "dump", str(segment), *flags, "-F", "json"))
+    assert [each["base_offset"] for each in batches] == [0, 2, 4, 6]
+    segment.write_bytes(bytes(30))
+    done = shell.run("log", "dump", str(segment), *flags, "-F", "json")
+    assert (done.returncode, json.loads(done.stdout)[0]["kind"]) == (1, "damage")
+
+
 def test_dump_shows_entries_floors_and_damage(shell: Shell, data: Path) -> None:
     entries = json.loads(shell.out("log", "dump", str(max(data.glob("journal/*"))), "-F", "json"))
     assert [(each["frame"], each["partition"], each["base_offset"]) for each in entries] == [
