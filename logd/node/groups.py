@@ -53,6 +53,7 @@ from logd.model.share_settings import (
     DEAD_LETTER_TOPIC,
     SHARE_NAMES,
     check_dead_letter_topic,
+    share_values,
 )
 from logd.model.transactions import PRODUCER_EPOCH_MAX, Transactional
 from logd.node import limits
@@ -189,15 +190,23 @@ class GroupService:
         changed = changed_config(self._broker.image, command)
         check_group_config(changed, self._broker.config)
         self._check_dead_letters(caller, self._broker.image.group_config(group_id), changed)
-        # An older controller would refuse a name that it does not know, and that nobody has set.
-        level = self._broker.image.level
-        known = (it for it in delete_config if level >= SHARE_LEVEL or it not in SHARE_NAMES)
-        command = replace(command, delete_config=tuple(known))
+        # Tools send back the defaults that they have read, and AlterConfigs deletes all it omits.
+        # That must neither raise the level, nor fail at an older controller.
+        if self._broker.image.level < SHARE_LEVEL and self._has_share_defaults(changed):
+            command = replace(
+                command,
+                set_config={name: it for name, it in set_config.items() if name not in SHARE_NAMES},
+                delete_config=tuple(name for name in delete_config if name not in SHARE_NAMES),
+            )
         if not validate_only:
             before = dict(self._broker.image.group_config(group_id))
             changes = listed(settings_changes(before, set_config, delete_config) or delete_config)
             with self._audit.changing(caller, f"altered group {group_id!r}: {changes}"):
                 await self._broker.submit(command)
+
+    def _has_share_defaults(self, config: Mapping[str, str]) -> bool:
+        shares = self._broker.config.shares
+        return share_values(config, shares) == share_values({}, shares)
 
     def _check_dead_letters(
         self, caller: Caller, before: Mapping[str, str], after: Mapping[str, str]

@@ -9,6 +9,7 @@ from logd_client import Offset, TopicPartition
 from logd_wire.errors import GroupNotEmptyError, InvalidConfigError, InvalidGroupError
 
 from logd.kafka.errors import Code
+from logd.model.levels import SHARE_LEVEL
 from logd.testing import run
 from tests.integration.shares.rig import begin, position
 from tests.support.rights import ANN, ROOT, secure
@@ -189,5 +190,19 @@ def test_a_bad_setting_is_refused_by_its_name(name, value):
     async def scenario(cluster):
         with pytest.raises(InvalidConfigError, match=name):
             await configure(cluster, **{name: value})
+
+    run(scenario)
+
+
+@pytest.mark.founded_at(20)
+def test_settings_that_are_sent_back_raise_no_level():
+    async def scenario(cluster):
+        admin, timeout = cluster.admin(), "consumer.session.timeout.ms"
+        described = {name: it.value for name, it in (await admin.group_config("g")).items()}
+        await admin.configure_group("g", described | {timeout: "60000"})
+        assert (await admin.group_config("g"))[timeout].value == "60000"
+        assert (await admin.describe_cluster()).level == 20
+        await admin.configure_group("g", described | {"share.auto.offset.reset": "earliest"})
+        assert (await admin.describe_cluster()).level == SHARE_LEVEL
 
     run(scenario)
