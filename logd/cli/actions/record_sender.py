@@ -99,8 +99,6 @@ class Sender:
         self.unsent: list[int] = []
         #: Lines that may or may not be in the topic.
         self.uncertain: list[int] = []
-        #: Those of all three whose content is not at fault, which scripts send again.
-        self.unacknowledged: list[int] = []
         #: Whether all records are sent in one transaction, and whether that may be committed.
         self.is_transactional = producer._options["transactional_id"] is not None
         self.may_be_committed = False
@@ -213,7 +211,6 @@ class Sender:
                 self._on_refused(number, outcome)
             else:
                 self._lines_failed_by(outcome).append(number)
-                self.unacknowledged.append(number)
                 self.failure = self.failure or outcome
         self.sent.add(spans, size_bytes)
 

@@ -28,7 +28,7 @@ def summarize(invocation: Invocation, sender: Sender, seconds: float) -> None:
             ],
             "last_line": sender.last_line,
             "refused_lines": _spans(sender.refused),
-            "unacknowledged_lines": _spans(sender.unacknowledged),
+            "unacknowledged_lines": _spans(sorted(sender.unsent + sender.uncertain)),
         }
         print(json.dumps(document), flush=True)
         return

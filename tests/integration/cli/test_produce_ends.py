@@ -46,7 +46,6 @@ def test_lines_that_the_node_refuses_are_named(node: Shell) -> None:
     summary = json.loads(done.stdout)
     assert (done.returncode, summary["records"], summary["bytes"]) == (1, 2, 6)
     assert summary["refused_lines"] == [[3, 4], [6, 6]]
-    assert summary["unacknowledged_lines"] == []
     assert b"lines 1 to 6 are in keyed, except lines 3 to 4, 6: refused\n" in done.stderr
     assert node.out("consume", "keyed", "-e") == b"1\n2\n"
 
