@@ -9,6 +9,7 @@ docs/reference/on-disk-format.md describes them.
 
 from __future__ import annotations
 
+import io
 import re
 import struct
 from array import array
@@ -100,7 +101,8 @@ def build_object(view: LogView, offsets: range, ids: tuple[int, int], now_ms: in
 
     `ids` are its own and its parent's. Raises what `LogView.read` raises.
     """
-    parts: list[bytes] = []
+    # Joining the blocks at the end would keep all of them twice, in pages that must be faulted in.
+    content = io.BytesIO()
     entries: list[BlockEntry] = []
     offset, position, lowest_ms, last_epoch = offsets.start, 0, INT64_MAX, 0
     while offset < offsets.stop and position < OBJECT_BYTES and len(entries) < _BLOCKS_MAX:
@@ -111,7 +113,7 @@ def build_object(view: LogView, offsets: range, ids: tuple[int, int], now_ms: in
         entries.append(
             BlockEntry(offset, end, high_ms, position, len(batches), len(block), crc32c(block))
         )
-        parts.append(block)
+        content.write(block)
         offset, position, lowest_ms = end, position + len(block), min(lowest_ms, low_ms)
     highest_ms = max(each.highest_ms for each in entries)
     append_ms = view.append_time_at(offset - 1)
@@ -121,8 +123,8 @@ def build_object(view: LogView, offsets: range, ids: tuple[int, int], now_ms: in
     )
     index = b"".join(_ENTRY.pack(*each) for each in entries)
     trailer = _TRAILER.pack(len(entries), crc32c(named.name.encode() + index), _MAGIC)
-    content = b"".join([*parts, index, trailer])
-    return Upload(named._replace(size=len(content)), content, max(last_epoch, 0))
+    content.write(index + trailer)
+    return Upload(named._replace(size=content.tell()), content.getvalue(), max(last_epoch, 0))
 
 
 def _read_block(view: LogView, offset: int, limit: int) -> tuple[bytes, int]:

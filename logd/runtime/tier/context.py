@@ -21,7 +21,7 @@ from logd.runtime.tier.cache import BlockCache
 from logd.runtime.tier.requests import Requests
 from logd.storage import Moment
 
-#: Each holds an object in memory, and twice while it is built.
+#: Each holds an object in memory.
 _UPLOADS_AT_ONCE: Final = 4
 _COMMITS_AT_ONCE: Final = 16
 #: The pause before failed work is tried again.
