@@ -8,7 +8,6 @@ It needs Linux, root for a network namespace, `minio` on the PATH, and twice --m
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 import statistics
@@ -37,8 +36,7 @@ def say(what: str, figure: str) -> None:
 def write_round(rig: Rig, size: int, nice: int) -> tuple[float, ...]:
     """The plain rate, the tiered one, that of the uploads beside it, and the ratio of CPU time."""
     # A real bucket takes none of the node's processors.
-    for thread in os.listdir(f"/proc/{rig.server_pid}/task"):
-        os.setpriority(os.PRIO_PROCESS, int(thread), nice)
+    rig.set_server_nice(nice)
     plain, plain_cpu_s = rig.produce(PLAIN, size)
     before = rig.uploaded_bytes
     tiered, tiered_cpu_s = rig.produce(TIERED, size)

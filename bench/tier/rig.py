@@ -7,7 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from logd_client import Admin, Consumer, PartitionInfo, Producer, TopicPartition
@@ -36,7 +36,7 @@ class Rig:
     """Both topics have one partition, whose only replica is on node 1 unless it is `placed`."""
 
     def __init__(self, cluster: RealCluster, admin: Admin, server_pid: int) -> None:
-        self.cluster, self.admin, self.server_pid = cluster, admin, server_pid
+        self.cluster, self.admin, self._server_pid = cluster, admin, server_pid
         self.node = cluster.nodes[1]
         self.metric: Callable[[str], float] = Probes(self.node.admin_address).metric
         tiered = {"remote.storage.enable": "true", "local.retention.bytes": str(LOCAL_BYTES)}
@@ -57,6 +57,14 @@ class Rig:
             return {*state.isr} == {*nodes} and not state.target and state.leader == nodes[0]
 
         wait_for(f"{name} is on {nodes}", is_done, _PATIENCE_S)
+
+    def set_server_nice(self, nice: int) -> None:
+        """Linux may share the processors between sessions first, and each node has its own."""
+        for thread in os.listdir(f"/proc/{self._server_pid}/task"):
+            with suppress(ProcessLookupError):
+                os.setpriority(os.PRIO_PROCESS, int(thread), nice)
+        if (session := Path(f"/proc/{self._server_pid}/autogroup")).exists():
+            session.write_text(str(nice))
 
     def produce(self, name: str, size: int) -> tuple[float, float]:
         """Bytes a second until the last acknowledgement, and the node's CPU seconds until idle."""
@@ -100,7 +108,7 @@ class Rig:
 @contextmanager
 def running(folder: Path) -> Iterator[Rig]:
     with ExitStack() as stack:
-        server = stack.enter_context(s3.minio(folder / "s3"))
+        server = stack.enter_context(s3.minio(folder / "s3", start_new_session=True))
         command = [sys.executable, "-m", "bench.tier.distance", str(server.port), str(DELAY_S)]
         proxy = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
         stack.callback(proxy.kill)

@@ -115,15 +115,15 @@ class Server:
 
 
 @contextlib.contextmanager
-def _serving(folder, command, env, host="127.0.0.1"):
-    """The command ends with the option that takes its address."""
+def _serving(folder, command, env, host="127.0.0.1", **options):
+    """The command ends with the option that takes its address. `options` are for `Popen`."""
     (folder / "data" / BUCKET).mkdir(parents=True)
     with loopback_only(), (folder / "log").open("wb") as log:
         with socket.create_server((host, 0)) as free:
             port = free.getsockname()[1]
         words = [*command, f"{host}:{port}", str(folder / "data")]
         env = env | {"HOME": str(folder), "PATH": os.defpath}
-        with subprocess.Popen(words, env=env, stdout=log, stderr=log) as process:
+        with subprocess.Popen(words, env=env, stdout=log, stderr=log, **options) as process:
             try:
                 server = Server(process, port, host)
                 wait_for("the S3 server answers", server.is_ready)
@@ -132,12 +132,12 @@ def _serving(folder, command, env, host="127.0.0.1"):
                 process.kill()
 
 
-def minio(folder, host="127.0.0.1"):
+def minio(folder, host="127.0.0.1", **options):
     """`host` is an address within the namespace."""
     program = need_program("minio", "minio-server from conda-forge")
     env = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET}
     env |= dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
-    return _serving(folder, [program, "server", "--quiet", "--address"], env, host)
+    return _serving(folder, [program, "server", "--quiet", "--address"], env, host, **options)
 
 
 def rclone(folder):
