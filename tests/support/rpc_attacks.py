@@ -181,6 +181,8 @@ async def _half_open(port: int) -> None:
 
 async def _pings(port: int) -> None:
     async with raw.RawConnection(port) as connection:
+        # An answer to the settings after the node has closed would fail, and end all reading.
+        await connection.drain(10, lambda frame: frame[:2] == (raw.SETTINGS, 0))
         connection.send(raw.frame(raw.PING, 0, 0, bytes(8)) * 2_000)
         frames = await connection.drain(10, lambda frame: frame[0] == raw.GOAWAY)
     assert any(kind == raw.GOAWAY for kind, *_ in frames), "too many pings went unpunished"

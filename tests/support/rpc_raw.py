@@ -58,6 +58,13 @@ def ends_call(received: Frame) -> bool:
     return kind == RST_STREAM or (kind == HEADERS and bool(flags & END_STREAM))
 
 
+class _Reader(asyncio.StreamReader):
+    """A reader that returns what came before a reset, which asyncio's own discards."""
+
+    def set_exception(self, exc: BaseException) -> None:
+        self.feed_eof()
+
+
 class RawConnection:
     """One TCP connection that has said its preface; a context manager."""
 
@@ -65,7 +72,10 @@ class RawConnection:
         self._port = port
 
     async def __aenter__(self) -> RawConnection:
-        self.reader, self.writer = await asyncio.open_connection("127.0.0.1", self._port)
+        self.reader = _Reader()
+        self.transport, _ = await asyncio.get_running_loop().create_connection(
+            lambda: asyncio.StreamReaderProtocol(self.reader), "127.0.0.1", self._port
+        )
         self.send(PREFACE + frame(SETTINGS, 0, 0))
         return self
 
@@ -75,10 +85,10 @@ class RawConnection:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self.writer.close()
+        self.transport.close()
 
     def send(self, data: bytes) -> None:
-        self.writer.write(data)
+        self.transport.write(data)
 
     def call(self, stream: int, fields: Iterable[Field], body: bytes, *, end: bool = True) -> None:
         """Begin one call and send what it begins with."""
@@ -102,5 +112,5 @@ class RawConnection:
                     self.send(frame(SETTINGS, 1, 0))
                 if until(frames[-1]):
                     return frames
-        except (TimeoutError, asyncio.IncompleteReadError, ConnectionError):
+        except (TimeoutError, asyncio.IncompleteReadError):
             return frames
