@@ -87,20 +87,25 @@ async def _redrive(
     unread = await unread_spans(request.clients, reader, topic, groups)
     letters, reached, bare = await _read(reader, _as_asked(unread, request.text("asked")))
     to = request.url("topics", topic.name)
-    skipped = f" Skipped {counted(bare, 'dead letter')} without a copy: {WHY_BARE}." if bare else ""
-    if not letters:
-        text = f"Group {groups[0]} has no dead letters left to send back.{skipped}"
-        return request.done(text, to=to)
+    if not letters and not bare:
+        return request.done(f"Group {groups[0]} has no dead letters left to send back.", to=to)
     origins = await _origins(request, letters)
     # No command sorts records by a header.
     shown = redrive_command(topic.name, min(origins), groups[0]) if len(origins) == 1 else ""
     has_more = any(reached[number] < span.stop for number, span in unread.items())
     more = " More records follow; send those back next." if has_more else ""
-    note = (
-        f"These are the ones that group {groups[0]} has not sent yet, even if another group "
-        f"has handled them.{more}"
-    )
-    if ask := _ask(request, topic, letters, note, command=shown, asked=json.dumps(reached)):
+    uncopied, asked = f"{counted(bare, 'dead letter')} without a copy", json.dumps(reached)
+    if letters:
+        note = (
+            f"These are the ones that group {groups[0]} has not sent yet, even if another group "
+            f"has handled them.{f' This skips {uncopied}.' if bare else ''}{more}"
+        )
+        ask = _ask(request, topic, letters, note, command=shown, asked=asked)
+    else:
+        text = f"There is nothing to send back: {WHY_BARE}. Nothing is deleted.{more}"
+        question = f"Skip {uncopied}?"
+        ask = confirm_for(request, topic, question, text, button="Skip", command="", asked=asked)
+    if ask:
         return ask
     # A group that cannot commit, because it has members, must refuse before anything is sent.
     await _commit(
@@ -108,7 +113,9 @@ async def _redrive(
     )
     await _send(request, letters, origins)
     await _commit(request, topic, groups, {n: offset for n, offset in reached.items() if unread[n]})
-    return request.done(f"Sent {_in_words(letters)}.{skipped}{more}", to=to, command=shown)
+    sent = f"Sent {_in_words(letters)}." if letters else ""
+    skipped = f" Skipped {uncopied}: {WHY_BARE}." if bare else ""
+    return request.done(f"{sent}{skipped}{more}".lstrip(), to=to, command=shown)
 
 
 def _as_asked(unread: Spans, asked: str) -> Spans:

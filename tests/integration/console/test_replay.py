@@ -146,3 +146,21 @@ async def test_a_share_group_s_dead_letters_are_sent_back_if_they_are_copies(con
     done = await agree(console, await console.post("/topics/dead/redrive"))
     assert "Skipped 1 dead letter without a copy" in text_of(done)
     assert await sent_back(console) == [b"1"]
+
+
+async def test_dead_letters_without_a_copy_are_skipped_for_good(console, monkeypatch):
+    monkeypatch.setattr(redrive, "RECORDS_MAX", 2)
+    await fail(console)
+    async with Producer(console.address) as producer:
+        for _ in range(2):
+            await producer.send("dead", None, headers={"__dlq.errors.topic": "t"})
+    assert "Send back all" in text_of(await console.get("/topics/dead"))
+    await fail(console, b"1")
+    question = await console.post("/topics/dead/redrive")
+    assert "Skip 2 dead letters without a copy?" in text_of(question)
+    assert await console.admin.group_offsets("redrive") == {}
+    done = text_of(await agree(console, question))
+    assert "Skipped 2 dead letters without a copy" in done and "More records follow" in done
+    done = text_of(await agree(console, await console.post("/topics/dead/redrive")))
+    assert "Sent 1 dead letter" in done and "Skipped" not in done
+    assert await sent_back(console) == [b"1"]
