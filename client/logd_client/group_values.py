@@ -61,6 +61,7 @@ class GroupDescription:
     """A group with its members. `coordinator` is the id of the node that manages it.
 
     `type` is `consumer` or `share`. A share group's start offsets count as its committed offsets.
+    `dead_letters_waiting` counts the records that it has given up, until their letters are stored.
     """
 
     group_id: str
@@ -71,6 +72,7 @@ class GroupDescription:
     members: tuple[GroupMemberInfo, ...]
     coordinator: int
     type: str = "consumer"
+    dead_letters_waiting: int = 0
 
 
 @dataclass(frozen=True, slots=True)

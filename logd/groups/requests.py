@@ -185,3 +185,5 @@ class GroupDescription:
     #: As in GroupListing.
     protocol_type: str = ""
     is_share: bool = False
+    #: Records that a share group has given up, and whose dead letters are not stored yet.
+    dead_letters_waiting: int = 0

@@ -55,6 +55,11 @@ def finished_in(runs: Iterable[int]) -> int:
     return sum(run >> 8 for run in runs if run & 7 in (RecordState.FINISHED, RecordState.GAP))
 
 
+def failed_in(runs: Iterable[int]) -> int:
+    """How many of these offsets wait for their dead letters."""
+    return sum(run >> 8 for run in runs if run & 7 in (RecordState.REJECTED, RecordState.EXHAUSTED))
+
+
 def cut_at(start: int, runs: Iterable[int], limit: int) -> tuple[int, tuple[int, ...]]:
     """The start and the runs of a window without what it says of `limit` and beyond."""
     kept = (

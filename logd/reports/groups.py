@@ -42,6 +42,7 @@ def group_document(group: GroupDescription, lags: Sequence[GroupLag]) -> dict[st
         "lag": total_lag(lags),
         "lag_ms": _most(each.lag_ms for each in lags),
         "lost": total_lost(lags),
+        "dead_letters_waiting": group.dead_letters_waiting,
         "members": [_member(each) for each in group.members],
         "partitions": [_lag(each) for each in lags],
         "topics": _by_topic(lags),

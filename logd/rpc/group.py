@@ -118,6 +118,7 @@ class GroupHandlers:
             ],
             coordinator=self._edge.leader_hint(state),
             is_share=group.is_share,
+            dead_letters_waiting=group.dead_letters_waiting,
         )
 
     async def group_lag(

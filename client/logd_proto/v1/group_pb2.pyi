@@ -204,7 +204,7 @@ class DescribeGroupRequest(_message.Message):
     def __init__(self, group_id: _Optional[str] = ...) -> None: ...
 
 class DescribeGroupResponse(_message.Message):
-    __slots__ = ("group_id", "state", "group_epoch", "assignment_epoch", "assignor", "members", "coordinator", "is_share")
+    __slots__ = ("group_id", "state", "group_epoch", "assignment_epoch", "assignor", "members", "coordinator", "is_share", "dead_letters_waiting")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     GROUP_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -213,6 +213,7 @@ class DescribeGroupResponse(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     COORDINATOR_FIELD_NUMBER: _ClassVar[int]
     IS_SHARE_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERS_WAITING_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     state: str
     group_epoch: int
@@ -221,7 +222,8 @@ class DescribeGroupResponse(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[GroupMember]
     coordinator: _common_pb2.LeaderHint
     is_share: bool
-    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., group_epoch: _Optional[int] = ..., assignment_epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., coordinator: _Optional[_Union[_common_pb2.LeaderHint, _Mapping]] = ..., is_share: bool = ...) -> None: ...
+    dead_letters_waiting: int
+    def __init__(self, group_id: _Optional[str] = ..., state: _Optional[str] = ..., group_epoch: _Optional[int] = ..., assignment_epoch: _Optional[int] = ..., assignor: _Optional[str] = ..., members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., coordinator: _Optional[_Union[_common_pb2.LeaderHint, _Mapping]] = ..., is_share: bool = ..., dead_letters_waiting: _Optional[int] = ...) -> None: ...
 
 class GroupMember(_message.Message):
     __slots__ = ("member_id", "instance_id", "rack", "client_id", "client_host", "member_epoch", "state", "subscription", "subscription_pattern", "assignment", "revoking", "target", "session_timeout_ms", "rebalance_timeout_ms", "silent_ms", "protocol")

@@ -161,6 +161,7 @@ _LAG_HEADER = [
 
 
 def _summary(group: GroupDescription, document: dict[str, Any]) -> list[list[Any]]:
+    waiting = group.dead_letters_waiting
     return [
         ["group", group.group_id],
         *([["type", group.type]] if group.type == "share" else []),
@@ -173,6 +174,7 @@ def _summary(group: GroupDescription, document: dict[str, Any]) -> list[list[Any
         ["lag", document["lag"]],
         ["lag seconds", _seconds(document["lag_ms"])],
         *([["lost records", document["lost"]]] if document["lost"] else []),
+        *([["dead letters waiting", waiting]] if waiting else []),
     ]
 
 

@@ -37,7 +37,14 @@ from logd.groups.share_records import (
 )
 from logd.groups.subscriptions import Subscriptions
 from logd.model.ids import TopicId, TopicPartitionId
-from logd.model.share_windows import WindowAnswer, WindowChange, cut_at, end_of, finished_in
+from logd.model.share_windows import (
+    WindowAnswer,
+    WindowChange,
+    cut_at,
+    end_of,
+    failed_in,
+    finished_in,
+)
 
 #: The protocol type of a share group, and the name that Kafka gives its assignor.
 SHARE: Final = "share"
@@ -244,8 +251,17 @@ class ShareGroups:
         group = self.existing(group_id)
         members = tuple(group.described(self._subscriptions.topics, now_ms))
         epoch = group.kept.epoch
+        waiting = sum(failed_in(each.runs) for each in self.windows(group_id))
         return GroupDescription(
-            group_id, group.state, epoch, epoch, _ASSIGNOR, members, SHARE, is_share=True
+            group_id,
+            group.state,
+            epoch,
+            epoch,
+            _ASSIGNOR,
+            members,
+            SHARE,
+            is_share=True,
+            dead_letters_waiting=waiting,
         )
 
     def owners(self, group_id: str) -> list[tuple[TopicPartitionId, str]]:

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 from logd_wire.errors import AuthError, InvalidConfigError
 
+from logd.cli.views import group_view
 from logd.node.caller import Caller
 from logd.reports.dead_letters import dead_letter_of
 from logd.testing import run
@@ -71,12 +72,17 @@ def test_a_record_is_not_archived_before_its_topic_takes_it_whatever_crashes(cap
         assert "set errors.deadletterqueue.group.enable=true on it" in caplog.text
         await cluster.crash()
         await cluster.restart()
+        group = await cluster.admin().describe_group(GROUP)
+        document = group_view.group_document(group, [])
+        assert document["dead_letters_waiting"] == 1_200
+        assert ["dead letters waiting", 1_200] in group_view._summary(group, document)
         assert await (await Member(cluster).join()).fetch() == []
         assert await position(cluster) == (0, 1_200)
         await cluster.admin().alter_topic_config("dlq.t", TARGET)
         await asyncio.sleep(2)
         assert [int(it.value) for it in letters(cluster)] == list(range(1_200))
         assert await position(cluster) == (1_200, 0)
+        assert (await cluster.admin().describe_group(GROUP)).dead_letters_waiting == 0
 
     run(scenario)
 

@@ -91,6 +91,7 @@ class GroupAdmin:
             members=tuple(_member(each) for each in answer.members),
             coordinator=answer.coordinator.leader_id,
             type=_type(answer),
+            dead_letters_waiting=answer.dead_letters_waiting,
         )
 
     async def group_lag(self, group_id: str) -> list[GroupLag]:
