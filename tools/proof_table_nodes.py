@@ -145,7 +145,8 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
         "three secured nodes serve every kind of work for two hours, with a kill every three "
         "minutes and a sick disk every nine: nothing acknowledged is lost, their continuous backup "
         "restores, and their resources are level in the second hour. The work includes small "
-        "requests on the compiled path, a compressed topic, quotas and tokens",
+        "requests on the compiled path, a compressed topic, quotas, tokens, two groups that tail "
+        "200 partitions, a tiered topic on MinIO, and a share group with dead letters",
         "test_soak.py",
     ),
     of_nodes(

@@ -1,6 +1,7 @@
 """Three secured nodes under every kind of work for two hours, with a kill every three minutes.
 
 Disks turn slow or hang in between. A continuous backup runs throughout, and is restored at the end.
+The tier is on a real S3 server, whose network namespace needs root.
 SOAK_MINUTES in the environment changes the length. The nodes need half an hour to become level.
 """
 
@@ -9,6 +10,7 @@ import queue
 import random
 import time
 from contextlib import ExitStack, suppress
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +19,7 @@ from pika.exceptions import ConsumerCancelled
 
 from tests.acceptance.soak import resources as sampling
 from tests.acceptance.soak import threads
+from tests.acceptance.soak.archive import Archive, tier_settings
 from tests.acceptance.soak.backups import Backups
 from tests.acceptance.soak.clicks import Clicks
 from tests.acceptance.soak.cluster import SURVIVOR, SoakCluster
@@ -24,12 +27,15 @@ from tests.acceptance.soak.flood import Flood
 from tests.acceptance.soak.jobs import Jobs
 from tests.acceptance.soak.messages import Messages
 from tests.acceptance.soak.resources import Resources, growing, last_quarters
+from tests.acceptance.soak.sensors import Sensors
 from tests.acceptance.soak.streams import Orders, Prices
 from tests.acceptance.soak.threads import Threads
+from tests.acceptance.soak.thumbnails import Thumbnails
 from tests.acceptance.soak.tokens import STAFF_RULE, SoakIssuer
 from tests.acceptance.soak.visitors import Visitors, next_body
 from tests.support.needs import need_psutil
 from tests.support.quorum import wait_for
+from tests.support.s3 import BUCKET, minio
 from tests.support.secured_cluster import SecuredCluster
 
 pytestmark = pytest.mark.acceptance
@@ -40,27 +46,35 @@ SAMPLES_PER_KILL = 18
 
 def soak(folder, kills, every_s):
     """Returns the counts of what is checked, and the series of `Resources`."""
+    s3_folder = folder.with_name("s3")
+    with minio(s3_folder) as s3:
+        return _soak(folder, kills, every_s, tier_settings(s3), s3_folder / "data" / BUCKET)
+
+
+def _watch(errors, until):
+    with suppress(queue.Empty):
+        raise errors.get(timeout=max(until - time.monotonic(), 0))
+
+
+def _soak(folder, kills, every_s, tier, bucket):
     errors, rng = queue.Queue(), random.Random(1)
-    senders, receivers = Threads(errors), Threads(errors)
-
-    def watch(until):
-        with suppress(queue.Empty):
-            raise errors.get(timeout=max(until - time.monotonic(), 0))
-
+    senders, receivers, watch = Threads(errors), Threads(errors), partial(_watch, errors)
     with ExitStack() as stack:
         issuer = stack.enter_context(SoakIssuer(lifetime_s=max(every_s // 3, 10)))
-        cluster = SoakCluster(folder, issuer.environment(), faulty_disks=kills >= 3)
+        cluster = SoakCluster(folder, issuer.environment() | tier, faulty_disks=kills >= 3)
         stack.enter_context(cluster).add_user(STAFF_RULE)
         admin = stack.enter_context(Admin(**cluster.login()))
         loads = [kind(cluster, admin) for kind in (Orders, Jobs, Prices, Messages)]
         loads += [kind(cluster, admin, issuer) for kind in (Clicks, Flood, Visitors)]
-        orders, jobs, prices, _, clicks, flood, _ = loads
+        loads += [Sensors(cluster, admin), Thumbnails(cluster, admin)]
+        loads.append(Archive(cluster, admin, local_s=every_s / 6))
+        orders, jobs, prices, _, clicks, flood, _, sensors, thumbnails, archive = loads
         clicks.check_path()
-        saved = [orders, jobs, prices, clicks, flood]
+        saved = [orders, jobs, prices, clicks, flood, sensors, thumbnails, archive]
         backups = Backups(cluster, saved, folder / "backups", min(every_s / 3, 30))
         worker, backup = map(stack.enter_context, (jobs.worker(), backups.command))
         backup.wait_ready()
-        resources = Resources(cluster, worker=worker, backup=backup.process)
+        resources = Resources(cluster, bucket, sensors, worker=worker, backup=backup.process)
         stack.callback(receivers.stop)
         stack.callback(senders.stop)
         receivers.start(backups.watch)
@@ -76,8 +90,8 @@ def soak(folder, kills, every_s):
             watch(began + step * every_s / SAMPLES_PER_KILL)
             if step % SAMPLES_PER_KILL == SAMPLES_PER_KILL * 2 // 3:
                 cluster.kill_one(down_s=rng.uniform(0, every_s / 12))
-                orders.audit()
-                clicks.audit()
+                for load in (orders, clicks, sensors, thumbnails):
+                    load.audit()
                 issuer.replace_key()
             elif step % (3 * SAMPLES_PER_KILL) == SAMPLES_PER_KILL + 3:
                 cluster.freeze_survivor()
@@ -92,7 +106,7 @@ def soak(folder, kills, every_s):
         jobs.looks = [each for each in jobs.looks if not cluster.was_sick(each.answered)]
         counts = {name: count for load in loads for name, count in load.check().items()}
     watch(0)
-    with SecuredCluster(folder / "restored", 1) as restored:
+    with SecuredCluster(folder / "restored", 1, tier) as restored:
         counts |= backups.restore(restored)
     assert [path.name for path in folder.glob("*.log") if "Traceback" in path.read_text()] == []
     return cluster.faults() | counts | {"tokens issued": len(issuer.issued)}, resources.series
@@ -187,4 +201,5 @@ def test_nothing_is_lost_and_nothing_grows(tmp_path, record_figure):
         for quarter, value in zip(("third", "fourth"), last_quarters(values), strict=True):
             record_figure(f"{process}, {quarter} quarter: {resource}", value)
     assert counts["records removed by retention"] and counts["records removed by compaction"]
+    assert counts["tiered records removed by retention"]
     assert growing(series) == {}

@@ -502,4 +502,28 @@ BUGS = (
         tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
         "an order has two copies",
     ),
+    Bug(
+        "tails-serve-no-reader",
+        "logd/runtime/records/tail_terms.py",
+        "epoch if may_read and standing.is_served else _NONE,",
+        "_NONE,",
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        "0 reads served by tails",
+    ),
+    Bug(
+        "the-tier-drops-what-has-left-the-nodes",
+        "logd/runtime/tier/uploader.py",
+        "        await self.log.trim(start)\n",
+        "        await self.log.trim(max(start, partition.log.start_offset))\n",
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        "archive has lost a record",
+    ),
+    Bug(
+        "a-released-record-is-finished",
+        "logd/groups/share/window.py",
+        "RecordState.EXHAUSTED if is_over else _AVAILABLE",
+        "RecordState.EXHAUSTED if is_over else _FINISHED",
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        "the share group has skipped a record",
+    ),
 )

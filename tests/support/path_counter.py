@@ -7,6 +7,7 @@ from tests.support.probes import Probes
 FIGURE = "batches on the compiled path"
 IN_TAILS = "batches appended by tails"
 SHIPPED = "chunks shipped"
+READS = "reads served by tails"
 
 
 def compiled_batches(*nodes):
@@ -25,6 +26,11 @@ def tail_batches(*nodes):
 def shipped_chunks(*nodes):
     """The same for what tails have sent to followers."""
     return _count(nodes, "logd_shipped_chunks_total", SHIPPED)
+
+
+def tail_reads(*nodes):
+    """The same for what tails have sent to consumers."""
+    return _count(nodes, "logd_tail_reads_total", READS)
 
 
 def produced_batches(*nodes):

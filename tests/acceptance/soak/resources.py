@@ -8,6 +8,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection
 from statistics import fmean
 
+from tests.acceptance.soak.cluster import SURVIVOR
 from tests.support.needs import PSUTIL_IS_HIDDEN, need_psutil
 from tests.support.quorum import PATIENCE_S
 
@@ -26,8 +27,10 @@ GROWTH_MAX = {
 class Resources:
     """Samples of the nodes and other processes. They also go to `resources.jsonl`, for a plot."""
 
-    def __init__(self, cluster, **processes):
-        self.cluster, self.processes = cluster, processes
+    def __init__(self, cluster, bucket=None, wide=None, **processes):
+        """`bucket` is the folder of the S3 server's objects. What belongs to the load `wide` is
+        counted apart, because its many partitions would hide a leak elsewhere."""
+        self.cluster, self.bucket, self.wide, self.processes = cluster, bucket, wide, processes
         #: (process, resource) -> values in the order of time.
         self.series = defaultdict(list)
         #: process -> the most bytes of mapped files that were resident.
@@ -36,17 +39,32 @@ class Resources:
     def sample(self):
         found = {name: self._of_process(name, each.pid) for name, each in self.processes.items()}
         for number, node in self.cluster.nodes.items():
-            sizes = list(_sizes(node.data_dir))
-            found[f"node {number}"] = self._of_process(f"node {number}", node.pid) | {
-                "disk use, MiB": sum(sizes) / 2**20,
-                "files": len(sizes),
-                "lines of /metrics": _metrics(node.admin_address).count(b"\n"),
+            found |= self._of_node(number, node)
+        if self.bucket:
+            found["bucket"] = {
+                "disk use, MiB": sum(size for _, size in _sizes(self.bucket)) / 2**20
             }
         for process, values in found.items():
             for resource, value in values.items():
                 self.series[process, resource].append(value)
         with (self.cluster.folder / "resources.jsonl").open("a") as file:
             print(json.dumps({"time": round(time.time()), **found}), file=file)
+
+    def _of_node(self, number, node):
+        name, folder = f"node {number}", f"/partitions/{self.wide.id}-"
+        sizes = list(_sizes(node.data_dir))
+        usual = _of_files([size for path, size in sizes if folder not in path])
+        wide = _of_files([size for path, size in sizes if folder in path])
+        usual |= self._of_process(name, node.pid)
+        if not PSUTIL_IS_HIDDEN:
+            opened = need_psutil().Process(node.pid).open_files()
+            wide["descriptors"] = sum(folder in each.path for each in opened)
+            usual["descriptors"] -= wide["descriptors"]
+        # The wide topic has a fixed number of lines, but they move with its groups' coordinators.
+        label, lines = f'topic="{self.wide.topic}"', _metrics(node.admin_address).splitlines()
+        usual["lines of /metrics"] = sum(label not in line for line in lines)
+        # Each kill closes all its segments, and shifts their rolls.
+        return {name: usual} | ({f"{name}, {self.wide.topic}": wide} if number == SURVIVOR else {})
 
     def _of_process(self, name, pid):
         if PSUTIL_IS_HIDDEN:
@@ -80,11 +98,16 @@ def growing(series):
     }
 
 
+def _of_files(sizes):
+    return {"disk use, MiB": sum(sizes) / 2**20, "files": len(sizes)}
+
+
 def _sizes(folder):
     for parent, folders, files in os.walk(folder):
         for name in (*folders, *files):
             with suppress(FileNotFoundError):
-                yield os.lstat(f"{parent}/{name}").st_blocks * 512
+                path = f"{parent}/{name}"
+                yield path, os.lstat(path).st_blocks * 512
 
 
 def _metrics(address):
@@ -92,4 +115,4 @@ def _metrics(address):
         connection.request("GET", "/metrics")
         response = connection.getresponse()
         assert response.status == 200
-        return response.read()
+        return response.read().decode()

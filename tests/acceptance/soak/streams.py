@@ -22,10 +22,10 @@ def number_of(value):
     return number
 
 
-def stored(cluster, topic):
+def stored(cluster, topic, partitions=PARTITIONS):
     """The records that each partition holds."""
     options = cluster.login() | {"auto_offset_reset": "earliest"}
-    return list(read_all(options.pop("bootstrap_servers"), topic, PARTITIONS, **options).values())
+    return list(read_all(options.pop("bootstrap_servers"), topic, partitions, **options).values())
 
 
 class Orders:
