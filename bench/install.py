@@ -9,6 +9,7 @@ cannot be had is skipped, and said.
 
 from __future__ import annotations
 
+import argparse
 import os
 import shutil
 import subprocess
@@ -199,6 +200,11 @@ def ensure(name: str) -> None:
 
 
 def main() -> None:
+    argparse.ArgumentParser(
+        prog="python -m bench.install",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    ).parse_args()
     for name in _PARTS:
         try:
             ensure(name)
