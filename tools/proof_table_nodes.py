@@ -170,8 +170,8 @@ WITH_REAL_NODES: tuple[Proof, ...] = (
     ),
     of_nodes(
         "upgrade-kills",
-        "three nodes of 0.3.0 killed and upgraded, taken back and upgraded under load, with "
-        "recovery points and compaction: nothing is lost or doubled",
+        "three nodes of 0.3.0 and of 0.5.0 killed and upgraded, taken back and upgraded under "
+        "load, with recovery points and compaction: nothing is lost or doubled",
         "test_upgrade_kills.py",
     ),
     of_nodes(

@@ -16,8 +16,9 @@ pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
 
 
 @pytest.mark.timeout(900)
-def test_killed_nodes_go_up_and_back_with_recovery_points_and_compacted_logs(tmp_path):
-    earlier, cluster = install_release(RELEASES[18], tmp_path), RealCluster(tmp_path)
+@pytest.mark.parametrize("level", [18, 20], ids=["0.3.0", "0.5.0"])
+def test_killed_nodes_go_up_and_back_with_recovery_points_and_compacted_logs(tmp_path, level):
+    earlier, cluster = install_release(RELEASES[level], tmp_path), RealCluster(tmp_path)
     eager = {
         "LOGD__RECOVERY_POINT__BACKLOG_BYTES": "64KiB",
         "LOGD__RECOVERY_POINT__INTERVAL_MS": "200ms",
