@@ -26,7 +26,7 @@ RELEASES = sorted(path.name.removesuffix(".tar.gz") for path in HERE.glob("*.tar
 
 
 def test_there_is_a_folder_of_every_release() -> None:
-    assert RELEASES == ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"]
+    assert RELEASES == ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"]
 
 
 async def _read(broker: Broker, topic_id: bytes, partition: int, offset: int) -> list[WireRecord]:

@@ -11,7 +11,6 @@ from logd_proto.v1 import queue_record_pb2, record_pb2
 from logd.metadata.records import MetadataRecord
 from logd.metadata.topic_levels import level_of_settings
 from logd.model.group_config import GROUP_SETTINGS
-from logd.model.levels import SHARE_LEVEL
 from logd.model.topic_config import ALL_TOPIC_SETTINGS
 from tests.compat.surface import listing
 
@@ -27,22 +26,7 @@ ADVICE = (
 
 #: New stored fields, enum values and policy keys -> the level that their writer requires first.
 #: None, with the reason in a comment: older nodes may ignore it. A release empties this table.
-UNRELEASED: dict[str, int | None] = {
-    "MetadataRecord.defaults_chosen": 21,
-    "MetadataRecord.throttle_rates_set": 21,
-    "MetadataRecord.tier_claimed": 22,
-    "MetadataRecord.tier_opened": 22,
-    "MetadataRecord.tier_moved": 22,
-    "MetadataRecord.tier_retired": 22,
-    **{
-        name: SHARE_LEVEL
-        for kind in ("share_group", "share_member", "window")
-        for name in (f"GroupLogRecord.{kind}", f"GroupLogKind.GROUP_LOG_KIND_{kind.upper()}")
-    },
-    # They only count: an older node takes such a lease for that of a consumer with acks.
-    "Leased.is_pulled": None,
-    "Leased.no_ack": None,
-}
+UNRELEASED: dict[str, int | None] = {}
 
 
 def test_the_levels_are_in_order_and_end_at_the_version_that_nodes_report():
