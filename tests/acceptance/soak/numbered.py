@@ -1,5 +1,8 @@
 """A topic whose records each have one right place, with its producer and its checks."""
 
+import time
+from bisect import bisect_left
+
 import confluent_kafka
 
 from tests.acceptance.soak.cluster import RETENTION
@@ -8,7 +11,7 @@ from tests.support.load import value_of
 from tests.support.quorum import PATIENCE_S, wait_for
 
 TURNS_PER_S = 4
-#: Retention takes nothing of so many seconds, even if a fault has delayed the producer.
+#: Retention takes nothing that was sent within so many seconds.
 YOUNG_S = 180
 
 
@@ -24,6 +27,8 @@ class Numbered:
         self.cluster, self.admin = cluster, admin
         #: How many records are acknowledged, and how many of them are read again.
         self.count = self.audited = 0
+        #: When each turn of the producer began. A starved machine makes them rare.
+        self._turns_s = []
         #: As of the last audit: each partition's start, and the offsets by group and partition.
         self.starts, self.committed = [], {}
         self.id = admin.create_topic(
@@ -36,6 +41,7 @@ class Numbered:
         options = {"enable.idempotence": True, "on_delivery": lambda _, it: reports.append(it)}
         with confluent_kafka.Producer(self.cluster.kafka_login() | options) as producer:
             for _ in turns(1 / TURNS_PER_S, steady=True):
+                self._turns_s.append(time.monotonic())
                 numbers = range(self.count, self.count + self.per_turn)
                 for number in numbers:
                     partition = number % self.partitions
@@ -59,9 +65,12 @@ class Numbered:
         audited, count = self.audited, self.count
         found = self._numbers(self.cluster)
         wait_for(f"each leader of {self.topic} answers", self._note_offsets)
-        young = max(self.count - YOUNG_S * TURNS_PER_S * self.per_turn, 0)
+        young = bisect_left(self._turns_s, time.monotonic() - YOUNG_S) * self.per_turn
         lost = {*range(min(audited, young), count), *self._retained(count)} - found
-        assert not lost, f"{self.topic} has lost a record"
+        assert not lost, (
+            f"{self.topic} has lost a record: {len(lost)} from {min(lost)} to {max(lost)}, of "
+            f"{count}; {audited} are audited, and those from {young} on are young"
+        )
         self.audited = count
 
     def _note_offsets(self):
