@@ -49,7 +49,8 @@ def disk(tmp_path: Path) -> Iterator[LoopDisk]:
     reason = why_not()
     if reason is not None:
         lacking(f"no power can be lost here: {reason}")
-    made = LoopDisk(tmp_path)
+    # A disk with little free space has no compiled commits.
+    made = LoopDisk(tmp_path, 1024 * 1024 * 1024)
     yield made
     made.close()
 
