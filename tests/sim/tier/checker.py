@@ -25,6 +25,8 @@ class Checker:
         #: The key of every put, and when each object was last seen in a committed chain.
         self.uploads, self._live_at = [], {}
         self._newest = None
+        #: By partition, the replicas that have led it. One may stop between two looks.
+        self._leaders = [set() for _ in range(PARTITIONS)]
 
     @property
     def now_s(self):
@@ -101,9 +103,11 @@ class Checker:
                     f"node {broker.identity.node_id} starts {number} at {start}, behind {pointer}"
                 )
                 self.require(start <= pointer.end_offset, "local-ahead", words)
-                if replica.is_led_here and self.retention_records >= 0:
-                    allowed = replica.high_watermark - self.retention_records
-                    self.trimmed[number] = max(self.trimmed[number], allowed)
+                if replica.is_led_here:
+                    self._leaders[number].add(replica)
+        if self.retention_records >= 0:
+            allowed = (it.high_watermark - self.retention_records for it in self._leaders[number])
+            self.trimmed[number] = max([self.trimmed[number], *allowed])
         words = f"{number} starts at {pointer.start_offset}, not at {self.trimmed[number]}"
         self.require(pointer.start_offset <= self.trimmed[number], "start-ahead", words)
 
