@@ -21,7 +21,8 @@ from logd.testing.rng import SimRng
 from tests.integration.backup.rig import stored
 from tests.integration.shares.rig import leader_of
 from tests.sim.shares.checker import History, Hold, broken_rules
-from tests.support.cluster_metadata import formed
+from tests.support.cluster_metadata import formed, same_image
+from tests.support.loops import until
 from tests.support.shares import (
     ACCEPT,
     GROUP,
@@ -61,6 +62,9 @@ class Simulation:
             errors_deadletterqueue_topic_name="dlq.t",
             errors_deadletterqueue_copy_record_enable="true",
         )
+        # The first search creates the groups' topic, which the coordinator may learn of later.
+        await cluster.processes[1].node.broker.groups.find(GROUP)
+        await until(same_image(cluster, *NODES))
         await Member(cluster).join()
         cluster.network.interceptor = self.loses_message
         members = [asyncio.create_task(self.work(rng.child(f"m{n}"), n)) for n in range(MEMBERS)]
