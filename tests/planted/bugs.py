@@ -492,7 +492,7 @@ BUGS = (
         "return max(stamp_ms, moment.trusted_since_ms)",
         "return 0",
         tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
-        r"assert found\.keys\(\) >= |a copy is missing",
+        r"assert found\.keys\(\) >= |a copy is missing|has lost a record",
     ),
     Bug(
         "a-transaction-copies-twice",
