@@ -297,7 +297,10 @@ class Walker:
     def _is_followed(self, found: Found) -> bool:
         for position, offset in self._borders(found.end_position, found.header.next_offset):
             if position == self._end:
-                return self._bound in (offset, found.header.base_offset, OFFSET_MAX)
+                # A batch that only claims to begin at the bound must not hide those behind it.
+                is_last = position == found.end_position
+                begins_at_bound = is_last and found.header.base_offset == self._bound
+                return begins_at_bound or self._bound in (offset, OFFSET_MAX)
             head = self._head_at(position)
             if head is not None and head.base_offset == offset:
                 return True

@@ -108,6 +108,22 @@ def test_one_damaged_byte_of_the_last_segment_below_the_ledger(
     check(files, stored, clean, [batch])
 
 
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize("at", [7, 11, -1])
+@pytest.mark.parametrize("followers", [0, 1, 2, 3])
+def test_an_offset_that_is_damaged_into_the_segments_end_hides_no_intact_batch(
+    clean: bool, at: int, followers: int
+) -> None:
+    files, stored, _ = prepared(clean)
+    end = bases_of(files)[1]
+    first, second = [batch for batch in stored if batch.base_offset < end][-2 - followers :][:2]
+    data = content_of(files, path_of(0))
+    position = data.index(second.data)
+    overwrite(files, path_of(0), data[:position] + end.to_bytes(8, "big") + data[position + 8 :])
+    damage_batch(files, stored, first, at)
+    check(files, stored, clean, [first, second])
+
+
 def damage_batch(files: MemoryFiles, stored: list[Stored], batch: Stored, at: int) -> None:
     base = max(base for base in bases_of(files) if base <= batch.base_offset)
     data = content_of(files, path_of(base))
