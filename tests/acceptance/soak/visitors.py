@@ -84,6 +84,7 @@ class Visitors:
             raise InterruptedError
 
     def kafka(self, name):
+        began = time.monotonic()
         self.admin.create_topic(name)
         login, errors = self.cluster.kafka_login() | {"client.id": name}, []
         with confluent_kafka.Producer(login | {"enable.idempotence": True}) as producer:
@@ -93,7 +94,13 @@ class Visitors:
         group = {"group.id": name, "auto.offset.reset": "earliest"}
         with closing(confluent_kafka.Consumer(login | group)) as consumer:
             consumer.subscribe([name])
-            assert consumer.poll(PATIENCE_S).value() == name.encode()
+            message = consumer.poll(PATIENCE_S)
+            # A node whose disk hangs cannot store the new topic, and says that it is unknown.
+            while (error := message.error()) is not None:
+                assert error.code() == error.UNKNOWN_TOPIC_OR_PART, error
+                assert began <= self.cluster.calm_since, error
+                message = consumer.poll(PATIENCE_S)
+            assert message.value() == name.encode()
 
     def amqp(self, name):
         token = self.issuer.token(name, groups=["staff"])
