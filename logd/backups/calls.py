@@ -147,6 +147,19 @@ class Calls:
             lambda _: self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
         )
 
+    async def raise_level(self, level: int) -> None:
+        """For a restore. The cluster's own refusal takes the level for a number that was typed."""
+        try:
+            await self.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
+        except LogdError as error:
+            is_too_old = any(node.reads < level for node in self.image.nodes.values())
+            if error.code is ErrorCode.UNSUPPORTED_VERSION and is_too_old:
+                error.hint = (
+                    f"restoring this backup needs level {level}: upgrade the nodes, or choose a "
+                    "backup from before that level with --number or --at"
+                )
+            raise
+
     async def at_node(self, node_id: int, method: str, request: Message) -> Any:
         """Ask one node, once."""
         if len(self.image.nodes) == 1:

@@ -156,14 +156,13 @@ class Restoration:
     async def _begin(self, target: ClusterImage) -> None:
         """The logs may hold all that the backup's level allows, so the cluster gets that level."""
         level = self._backup.image.level
-        request = admin_pb2.RaiseLevelRequest(level=level)
         is_needed = level > max(target.level, RESTORE_LEVEL)
         if is_needed and not can_reach(target, level):
             # Its refusal names the nodes, before anything has changed.
-            await self._calls.anywhere(methods.RAISE_LEVEL, request)
+            await self._calls.raise_level(level)
         await self._step(RestoreStep.BEGIN, [])
         if is_needed:
-            await self._calls.anywhere(methods.RAISE_LEVEL, request)
+            await self._calls.raise_level(level)
         if target.level < (reached := max(level, RESTORE_LEVEL)):
             self._progress.say(level_notice(target.level, reached))
 

@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 from logd_client._sql.history import Receipt
 from logd_client._sql.topic_ids import is_restored_from, origin, restored_id
 from logd_client._transport import methods
-from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire.errors import TopicExistsError
 from logd_wire.words import counted
@@ -213,7 +212,7 @@ class _TopicRestoration:
             )
             versions = topic_schemas.versions_to_import(backup.image.schemas, here, ids, say)
         if target.level < level:
-            await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
+            await calls.raise_level(level)
             say(level_notice(target.level, level))
         await topic_schemas.import_versions(calls, backup.image.schemas, versions, say)
 

@@ -55,11 +55,15 @@ def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
         obstacle for _, node in sorted(image.nodes.items()) if (obstacle := _obstacle(node, needed))
     ]
     if obstacles:
+        remedy = (
+            f"run a release that reads metadata version {needed} on these nodes, or remove them"
+            if any(node.reads < needed for node in image.nodes.values())
+            else "start these nodes, or remove them if they are gone for good"
+        )
         raise _unsupported(
             f"this needs cluster level {needed}, and the cluster is at {image.level}: "
             + "; ".join(obstacles),
-            f"run a release that reads metadata version {needed} on these nodes, or remove them; "
-            "`logd cluster level` lists all nodes",
+            f"{remedy}; `logd cluster level` lists all nodes",
         )
     first = outcome.records[0]
     assert not isinstance(first, VotersChanged), "it is alone in its entry: RaiseLevel comes first"

@@ -51,7 +51,7 @@ async def authorized_name(
     _check_not_targeted(broker.image, access, caller, name, config)
     if name.startswith(VHOST_PREFIX) and not dry:
         # An older controller would take a full name for a name in `/`.
-        await require_level(broker, VHOST_LEVEL)
+        await require_level(broker, VHOST_LEVEL, f"queue {name!r}")
     return topic_name_for(broker.image, name)
 
 

@@ -344,7 +344,7 @@ class QueueService:
 
     async def _writable(self, led: Partition, level: int) -> Dispatcher:
         """The partition's dispatcher, once the cluster has the level. Raises LogdError."""
-        await require_level(self._broker, level)
+        await require_level(self._broker, level, f"a command for queue {led.topic!r}")
         dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
         dispatcher.check_writable()
         return dispatcher
@@ -353,7 +353,7 @@ class QueueService:
         """Raise unless the caller's rules of removal would be followed."""
         led = self._partition(caller, Operation.DESCRIBE, name, partition)
         check_may_remove(self._access, caller, led.topic)
-        await require_level(self._broker, CONTROLS_LEVEL)
+        await require_level(self._broker, CONTROLS_LEVEL, f"the removal of jobs in {name!r}")
 
     async def purge_key(
         self,

@@ -239,7 +239,7 @@ class GroupCoordinator:
 
     async def reach_classic_level(self) -> None:
         """Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that are in the way."""
-        await require_level(self._metadata, CLASSIC_LEVEL)
+        await require_level(self._metadata, CLASSIC_LEVEL, "the group of a Kafka client")
 
     async def join(self, request: Join) -> Joined:
         """Join a classic group. All its records follow from a join, which raises the level."""
@@ -316,13 +316,23 @@ class GroupCoordinator:
         """All records of a share group follow from a join or a move, which raise the level."""
         driver = self._coordinators.driver_of(said.group_id)
         if said.member_epoch == JOINING:
-            await require_level(self._metadata, SHARE_LEVEL)
+            await self._reach_share_level(said.group_id, said)
         return await driver.decide(lambda groups, now_ms, _: groups.share_heartbeat(said, now_ms))
+
+    async def _reach_share_level(self, group_id: str, join: ShareHeartbeat | None = None) -> None:
+        """The level cannot be lowered, so a request that its group refuses must not raise it."""
+        if self._metadata.image.level >= SHARE_LEVEL:
+            return
+        await self.decide(
+            group_id, lambda groups, now, _: groups.shares.try_new(group_id, join, now)
+        )
+        client = f" and its client {join.client_id!r} at {join.client_host}" if join else ""
+        await require_level(self._metadata, SHARE_LEVEL, f"share group {group_id!r}{client}")
 
     async def move_share_group(self, request: Commit) -> Outcomes:
         """Set start offsets, as `commit` sets committed ones."""
         driver = self._coordinators.driver_of(request.group_id)
-        await require_level(self._metadata, SHARE_LEVEL)
+        await self._reach_share_level(request.group_id)
         ends = await self._ends(request.offsets)
 
         def move(groups: Groups, _now_ms: int, _wall_ms: int) -> Decision[Outcomes]:
@@ -375,7 +385,7 @@ class GroupCoordinator:
         """Store offsets from a backup."""
         driver = self._coordinators.driver_of(request.group_id)
         if is_share:
-            await require_level(self._metadata, SHARE_LEVEL)
+            await self._reach_share_level(request.group_id)
         await driver.decide(
             lambda groups, now, wall: groups.restore_offsets(request, now, wall, is_share=is_share)
         )

@@ -131,7 +131,7 @@ class DeadLetterMover:
             self._lines.clear()
 
     async def _raise_level(self) -> None:
-        await require_level(self._metadata, LINES_LEVEL)
+        await require_level(self._metadata, LINES_LEVEL, "dead letters that wait for their target")
 
     async def _run_move(self, move: Moving) -> None:
         await self._dispatcher.commit()

@@ -52,6 +52,7 @@ from logd.metadata.levels import controller_too_old
 from logd.metadata.topic_levels import UNKNOWN_SETTINGS
 from logd.model.disk_space import LogsDeferredError
 from logd.model.ids import LogIndex, NodeId, Term
+from logd.model.levels import level_notice
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE
 from logd.runtime.peers import UNKNOWN_COMMAND, Submitted
 from logd.runtime.ports import Clock, Spawn, Task
@@ -323,7 +324,10 @@ class MetadataDriver:
             raise
         if not outcome.records:
             return Submitted(outcome.reply, await self._confirm(timeout_ms))
+        level = self._machine.image.level
         committed = await self._propose(outcome.records, timeout_ms)
+        if isinstance(first := outcome.records[0], LevelRaised):
+            _logger.info("%s (%s)", level_notice(level, first.level), type(command).__name__)
         return Submitted(outcome.reply, LogIndex(committed.index + len(outcome.records)))
 
     async def _propose(self, records: Sequence[MetadataRecord], timeout_ms: int) -> Committed:

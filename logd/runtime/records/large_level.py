@@ -34,7 +34,7 @@ async def admit_messages(metadata: Metadata, records: Collection[RecordView]) ->
 async def admit_large(metadata: Metadata, what: str, level: int = LARGE_LEVEL) -> None:
     """Raise the level for `what`, or RecordTooLargeError that names the nodes in the way."""
     try:
-        await require_level(metadata, level)
+        await require_level(metadata, level, what)
     except LogdError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from logd_wire.errors import LogdError
 
 from logd.backups.calls import Progress
 from logd.backups.choosing import Choice
@@ -60,5 +61,19 @@ def test_the_newer_backup_is_named_and_not_passed_over(backups):
             await backups.restore_topic(cluster, "t")
         with pytest.raises(BackupTooNewError):
             await backups.create(cluster)
+
+    run(scenario)
+
+
+def test_a_cluster_of_an_older_release_is_told_of_earlier_backups(backups, monkeypatch):
+    async def scenario(old):
+        await old.create_topic("t")
+        await backups.create(old)
+        for module in ("formation", "membership", "session_keeper"):
+            monkeypatch.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 20)
+        monkeypatch.setattr("logd.runtime.quorum.controller.METADATA_VERSION", 20)
+        with pytest.raises(LogdError, match="upgrade the nodes, or choose a backup from before"):
+            async with backups.restored():
+                pass
 
     run(scenario)

@@ -161,3 +161,15 @@ def test_a_controller_that_lacks_a_setting_is_named(monkeypatch: pytest.MonkeyPa
             await broker(cluster, leader % 3 + 1).submit(AlterTopic("t", {"preallocate": "true"}))
 
     run(scenario, nodes=3)
+
+
+@pytest.mark.founded_at(6)
+def test_the_controller_logs_a_rise_that_nobody_asked_for(caplog: pytest.LogCaptureFixture) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        await cluster.create_topic("jobs", config={"queue": "true"})
+        await cluster.create_topic("more", config={"queue": "true"})
+
+    with caplog.at_level("INFO", "logd.metadata"):
+        run(scenario)
+    [line] = [each for each in caplog.messages if "level is raised" in each]
+    assert "to 10 from 6" in line and line.endswith("(CreateTopic)")

@@ -206,3 +206,19 @@ def test_settings_that_are_sent_back_raise_no_level():
         assert (await admin.describe_cluster()).level == SHARE_LEVEL
 
     run(scenario)
+
+
+@pytest.mark.founded_at(20)
+def test_only_a_member_that_gets_in_raises_the_level_and_the_log_names_it(caplog):
+    async def scenario(cluster):
+        admin = cluster.admin()
+        await cluster.create_topic("t")
+        await admin.alter_group_offsets("billing", {TopicPartition("t", 0): 0}, dry_run=False)
+        assert (await Member(cluster, group="billing").heartbeat(0))["error_code"]
+        assert (await admin.describe_cluster()).level == 20
+        await Member(cluster).join()
+        assert (await admin.describe_cluster()).level == SHARE_LEVEL
+
+    with caplog.at_level("INFO", "logd.metadata"):
+        run(scenario)
+    assert f"level to {SHARE_LEVEL} for share group {GROUP!r} and its client" in caplog.text

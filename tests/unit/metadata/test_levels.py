@@ -98,6 +98,7 @@ def test_a_node_that_goes_back_holds_the_level_down_from_its_stop_on() -> None:
     machine = reading(7, 7)
     fence(machine, 2)
     assert "node 2 is out of service" in refused(machine, RaiseLevel(7)).message
+    assert refused(machine, RaiseLevel(7)).hint.startswith("start these nodes")
     start(machine, 2, 0, "older")
     assert isinstance(refused(machine, ReportVersion(N2, id_of("inc-1"), 7)), StaleEpochError)
     assert "node 2 reads metadata versions up to 6" in refused(machine, RaiseLevel(7)).message
