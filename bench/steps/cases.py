@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple
 
-from bench.steps import amqp, groups, jobs, records
+from bench.steps import amqp, groups, jobs, records, shares
 from bench.steps.rig import Rig
 
 
@@ -42,6 +42,11 @@ CASES: Final = {
     "patterns": Case(groups.patterns, 1_000, "patterns in a subscription"),
     "abandoned": Case(groups.abandoned, 5_000, "abandoned groups on 100 partitions"),
     "group-settings": Case(groups.settings, 10_000, "groups with settings"),
+    "share-groups": Case(
+        shares.many_groups, 1_000, "share groups in each of 16 coordinator partitions"
+    ),
+    "share-topics": Case(shares.many_topics, 1_000, "topics of a share group"),
+    "share-members": Case(shares.many_members, 200, "members of one share group"),
     "deduplication": Case(
         jobs.deduplication, 1_000_000, "deduplication ids that a partition holds"
     ),
@@ -62,6 +67,8 @@ CASES: Final = {
 REACHED: Final = {
     "batches of one producer under way": ("pipeline", 32),
     "subscription pattern": ("patterns", 1_000),
+    "partitions that share groups read": ("share-groups", 50_000),
+    "share sessions": ("share-groups", 2_000),
     "other jobs that the end of one removes": ("leases", 5_000),
     "lines of a job's log": ("listings", 3_000),
     "jobs that one `page` returns": ("listings", 500),
@@ -91,16 +98,6 @@ LEFT_OUT: Final = {
     "window of a breaker": "The worker keeps it.",
     "relays that send": "A relay is one producer.",
     "nesting of a field table": "The size of a frame bounds the work, whatever the depth.",
-    **dict.fromkeys(
-        (
-            "share groups in each",
-            "topics of a share group",
-            "partitions that share groups read",
-            "members of one share group",
-            "share sessions",
-        ),
-        "Not measured yet: the cases have no share consumer.",
-    ),
     "The console": "It is a client, which bench.console measures.",
     "Topics and groups in the console": "It is a client, which bench.console measures.",
 }
