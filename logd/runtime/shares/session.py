@@ -29,6 +29,7 @@ from logd.storage.no_wait import WouldWait, without_waiting
 
 #: How long an acknowledgement waits to be stored: through a failover, and less than clients wait.
 STORE_WAIT_MS: Final = 15_000
+#: Surveys are so far apart, or a millisecond for each partition if that is longer.
 _SURVEY_MS: Final = 1_000
 #: A fetch asks for so many confirmations at a time, because a few partitions mostly fill it.
 _CONFIRMED_AHEAD: Final = 16
@@ -232,14 +233,16 @@ class ShareSession:
         short_ms = min(deadline_ms, now_ms + max(now_ms - self._delivered_ms, 1))
         while self._fetch is fetch and not fetch.is_full:
             self._has_news = False
-            if now_ms >= self._survey_ms:
+            if is_survey := now_ms >= self._survey_ms:
                 self._survey(now_ms)
-            ready = await self._look(fetch, now_ms)
+            ready = await self._look(fetch, now_ms, at_all=is_survey)
             if now_ms >= deadline_ms or self._is_worth_reading(ready, terms.min_bytes):
                 await self._collect(fetch, ready)
+            if fetch.has_answer or self._fetch is not fetch:
+                break
             until_ms = short_ms if self._is_in_its_own_way(fetch) else deadline_ms
             until_ms = latest_ms if fetch.awaits_confirmation else until_ms
-            if fetch.has_answer or now_ms >= until_ms or self._fetch is not fetch:
+            if now_ms >= until_ms:
                 break
             if self._has_news:
                 await self._clock.sleep_ms(0)
@@ -250,23 +253,25 @@ class ShareSession:
 
     def _is_in_its_own_way(self, fetch: _Fetch) -> bool:
         """A client that fetches ahead cannot send its verdicts before that fetch has ended."""
-        self._holding = {each: None for each in self._holding if each.holds(self)}
-        return fetch.awaits_verdicts or any(each.is_full for each in self._holding)
+        return fetch.awaits_verdicts or any(it.holds(self) and it.is_full for it in self._holding)
 
     def _survey(self, now_ms: int) -> None:
         """Refusals are repeated, and changed settings and rights noticed, at this pace."""
-        self._survey_ms = now_ms + _SURVEY_MS
+        self._survey_ms = now_ms + max(_SURVEY_MS, len(self.partitions))
         self._touched.update(self.partitions)
+        self._holding = {each: None for each in self._holding if each.holds(self)}
         for key in [each for each in self._drivers if each not in self.partitions]:
             if not self._drivers[key].holds(self):
                 self._drivers.pop(key).detach(self)
 
-    async def _look(self, fetch: _Fetch, now_ms: int) -> dict[WindowDriver, int]:
+    async def _look(self, fetch: _Fetch, now_ms: int, *, at_all: bool) -> dict[WindowDriver, int]:
         """The confirmed drivers that have records, with their offsets. Those without records are
-        no longer touched."""
+        no longer touched. Unless `at_all`, the look ends when it has enough for one fetch."""
         ready: dict[WindowDriver, int] = {}
         asked = 0
         for count, key in enumerate(list(self._touched), 1):
+            if not at_all and len(ready) + asked >= _CONFIRMED_AHEAD:
+                break
             if not count % STEP_POSITIONS:
                 await self._clock.sleep_ms(0)
             if self._fetch is not fetch or key not in self._touched:

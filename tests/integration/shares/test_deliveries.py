@@ -8,6 +8,7 @@ import pytest
 
 from logd.kafka.errors import Code
 from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.shares.driver import WindowDriver
 from logd.storage import ReadResult
 from logd.testing import run
 from tests.integration.backup.rig import partition_of
@@ -374,3 +375,21 @@ def test_a_partition_that_is_refused_in_every_fetch_does_not_starve_the_others()
             assert [record.offset for it in answers for record in records_in(it)] == [offset]
 
     run(scenario)
+
+
+def test_a_backlog_in_many_partitions_costs_a_few_looks_at_each(monkeypatch):
+    count, looks, check = 400, [], WindowDriver.check
+    monkeypatch.setattr(WindowDriver, "check", lambda *given: looks.append(check(*given)))
+
+    async def scenario(cluster):
+        member = await begin(cluster, records=0, partitions=count)
+        async with cluster.producer(principal="Node:1") as producer:
+            for number in range(count):
+                await producer.send("t", b"", partition=number)
+        held = []
+        while len(held) < count:
+            held += await member.fetch(count)
+        assert sorted(each.partition for each in held) == list(range(count))
+
+    run(scenario)
+    assert len(looks) < 6 * count
