@@ -317,6 +317,11 @@ def interrupted(call, point, handler):
     return bool(was_reached)
 
 
+def is_out(client, lent):
+    """The I/O thread may end a loan at any time. The next call then takes a shorter way."""
+    return lender_of(client).loan is lent
+
+
 STRIDES = [7, in_proof(1)]
 
 
@@ -328,9 +333,10 @@ def test_a_signal_handler_may_raise_anywhere(server, topic, patient, producer, s
 
     raised, caught = [], []
     for point in count(0, stride):
-        lend(producer, partial(producer.send_and_wait, topic))
+        lent = lend(producer, partial(producer.send_and_wait, topic))
+        send = partial(producer.send_and_wait, topic, f"{point}?")
         try:
-            if not interrupted(partial(producer.send_and_wait, topic, f"{point}?"), point, alarm):
+            if not interrupted(send, point, alarm) and is_out(producer, lent):
                 break
         except builtins.TimeoutError:
             caught.append(point)
@@ -353,8 +359,8 @@ def test_a_signal_handler_may_send_a_job_anywhere(server, patient, monkeypatch, 
             added.append(queue.add("job"))
 
         for point in count(0, stride):
-            lend(app, add)
-            if not interrupted(add, point, add):
+            lent = lend(app, add)
+            if not interrupted(add, point, add) and is_out(app, lent):
                 break
         assert point > 80
         assert queue.counts().waiting == len({each.offset for each in added}) == len(added)
