@@ -5,10 +5,12 @@ import gc
 import subprocess
 import sys
 import weakref
+from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 
-from logd.app.collector import collect_regularly
+from logd.app import collector
 from tests.support.nodes import environment, free_port
 
 #: Stops its node once a cycle that the thresholds would leave for hours is freed.
@@ -31,17 +33,75 @@ def test_an_idle_node_frees_an_old_cycle(tmp_path):
     assert subprocess.run(command, env=environment(), timeout=30, check=False).returncode == 0
 
 
-@pytest.mark.parametrize(("objects", "is_freed"), [(1, True), (50_000, False)])
-async def test_a_process_with_many_new_objects_is_not_paused(objects, is_freed):
+@asynccontextmanager
+async def collecting():
+    """Yields a call that lets the collector take one turn. It freezes after 10 000 new objects."""
+    gc.collect()
+    gc.freeze()
+    gc.disable()
+    task = asyncio.create_task(collector.collect_regularly(0, new_blocks_max=10_000))
+    await asyncio.sleep(0)
+    try:
+        yield partial(asyncio.sleep, 0)
+    finally:
+        task.cancel()
+        gc.enable()
+        gc.unfreeze()
+        gc.collect()
+        # As `conftest.py` does, so that later tests do not look at all modules.
+        gc.freeze()
+
+
+def garbage(objects=1):
+    """A weak reference to a cycle that holds so many objects."""
+
     def cycle():
         pass
 
-    cycle.itself, seen = cycle, weakref.ref(cycle)
-    gc.collect()
-    collecting = asyncio.create_task(collect_regularly(0, new_blocks_max=10_000))
-    await asyncio.sleep(0)
-    cycle.held = [object() for _ in range(objects)]
-    del cycle
-    await asyncio.sleep(0)
-    collecting.cancel()
-    assert (seen() is None) is is_freed
+    cycle.itself, cycle.held = cycle, [object() for _ in range(objects)]
+    return weakref.ref(cycle)
+
+
+@pytest.mark.parametrize(("objects", "is_freed"), [(1, True), (50_000, False)])
+async def test_a_process_with_many_new_objects_is_not_paused(objects, is_freed):
+    async with collecting() as turn:
+        cycle = garbage(objects)
+        await turn()
+        assert (cycle() is None) is is_freed
+
+
+async def test_a_process_that_has_grown_frees_its_later_cycles():
+    async with collecting() as turn:
+        many = garbage(50_000)
+        await turn()
+        later = garbage()
+        await turn()
+        assert later() is None and many() is not None
+
+
+async def test_what_a_long_collection_leaves_is_not_looked_at_again(monkeypatch):
+    monkeypatch.setattr(collector, "_PAUSE_S_MAX", -1)
+    async with collecting() as turn:
+        survivor = garbage()()
+        await turn()
+        cycle = weakref.ref(survivor)
+        del survivor
+        await turn()
+        assert cycle() is not None
+
+
+async def test_frozen_garbage_is_freed_seldom_and_only_if_the_process_keeps_growing(monkeypatch):
+    monkeypatch.setattr(collector, "_THAW_TURNS", 3)
+    async with collecting() as turn:
+        first = garbage(50_000)
+        await turn()
+        second = garbage(50_000)
+        for _ in range(5):
+            await turn()
+        assert first() and second()
+        garbage(50_000)
+        await turn()
+        assert (first(), second()) == (None, None)
+        soon_after = garbage(50_000)
+        await turn()
+        assert soon_after()
