@@ -36,6 +36,8 @@ QUERIES_MAX: Final = 1_000
 _ANSWERED_AT_ONCE: Final = 25
 #: Offsets whose measurements a leader keeps, in about 500 bytes each.
 _REMEMBERED_MAX: Final = 20_000
+#: An offset that nobody has asked about for so long belongs to a group that has moved on.
+_REMEMBERED_MS: Final = 600_000
 #: How long a node may take that leads partitions.
 TIMEOUT_MS: Final = 2_000
 
@@ -78,6 +80,7 @@ class _Measured(NamedTuple):
     appended_ms: int
     skipped: int
     basis: tuple[int, ...]
+    used_ms: int
 
 
 class LogBounds:
@@ -219,7 +222,7 @@ class LogBounds:
         known = self._measured.get((key, offset))
         if known is None or view.damage or known.basis != reading.basis(known.skipped):
             return reading
-        self._measured.move_to_end((key, offset))
+        self._remember((key, offset), known._replace(used_ms=self._clock.monotonic_ms()))
         return Bounds(start, end, known.appended_ms, known.skipped)
 
     async def _read(self, readings: list[_Reading]) -> list[BoundsAnswer]:
@@ -231,14 +234,20 @@ class LogBounds:
         except LogdError as error:
             return [error] * len(readings)
         self._tails.update(tails)
+        now_ms = self._clock.monotonic_ms()
         for reading, answer in zip(readings, answers, strict=True):
             if isinstance(answer, Bounds):
-                self._measured[reading.partition.id, reading.offset] = _Measured(
-                    answer.append_time_ms, answer.skipped, reading.basis(answer.skipped)
-                )
-        while len(self._measured) > _REMEMBERED_MAX:
-            self._measured.popitem(last=False)
+                basis = reading.basis(answer.skipped)
+                measured = _Measured(answer.append_time_ms, answer.skipped, basis, now_ms)
+                self._remember((reading.partition.id, reading.offset), measured)
         return answers
+
+    def _remember(self, place: tuple[TopicPartitionId, int], measured: _Measured) -> None:
+        known, oldest_ms = self._measured, measured.used_ms - _REMEMBERED_MS
+        known[place] = measured
+        known.move_to_end(place)
+        while len(known) > _REMEMBERED_MAX or next(iter(known.values())).used_ms < oldest_ms:
+            known.popitem(last=False)
 
 
 def _measure(

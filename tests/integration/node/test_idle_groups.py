@@ -98,6 +98,21 @@ def test_a_leader_reads_an_unchanged_offset_once(monkeypatch):
     assert len(reads) == 2 * 10
 
 
+def test_a_leader_forgets_the_offsets_that_groups_have_left(monkeypatch):
+    async def scenario(cluster):
+        admin, _ = await stopped_groups(cluster)
+        await admin.group_lags()
+        for group in range(1, 10):
+            await admin.delete_group(str(group))
+        await asyncio.sleep(61)
+        await admin.group_lags()
+        assert [offset for _, offset in bounds[-1][0]._measured] == [0, 0]
+
+    monkeypatch.setattr(log_bounds, "_REMEMBERED_MS", 60_000)
+    bounds = calls_of(monkeypatch, log_bounds.LogBounds, "here")
+    run(scenario)
+
+
 def test_an_abort_ends_the_lag_of_a_stopped_group():
     async def scenario(cluster):
         await stopped_groups(cluster, 1)

@@ -15,7 +15,7 @@ _SWINGS = {"bytes in raft/log": 24_000, "files in raft/log": 8}
 #: What has a bound that this year does not reach.
 _BOUNDED = {
     "entries of HandleBudget._open": "the limit of open files",
-    "entries of LogBounds._measured": "_REMEMBERED_MAX",
+    "entries of LogBounds._measured": "_REMEMBERED_MS of the monotonic clock",
     "entries of Losses._passed": "an hour of the monotonic clock",
     "entries of Losses._seen": "an hour of the monotonic clock",
     "entries of SnapshotFiles.offsets": "a few for each log, whose files are counted",
