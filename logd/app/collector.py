@@ -7,7 +7,7 @@ import gc
 import sys
 import time
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
 #: The collector looks at new objects once there are so many.
 _YOUNG_OBJECTS_MAX: Final = 10_000
@@ -17,8 +17,9 @@ _YOUNG_COLLECTIONS_MAX: Final = 3
 _MIDDLE_COLLECTIONS_MAX: Final = 220
 _INTERVAL_S: Final = 60.0
 #: A full collection stops the node, for a time that grows with the objects that are not frozen.
+_PAUSE_S_MAX: Final = 0.2
+#: So many blocks of the costliest kind take that time. Most take a third of it.
 _NEW_BLOCKS_MAX: Final = 350_000
-_PAUSE_S_MAX: Final = 0.15
 #: Frozen objects are looked at once in so many intervals at most, which is ten hours.
 _THAW_TURNS: Final = 600
 
@@ -34,20 +35,33 @@ def spare_the_collector() -> None:
     gc.set_threshold(_YOUNG_OBJECTS_MAX, _YOUNG_COLLECTIONS_MAX, _MIDDLE_COLLECTIONS_MAX)
 
 
+class _Collection(NamedTuple):
+    """The CPU time of a full collection, and the number of the interpreter's blocks after it."""
+
+    pause_s: float
+    blocks: int
+
+    def expected_pause_s(self, new_blocks_max: int) -> float:
+        """What a collection would take with the blocks that have come since."""
+        gained = sys.getallocatedblocks() - self.blocks
+        return self.pause_s + _PAUSE_S_MAX * gained / new_blocks_max
+
+
 async def collect_regularly(
     interval_s: float = _INTERVAL_S, new_blocks_max: int = _NEW_BLOCKS_MAX
 ) -> None:
     """Free closed connections and deleted logs, which are cycles, until cancelled.
 
     The thresholds count objects, so under a light load they bring a full collection only after many
-    hours. A pause for many objects could delay heartbeats. So whenever the node has grown by that
-    many, they are frozen, and the collections go on with those that come later.
+    hours. A long pause could delay heartbeats. So if one is expected, the node's objects are frozen
+    instead, and the collections go on with those that come later.
     """
-    blocks_max, thaw_turn = sys.getallocatedblocks() + new_blocks_max, None
+    recent, thaw_turn = [_Collection(0, sys.getallocatedblocks())], None
     for turn in count():
         await asyncio.sleep(interval_s)
-        # The number of blocks does not show new objects that have replaced frozen ones.
-        if sys.getallocatedblocks() <= blocks_max and _timed_collection_s() <= _PAUSE_S_MAX:
+        # A busy machine can slow one collection, and freezing would keep garbage for hours.
+        if min(each.expected_pause_s(new_blocks_max) for each in recent) <= _PAUSE_S_MAX:
+            recent = [recent[-1], _collect()]
             continue
         if thaw_turn is None:
             thaw_turn = turn + _THAW_TURNS
@@ -57,10 +71,10 @@ async def collect_regularly(
             gc.unfreeze()
             gc.collect()
         gc.freeze()
-        blocks_max = sys.getallocatedblocks() + new_blocks_max
+        recent = [_Collection(0, sys.getallocatedblocks())]
 
 
-def _timed_collection_s() -> float:
+def _collect() -> _Collection:
     began_s = time.thread_time()
     gc.collect()
-    return time.thread_time() - began_s
+    return _Collection(time.thread_time() - began_s, sys.getallocatedblocks())

@@ -7,6 +7,8 @@ import sys
 import weakref
 from contextlib import asynccontextmanager
 from functools import partial
+from itertools import chain
+from types import SimpleNamespace
 
 import pytest
 
@@ -79,15 +81,28 @@ async def test_a_process_that_has_grown_frees_its_later_cycles():
         assert later() is None and many() is not None
 
 
-async def test_what_a_long_collection_leaves_is_not_looked_at_again(monkeypatch):
-    monkeypatch.setattr(collector, "_PAUSE_S_MAX", -1)
+@pytest.mark.parametrize(
+    ("pauses_s", "gain", "is_freed"),
+    [
+        pytest.param([0.01] * 6, 4_000, True, id="slow growth with short pauses"),
+        pytest.param([0.01, 9, 0.01, 9], 0, True, id="a busy machine"),
+        pytest.param([0.01, 0.3, 0.3], 0, False, id="two long pauses"),
+        pytest.param([0.01, 0.15, 0.15], 3_000, False, id="growth would make the next one long"),
+    ],
+)
+async def test_objects_are_frozen_by_the_expected_pause(monkeypatch, pauses_s, gain, is_freed):
+    times = chain.from_iterable((0, each) for each in [*pauses_s, 0])
+    monkeypatch.setattr(collector, "time", SimpleNamespace(thread_time=times.__next__))
     async with collecting() as turn:
-        survivor = garbage()()
+        held = garbage()()
+        for _ in pauses_s:
+            held.held += [object() for _ in range(gain)]
+            await turn()
+        held.held += [object() for _ in range(gain)]
+        cycle = weakref.ref(held)
+        del held
         await turn()
-        cycle = weakref.ref(survivor)
-        del survivor
-        await turn()
-        assert cycle() is not None
+        assert (cycle() is None) is is_freed
 
 
 async def test_frozen_garbage_is_freed_seldom_and_only_if_the_process_keeps_growing(monkeypatch):
