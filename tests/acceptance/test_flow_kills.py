@@ -55,7 +55,7 @@ class Trial:
 
     def look(self):
         for name, queue in self.queues.items():
-            self.looks[name].append(look_at(self.admin, queue))
+            self.looks[name].append(look_at(self.partition, queue))
 
     def wait_ticking(self):
         """A schedule that stood still would excuse its own ticks at the next kill."""

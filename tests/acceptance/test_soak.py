@@ -102,8 +102,6 @@ def _soak(folder, kills, every_s, tier, bucket):
         backup.stop()
         senders.stop()
         watch(0)
-        # A sick node may have answered with an outdated leader epoch.
-        jobs.looks = [each for each in jobs.looks if not cluster.was_sick(each.answered)]
         counts = {name: count for load in loads for name, count in load.check().items()}
     watch(0)
     with SecuredCluster(folder / "restored", 1, tier) as restored:

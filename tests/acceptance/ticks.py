@@ -38,12 +38,12 @@ def judge(ran, looks):
     return missing & leaderless, missing - leaderless, doubled
 
 
-def look_at(admin, queue):
+def look_at(partition_of, queue):
     """Ask until the queue has the same leader before and after its answer."""
     looks = []
 
     def epoch():
-        return admin.describe_topic(queue.name).partitions[0].leader_epoch
+        return partition_of(queue.name).leader_epoch
 
     def is_of_one_leader():
         before, (schedule,) = epoch(), queue.schedules()

@@ -26,8 +26,11 @@ class SecuredCluster(RealCluster):
             "sasl_plain_password": password,
         }
 
-    def ask(self, question, *_numbers):
-        with Admin(**self.login("admin", self.password)) as admin:
+    def ask(self, question, *numbers):
+        login = self.login("admin", self.password)
+        if numbers:
+            login["bootstrap_servers"] = ",".join(self.nodes[each].address for each in numbers)
+        with Admin(**login) as admin:
             return question(admin)
 
     def variables(self, *user):

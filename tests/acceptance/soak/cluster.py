@@ -43,9 +43,9 @@ class SoakCluster(SecuredCluster):
         for node in self.nodes.values():
             node.with_kafka().with_amqp().with_metrics()
         self._disks = {number: FaultyDisk(self.nodes[number]) for number in (2, 3) if faulty_disks}
-        #: The start and the end of each fault of a disk, on the wall clock.
-        self.sick_times = []
-        self.kills = self.freezes = self.controllers_killed = 0
+        self.kills = self.freezes = self.controllers_killed = self.sick_disks = 0
+        #: The numbers of the other nodes, during the fault of one.
+        self.beside_the_fault = ()
         #: When the last fault ended, on the monotonic clock; infinity during one.
         self.calm_since = 0.0
 
@@ -81,7 +81,7 @@ class SoakCluster(SecuredCluster):
     def kill_one(self, down_s):
         number = (2, 3)[self.kills % 2]
         self.controllers_killed += self.controller() == number
-        with self._fault():
+        with self._fault(number):
             self.nodes[number].kill()
             time.sleep(down_s)
             self.nodes[number].start()
@@ -89,7 +89,7 @@ class SoakCluster(SecuredCluster):
 
     def freeze_survivor(self):
         """For three sessions, so that it loses all that it leads."""
-        with self._fault():
+        with self._fault(SURVIVOR):
             self.nodes[SURVIVOR].freeze()
             time.sleep(4.5)
             self.nodes[SURVIVOR].thaw()
@@ -97,38 +97,36 @@ class SoakCluster(SecuredCluster):
 
     def sicken_one(self):
         """Eight calls give nodes 2 and 3 each fault of a disk."""
-        turn, began = len(self.sick_times), time.time()
-        rounds, kind = divmod(turn, len(DISK_FAULTS))
+        rounds, kind = divmod(self.sick_disks, len(DISK_FAULTS))
         number = (2, 3)[(rounds + kind) % 2]
-        with self._fault():
+        with self._fault(number):
             with self._disks[number].fault(**DISK_FAULTS[kind]):
                 time.sleep(SICK_S)
-            if turn:
+            if self.sick_disks:
                 # Later probations take up to 15 minutes, unless the node restarts.
                 self.nodes[number].kill()
                 self.nodes[number].start()
-        self.sick_times.append((began, time.time()))
+        self.sick_disks += 1
 
     def faults(self):
         return {
             "nodes killed": self.kills,
             "of them controllers": self.controllers_killed,
             "freezes of node 1": self.freezes,
-            "slow or hung disks": len(self.sick_times),
+            "slow or hung disks": self.sick_disks,
         }
 
-    def was_sick(self, at):
-        return any(began <= at <= ended for began, ended in self.sick_times)
-
     @contextmanager
-    def _fault(self):
+    def _fault(self, number):
         def is_in_sync(admin):
             topics = admin.describe_topics([each.name for each in admin.list_topics()])
             return all(len(each.isr) == 3 for topic in topics for each in topic.partitions)
 
         assert all(node.alive for node in self.nodes.values())
-        self.calm_since = math.inf
+        others = tuple(each for each in self.nodes if each != number)
+        self.calm_since, self.beside_the_fault = math.inf, others
         yield
         self.wait_complete()
-        wait_for("all replicas are in sync", lambda: self.ask(is_in_sync))
-        self.calm_since = time.monotonic()
+        # The node itself may not yet know that it has left the in-sync sets.
+        wait_for("all replicas are in sync", lambda: self.ask(is_in_sync, *others))
+        self.calm_since, self.beside_the_fault = time.monotonic(), ()

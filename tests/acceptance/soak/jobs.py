@@ -60,12 +60,23 @@ class Jobs:
                 )
                 self.mails += 30
                 if turn % 4 == 0:
-                    self.looks.append(look_at(self.admin, reports))
+                    self.looks.append(look_at(self.partition, reports))
                     children = [mails.job("child", {"number": n}) for n in children_of(self.flows)]
                     reports.add_many([reports.job("parent", {"flow": self.flows}).after(*children)])
                     self.flows += 1
-            self.looks.append(look_at(self.admin, reports))
+            self.looks.append(look_at(self.partition, reports))
             reports.unschedule("second")
+
+    def partition(self, name):
+        """A frozen or sick node names an outdated leader until it has caught up."""
+
+        def described(admin):
+            return admin.describe_topic(name).partitions[0]
+
+        if not (others := self.cluster.beside_the_fault):
+            return described(self.admin)
+        answers = [self.cluster.ask(described, number) for number in others]
+        return max(answers, key=lambda each: each.leader_epoch)
 
     def is_over(self):
         counts = [self.admin.queue(name).counts() for name in ("mails", "reports")]
@@ -82,7 +93,8 @@ class Jobs:
         assert sorted(runs["parent"]) == [[flow, children_of(flow)] for flow in range(self.flows)]
         ticks, last = [tick for _, tick in runs["tick"]], self.looks[-1]
         leaderless, lost, doubled = judge(ticks, self.looks)
-        assert (lost, doubled) == (set(), set())
+        near = [each for each in self.looks if any(abs(each.next - it) < 20 for it in lost)]
+        assert (lost, doubled) == (set(), set()), f"lost: {lost}, doubled: {doubled}; {near}"
         assert sum(tick < last.next for tick in ticks) == last.ticks
         return {
             "jobs acknowledged, and run once": self.mails,
