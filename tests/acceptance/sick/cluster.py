@@ -24,6 +24,9 @@ RETURN_S = 300
 class SickCluster(RealCluster):
     """Three nodes with all ports and faulty disks. It has the logins that the soak's loads use."""
 
+    #: The loads need no other nodes to ask, since `MixedLoad` gives them a client of a healthy one.
+    beside_the_fault = ()
+
     def __init__(self, folder, switch=None, settings=None):
         if switch is not None:
             settings = {"LOGD__SECURITY__INSECURE": "true", **(settings or {})}
