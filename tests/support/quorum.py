@@ -86,14 +86,16 @@ class RealCluster:
 
     def ask(self, question: Callable[[Admin], T], *numbers: int) -> T:
         """Put a question to one of these nodes, or to whichever answers."""
-        chosen = [self.nodes[number] for number in numbers] or list(self.nodes.values())
-        addresses = [node.address for node in chosen if node.running]
-        with Admin(",".join(addresses)) as admin:
+        with self.admin(*numbers) as admin:
             return question(admin)
 
-    def admin(self) -> Admin:
-        """A client of the nodes that run."""
-        return Admin(",".join(node.address for node in self.nodes.values() if node.running))
+    def admin(self, *numbers: int) -> Admin:
+        """A client of these nodes, or of all, as far as they run."""
+        chosen = [self.nodes[number] for number in numbers or self.nodes]
+        return self._admin_at(",".join(node.address for node in chosen if node.running))
+
+    def _admin_at(self, addresses: str) -> Admin:
+        return Admin(addresses)
 
     def controller(self, *numbers: int) -> int:
         """The node that leads the metadata log; waits until one does and it runs."""

@@ -26,12 +26,8 @@ class SecuredCluster(RealCluster):
             "sasl_plain_password": password,
         }
 
-    def ask(self, question, *numbers):
-        login = self.login("admin", self.password)
-        if numbers:
-            login["bootstrap_servers"] = ",".join(self.nodes[each].address for each in numbers)
-        with Admin(**login) as admin:
-            return question(admin)
+    def _admin_at(self, addresses):
+        return Admin(**self.login("admin", self.password) | {"bootstrap_servers": addresses})
 
     def variables(self, *user):
         """The same login for a command."""

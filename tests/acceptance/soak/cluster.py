@@ -1,6 +1,5 @@
 """The soak's three nodes, their faults, and a login for each protocol."""
 
-import math
 import random
 import time
 from contextlib import contextmanager
@@ -46,8 +45,11 @@ class SoakCluster(SecuredCluster):
         self.kills = self.freezes = self.controllers_killed = self.sick_disks = 0
         #: The numbers of the other nodes, during the fault of one.
         self.beside_the_fault = ()
-        #: When the last fault ended, on the monotonic clock; infinity during one.
-        self.calm_since = 0.0
+        self._last_fault_ended = 0.0
+
+    def is_calm_since(self, began):
+        """Whether no fault has been under way since this time of the monotonic clock."""
+        return not self.beside_the_fault and began > self._last_fault_ended
 
     def add_user(self, *other_rules):
         def add(admin):
@@ -123,10 +125,9 @@ class SoakCluster(SecuredCluster):
             return all(len(each.isr) == 3 for topic in topics for each in topic.partitions)
 
         assert all(node.alive for node in self.nodes.values())
-        others = tuple(each for each in self.nodes if each != number)
-        self.calm_since, self.beside_the_fault = math.inf, others
+        self.beside_the_fault = others = tuple(each for each in self.nodes if each != number)
         yield
         self.wait_complete()
         # The node itself may not yet know that it has left the in-sync sets.
         wait_for("all replicas are in sync", lambda: self.ask(is_in_sync, *others))
-        self.calm_since, self.beside_the_fault = time.monotonic(), ()
+        self._last_fault_ended, self.beside_the_fault = time.monotonic(), ()

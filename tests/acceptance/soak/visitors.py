@@ -38,7 +38,7 @@ class Visitors:
                 kinds[turn % len(kinds)](name)
                 self.served += 1
             except (LogdError, AMQPError, OSError):
-                if began > self.cluster.calm_since:
+                if self.cluster.is_calm_since(began):
                     raise
                 self.refused += 1
             wait_for(f"{name} is deleted", partial(self.delete, name))
@@ -98,7 +98,7 @@ class Visitors:
             # A node whose disk hangs cannot store the new topic, and says that it is unknown.
             while (error := message.error()) is not None:
                 assert error.code() == error.UNKNOWN_TOPIC_OR_PART, error
-                assert began <= self.cluster.calm_since, error
+                assert not self.cluster.is_calm_since(began), error
                 message = consumer.poll(PATIENCE_S)
             assert message.value() == name.encode()
 
