@@ -17,13 +17,13 @@ from typing import Self
 
 from logd_client import LogdError, PartitionInfo, TopicPartition
 
-from logd.metadata.triage import PROBATIONS_MS
 from tests.sim.checker import Verdict, check
 from tests.sim.history import History
 from tests.support import network, power
 from tests.support.network import HERE, Switch
 from tests.support.nodes import RealNode
 from tests.support.power import LoopDisk
+from tests.support.probations import added_probation_s
 from tests.support.quorum import PATIENCE_S, RealCluster, wait_for
 from tests.support.readers import RecordedReader
 from tests.support.recorded import RecordedLoad, add_replica, drain, key_of
@@ -182,13 +182,6 @@ class Chaos:
 
         wait_for("every replica is in sync", in_sync, timeout_s)
 
-    def _added_probation_s(self) -> float:
-        """By how much repeated evictions may have lengthened a node's probation."""
-        paths = {node.log_path for node in self.cluster.nodes.values()}
-        logged = "".join(path.read_text() for path in paths)
-        evictions = max(logged.count(f"node {number} is evicted") for number in NUMBERS)
-        return (max(PROBATIONS_MS[:evictions], default=PROBATIONS_MS[0]) - PROBATIONS_MS[0]) / 1000
-
     # ---- faults ----------------------------------------------------------------------------
 
     @contextmanager
@@ -286,7 +279,7 @@ class Chaos:
         assert self.acknowledged >= acknowledged_min, f"only {self.acknowledged} were acknowledged"
         read, failed = self._reader.records, self._reader.failed
         assert read >= acknowledged_min // 2, f"only {read} were read meanwhile: {failed[-3:]}"
-        self.wait_in_sync(PATIENCE_S + self._added_probation_s())
+        self.wait_in_sync(PATIENCE_S + added_probation_s(self.cluster.logs()))
         ends = drain(self.history, self.cluster.bootstrap, self.places)
         partitions = self.partitions()
         self.cluster.stop()

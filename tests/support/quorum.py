@@ -114,6 +114,11 @@ class RealCluster:
         """The term that a node is in."""
         return self.ask(lambda admin: admin.describe_quorum().term, number)
 
+    def logs(self) -> str:
+        """All that the nodes have printed. Several of them may share a file."""
+        paths = dict.fromkeys(node.log_path for node in self.nodes.values())
+        return "".join(path.read_text() for path in paths)
+
     def stop(self, *, last: int | None = None) -> None:
         """A node that stops after the controller waits a session for another one."""
         for number in sorted(self.nodes, key=lambda number: number == last):

@@ -50,9 +50,6 @@ class SickCluster(RealCluster):
     def connect_amqp(self, number=1):
         return pika.BlockingConnection(pika.URLParameters(f"amqp://{self.nodes[number].amqp}"))
 
-    def logs(self):
-        return "".join(node.log_path.read_text() for node in self.nodes.values())
-
     def logged(self, state):
         """The node of each log line that says "node N is `state`"."""
         return [int(number) for number in re.findall(rf"node (\d+) is {state}", self.logs())]
