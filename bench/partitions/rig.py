@@ -32,6 +32,8 @@ _WARM_ROUND_S = 1.0
 _JAVA_WARM_ROUNDS = 3
 _QUIET_RATE = 50
 _REPLICAS = 3
+#: About every third freeze evicts the node. Each eviction lasts longer, the third one 5 minutes.
+_FREEZES_MAX = 5
 
 
 class Side:
@@ -39,7 +41,7 @@ class Side:
 
     def __init__(self, topics: Topics) -> None:
         self.topics, self.processes = topics, topics.server.processes
-        self.partitions = 0
+        self.partitions = self.freezes = 0
         #: Each generator with the leaders that it is connected to. Only `frozen` has a second.
         self.generators: list[Generator] = []
         self.places: list[list[Place]] = []
@@ -119,6 +121,10 @@ class Rig:
 
     def measure(self, run: Run) -> Figures:
         """One turn. Waits are in ms, `cpu` in µs for a record, and other use in cores."""
+        if self._sides[run.setup].freezes == _FREEZES_MAX:
+            self._sides.pop(run.setup).disconnect()
+            self._fleet.keep_only(self._sides)
+            self.prepare(run, lambda _: None)
         side = self._sides[run.setup]
         with ExitStack() as on_failure:
             on_failure.callback(side.disconnect)
@@ -127,6 +133,7 @@ class Rig:
             with ExitStack() as stack:
                 profile(self._profiler * (run.system == "logd"), side.processes, stack)
                 if run.row == "frozen":
+                    side.freezes += 1
                     figures = self._with_frozen(run)
                 elif ROWS[run.row].quiet_id:
                     figures = self._with_quiet(run)

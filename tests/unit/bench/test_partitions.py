@@ -5,12 +5,14 @@ from dataclasses import asdict
 
 import pytest
 
+from bench.fleet import Fleet
 from bench.interpreters import ROOT
 from bench.partitions import tables
 from bench.partitions.__main__ import arguments_of, plan_of
 from bench.partitions.groups import checked
 from bench.partitions.plan import Load
 from bench.partitions.reader import Member, report
+from bench.partitions.rig import Rig
 from bench.publish import publish_part
 from bench.runner import new_document
 from bench.runs import RunError
@@ -116,3 +118,35 @@ def test_the_page_gets_the_figures_and_no_baseline(tmp_path):
     assert "| The highest rate, 1 000 partitions | logd | 12 000 |" in page
     assert "-readers) | The highest rate, 1 000 partitions | Kafka |" in page
     assert "770 000" not in page
+
+
+class FleetWithoutProcesses(Fleet):
+    """A fleet whose servers are only their folders."""
+
+    def _start(self, setup, running):
+        running.address = "127.0.0.1:1"
+
+
+class RigWithoutLoad(Rig):
+    """A rig whose turns tell which cluster they freeze."""
+
+    def _connect(self, run):
+        pass
+
+    def _trial(self, run, seconds):
+        return {}
+
+    def _rest(self, run):
+        pass
+
+    def _with_frozen(self, run):
+        return {"folder": self._sides[run.setup].processes.folder}
+
+
+def test_no_cluster_is_frozen_more_than_five_times(tmp_path):
+    rig = RigWithoutLoad(FleetWithoutProcesses(tmp_path, None), Load(), 1, 1, "")
+    ((run,),) = plan_of(arguments_of(["--only", "frozen"]))
+    rig.prepare(run, print)
+    frozen = [rig.measure(run)["folder"] for _ in range(11)]
+    assert [frozen.count(folder) for folder in dict.fromkeys(frozen)] == [5, 5, 1]
+    assert list(tmp_path.iterdir()) == [frozen[-1]]
