@@ -21,7 +21,6 @@ from tests.support import samples
 from tests.support.needs import IS_LINUX
 from tests.support.nodes import FORK_SERVER, environment
 from tests.support.stopwatch import Stopwatch
-from tools.tiers import plugin as tiers
 
 #: A figure is a number, or a text where a number would not say enough.
 Figure = int | float | str
@@ -54,7 +53,7 @@ _COMMON = settings(
 )
 settings.register_profile("test", _COMMON, derandomize=True, max_examples=25)
 settings.register_profile("quick", _COMMON, derandomize=True, max_examples=10)
-settings.register_profile("proof", _COMMON, max_examples=5_000)
+settings.register_profile("long", _COMMON, max_examples=5_000)
 settings.load_profile("test")
 
 
@@ -63,16 +62,11 @@ def _make_generators(_: None) -> None:
     """Have Hypothesis make its generators of random numbers."""
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    tiers.add_options(parser)
-
-
 def _served_child(new_program: Callable[..., object], *arguments: Any) -> object:
     return (FORK_SERVER.served if FORK_SERVER.can_fork(environment()) else new_program)(*arguments)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    tiers.register(config)
     FORK_SERVER.environ = environment()
     served._child = partial(_served_child, served._child)
     config.addinivalue_line("markers", "unforked: each node starts as a new program, as in a proof")
@@ -88,18 +82,18 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_pycollect_makeitem() -> Generator[None, Any, Any]:
     cases = yield
     if isinstance(cases, list) and cases and cases[0].get_closest_marker("each_value"):
-        in_ci = [case for case in cases if not case.get_closest_marker("proof")]
+        in_ci = [case for case in cases if not case.get_closest_marker("long")]
         kept = samples.with_each_value([case.callspec.params for case in in_ci])
         for number, case in enumerate(in_ci):
             if number not in kept:
-                case.add_marker("proof")
+                case.add_marker("long")
     return cases
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """A forked node starts sooner and has less resident memory, which would falsify figures."""
-    is_measured = any(map(item.get_closest_marker, ("proof", "unforked")))
+    is_measured = any(map(item.get_closest_marker, ("long", "unforked")))
     FORK_SERVER.is_wanted = IS_LINUX and not is_measured
 
 
@@ -135,7 +129,7 @@ def _founded_at(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
-@pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.proof)])
+@pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.long)])
 def stopwatch(request: pytest.FixtureRequest) -> Stopwatch:
     """Give the test a second case, a proof, which enforces `with stopwatch.under(seconds)`."""
     return Stopwatch(is_enforced=request.param == "timed")

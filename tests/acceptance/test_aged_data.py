@@ -206,7 +206,7 @@ def cluster(tmp_path):
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("leaked_sockets")
 @pytest.mark.filterwarnings("ignore:unclosed <socket:ResourceWarning")
-@pytest.mark.proof
+@pytest.mark.long
 def test_aged_data_is_served_through_kills(cluster):
     written = Written()
     consumed = age(cluster, written)

@@ -112,7 +112,7 @@ def kill_in_turns(cluster, admin, load):
     return kills, leaders
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_kills_lose_no_confirmed_message_and_repeat_no_committed_one(tmp_path, record_figure):
     install.ensure("clients")
     cluster = RealCluster(tmp_path)

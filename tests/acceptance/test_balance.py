@@ -201,7 +201,7 @@ def test_saturation_neither_passes_a_balance_nor_excuses_a_slow_one(monkeypatch)
         check_p99s(5, [(31, 10), (80, 80)])
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_one_node_grows_to_three_and_to_five(tmp_path, record_figure):
     """The usual p99 is that of the grown cluster at rest: three replicas take longer than one."""
     partitions, filled, p99s = 24, 6_000, []

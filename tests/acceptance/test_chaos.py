@@ -62,7 +62,7 @@ def test_nothing_is_lost(chaos: Chaos, name: str, record_figure: RecordFigure) -
     assert verdict.valid, str(verdict)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3_600)
 @pytest.mark.parametrize("name", FAULTS)
 def test_nothing_is_lost_in_ten_rounds(
@@ -78,7 +78,7 @@ def test_nothing_is_lost_in_ten_rounds(
     assert verdict.valid, str(verdict)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3_600)
 def test_nothing_is_lost_when_faults_follow_each_other(
     chaos: Chaos, record_figure: RecordFigure

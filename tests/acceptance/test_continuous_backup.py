@@ -20,7 +20,7 @@ from tests.support.quorum import wait_for
 from tests.support.registry_http import record
 from tests.support.s3 import s3  # noqa: F401
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 EVERY_S, KILLS = 10, 20
 #: The seconds of the stall that follows each of these kills. None: until a run has failed.

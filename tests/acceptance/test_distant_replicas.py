@@ -50,7 +50,7 @@ def test_every_replica_gets_its_records_over_a_long_link_that_forgets(tmp_path):
         assert stored(cluster, len(values)) == values
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_record_that_takes_seconds_between_nodes_causes_no_election(tmp_path):
     with linked_cluster(tmp_path, {}) as (cluster, links):
         term = cluster.term(1)

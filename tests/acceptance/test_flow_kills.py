@@ -165,7 +165,7 @@ def check(trial):
     return len(runs["tick"]), without_leader
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_kills_leave_one_job_for_each_tick_and_one_run_for_each_parent(tmp_path, record_figure):
     with (
         RealCluster(tmp_path) as cluster,

@@ -40,7 +40,7 @@ def test_members_come_go_freeze_and_die(tmp_path: Path, record_figure: RecordFig
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_frozen_coordinator_is_got_over(tmp_path: Path, record_figure: RecordFigure) -> None:
     # Members that nobody answers for a whole session give up what they hold, and are right to: no
     # load that other tests make may keep a failover from ending before that.
@@ -49,7 +49,7 @@ def test_a_frozen_coordinator_is_got_over(tmp_path: Path, record_figure: RecordF
     assert wrong_of(outcomes, verdict) == []
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("kind", TRIALS)
 def test_trials(tmp_path: Path, kind: str, record_figure: RecordFigure) -> None:
@@ -60,7 +60,7 @@ def test_trials(tmp_path: Path, kind: str, record_figure: RecordFigure) -> None:
     assert wrong_of(outcomes, verdict) + late_of(outcomes, verdict) == []
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_800)
 def test_a_storm_of_fifty_members(tmp_path: Path, record_figure: RecordFigure) -> None:
     outcomes, verdict = run_storm(tmp_path, members=MEMBERS, processes=PROCESSES, seconds=SECONDS)
@@ -70,7 +70,7 @@ def test_a_storm_of_fifty_members(tmp_path: Path, record_figure: RecordFigure) -
     assert verdict.any_pause_s <= PAUSE_S_MAX
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_800)
 def test_a_coordinator_reads_100000_commits(tmp_path: Path, record_figure: RecordFigure) -> None:
     found = measure(tmp_path)

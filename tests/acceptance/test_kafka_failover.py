@@ -77,7 +77,7 @@ def whole_log(cluster):
 
 @pytest.mark.usefixtures("leaked_sockets")
 @pytest.mark.filterwarnings("ignore:unclosed <socket:ResourceWarning")
-@pytest.mark.parametrize("kills", [1, pytest.param(20, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("kills", [1, pytest.param(20, marks=pytest.mark.long)])
 def test_nothing_is_lost_or_doubled_and_the_generation_stays(cluster, kills, record_figure):
     cluster.ask(lambda admin: admin.create_topic(TOPIC, partitions=len(PARTITIONS)))
     pauses, compiled = defaultdict(list), 0
@@ -114,7 +114,7 @@ def test_nothing_is_lost_or_doubled_and_the_generation_stays(cluster, kills, rec
         record_figure(f"{name}_write_pause_longest_s", round(max(each), 2))
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("name", [*LIGHT, *HEAVY])
 def test_a_member_of_each_library_reads_on(cluster, name):
     cluster.ask(lambda admin: admin.create_topic(name, partitions=2, config={"retention.ms": "-1"}))
@@ -129,7 +129,7 @@ def test_a_member_of_each_library_reads_on(cluster, name):
         client.eventually(f"committed {name} {name}", 5, 5)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_librdkafka_commits_offsets_in_a_transaction_after_the_group_has_moved(cluster):
     cluster.ask(lambda admin: admin.create_topic("t", partitions=2))
     with running("confluent-classic", bootstrap(cluster)) as client:

@@ -140,9 +140,9 @@ class Fleet:
     ("assignor", "mode"),
     [
         ("cooperative-sticky", "dynamic"),
-        pytest.param("range", "dynamic", marks=pytest.mark.proof),
-        pytest.param("cooperative-sticky", "static", marks=pytest.mark.proof),
-        pytest.param("roundrobin", "transactional", marks=pytest.mark.proof),
+        pytest.param("range", "dynamic", marks=pytest.mark.long),
+        pytest.param("cooperative-sticky", "static", marks=pytest.mark.long),
+        pytest.param("roundrobin", "transactional", marks=pytest.mark.long),
     ],
 )
 def test_each_record_is_read_once_through_both_changes_and_a_failover(cluster, assignor, mode):

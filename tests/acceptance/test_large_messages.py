@@ -20,7 +20,7 @@ from pika.exceptions import ChannelClosedByBroker
 from tests.support.nodes import RealNode, environment
 from tests.support.quorum import RealCluster, wait_for
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(600)]
 
 CLIENTS = 20
 #: The framing of a batch with one record of 1 to 128 MiB.

@@ -16,7 +16,7 @@ from tests.support.quorum import RealCluster, wait_for
 from tests.support.rabbitmq import rabbitmq
 from tools.processes import HOST, Processes
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 def row_of_queue(port):

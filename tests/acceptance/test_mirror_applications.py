@@ -22,7 +22,7 @@ from tests.support.nodes import installed_environment
 from tests.support.quorum import PATIENCE_S, wait_for
 from tools.processes import Processes, kill_group
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
 
 PARTITIONS = (0, 1)
 #: Within the first batch of each partition, which belongs to a transaction.

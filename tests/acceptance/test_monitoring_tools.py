@@ -12,7 +12,7 @@ from tests.support.nodes import RealNode, environment, free_port
 from tests.support.rabbitmq import rabbitmqadmin
 from tools.processes import HOST
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
 
 
 def run(*command, env):

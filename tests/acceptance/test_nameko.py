@@ -9,7 +9,7 @@ import pytest
 from bench import install
 from tests.support.nodes import ROOT, RealNode, installed_environment
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 def test_a_service_that_calls_another_answers_more_calls_than_its_prefetch(tmp_path):

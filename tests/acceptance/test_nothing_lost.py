@@ -108,7 +108,7 @@ def test_killed_under_load(tmp_path: Path, record_figure: RecordFigure) -> None:
     assert _kill_rounds(tmp_path, 3, record_figure) > 800
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3_600)
 def test_killed_fifty_times_under_load(tmp_path: Path, record_figure: RecordFigure) -> None:
     record_figure("kill -9: rounds", 50)
@@ -144,7 +144,7 @@ def test_power_lost_under_load(disk: LoopDisk, record_figure: RecordFigure) -> N
     assert _power_rounds(disk, 2, record_figure) > 600
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3_600)
 def test_power_lost_twenty_times_under_load(disk: LoopDisk, record_figure: RecordFigure) -> None:
     record_figure("power loss: rounds", 20)

@@ -166,7 +166,7 @@ def test_a_short_overload_refuses_and_loses_nothing(tmp_path, record_figure):
         asyncio.run(beside_bystanders(cluster, load, record_figure, session_ms=15_000))
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(SECONDS + 300)
 def test_ten_minutes_at_three_times_the_capacity(tmp_path, record_figure):
     need_linux("epoll")

@@ -17,7 +17,7 @@ from logd.model.vhosts import full_name
 from logd.testing import serve
 from tests.support.rabbitmq import rabbitmq
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 SEEDS, ROUNDS, STEPS = 20, 3, 20
 PATIENCE_S = 30

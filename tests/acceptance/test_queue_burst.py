@@ -10,7 +10,7 @@ from logd_client import App
 
 from tests.support.nodes import RealNode
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 RATE_IN, RATE_OUT, SECONDS = 10_000, 500, 10
 STEPS_PER_SECOND = 10

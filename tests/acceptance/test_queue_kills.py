@@ -156,7 +156,7 @@ def kill_in_turns(cluster, admin, workers):
     return turns
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_kills_lose_no_job_and_repeat_none_whose_worker_lived(tmp_path, record_figure):
     with (
         RealCluster(tmp_path) as cluster,

@@ -16,7 +16,7 @@ from tests.support.needs import lacking, need_linux
 from tests.support.nodes import RealNode
 from tests.support.quorum import wait_for
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof, pytest.mark.timeout(1_800)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(1_800)]
 
 LIMIT_BYTES, BULK = 512 * MIB, 10_000
 IDS = {

@@ -96,12 +96,12 @@ def _create_patiently(cluster: RealCluster, name: str, numbers: list[int]) -> No
     wait_for(f"topic {name} is made", created)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_controller_is_killed(cluster: RealCluster) -> None:
     assert len(_kill_controller(cluster, rounds=2)) == 2
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_the_controller_is_killed_twenty_times(
     cluster: RealCluster, record_figure: RecordFigure
@@ -126,7 +126,7 @@ def test_a_node_that_stops_is_fenced_at_once(patient: RealCluster) -> None:
         cluster.wait_complete()
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_all_nodes_are_killed_at_once(cluster: RealCluster) -> None:
     cluster.ask(lambda admin: admin.create_topic("kept", partitions=3))
     with Load(cluster.nodes[1].address, "kept", 1, partitions=3) as load:
@@ -211,7 +211,7 @@ def _change_voters(node: RealNode, change: Callable[[Admin], object]) -> None:
     wait_for("the change is taken", done)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_saturated_produce_costs_no_election(tmp_path: Path, record_figure: RecordFigure) -> None:
     """Ten minutes of as much as one disk takes, from every node at once; little of it is kept."""
@@ -230,7 +230,7 @@ def test_saturated_produce_costs_no_election(tmp_path: Path, record_figure: Reco
     assert sent > 0
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_three_idle_nodes_cost_little(cluster: RealCluster, record_figure: RecordFigure) -> None:
     window_s = 60.0
     time.sleep(10)  # What the start left to do is over.

@@ -24,7 +24,7 @@ from tests.support.rabbitmq import rabbitmq
 from tests.support.reader import Reader
 from tools.processes import HOST, Processes, kill_group
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 PAGE = (ROOT / "docs/migrating/rabbitmq-move.md").read_text()
 TASKS = MORE = 100

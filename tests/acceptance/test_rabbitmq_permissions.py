@@ -9,7 +9,7 @@ from tests.support.limited_users import DEFINITIONS, imported, wrong_answers
 from tests.support.rabbitmq import rabbitmq
 from tools.processes import HOST
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 def test_exported_users_have_the_same_passwords_and_rights(tmp_path):

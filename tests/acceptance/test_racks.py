@@ -69,7 +69,7 @@ class SlowLoad(Load):
         wait_for(f"each partition of {self._topic} takes a write", all_have_more)
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.long)])
 def test_six_nodes_take_the_loss_of_each_rack(tmp_path, rounds):
     loads = {}
     with RealRacks(tmp_path, "abcabc") as cluster, ExitStack() as stack:

@@ -15,7 +15,7 @@ from tests.support.nodes import ROOT, environment
 from tests.support.quorum import PATIENCE_S, wait_for
 from tests.support.secured_cluster import SecuredCluster
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PARTITIONS = 2
 #: So many records and jobs are sent before the backup, and again after it.

@@ -137,7 +137,7 @@ def test_a_kill_changes_no_id_and_admits_no_incompatible_version(tmp_path):
     assert register_under_kills(tmp_path, 1)["answered"] >= 2 * BUSY
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_twenty_kills_change_no_id_and_admit_no_incompatible_version(tmp_path, record_figure):
     figures = register_under_kills(tmp_path, 20)
     assert figures["answered"] >= 21 * BUSY

@@ -15,7 +15,7 @@ from tests.compat.kafka_clients.programs import HERE, java
 from tests.support.needs import need_program
 from tests.support.quorum import RealCluster, wait_for
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 GROUP, MEMBERS, PARTITIONS, KILLS = "workers", 8, 6, 20
 #: So many further records are finished between two kills.

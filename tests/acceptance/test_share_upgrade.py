@@ -12,7 +12,7 @@ from tests.acceptance.test_upgrade import NEW, restart, versions
 from tests.support.quorum import RealCluster, wait_for
 from tests.support.releases import RELEASES, install_release
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 GROUP, OLD_LEVEL = "workers", 20
 

@@ -27,7 +27,7 @@ WAIT_S_MAX, QUICK_S = 8, 0.1
 SETTLED_S, FAULT_S = 15, 25
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("trial", range(1, 6))
 @pytest.mark.parametrize("fault", FAULTS)
@@ -63,7 +63,7 @@ def test_trial(tmp_path, fault, trial, record_figure):
     assert set(cluster.logged("evicted")) <= (set() if fault == "healthy" else {sick})
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("fault", [name for name in FAULTS if name != "healthy"])
 def test_mixed_load(tmp_path, fault, record_figure):
@@ -79,7 +79,7 @@ def test_mixed_load(tmp_path, fault, record_figure):
     assert set(cluster.logged("evicted")) <= {sick}
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(SECONDS + 300)
 def test_equally_slow_disks_evict_nobody(tmp_path, record_figure):
     with (
@@ -96,7 +96,7 @@ def test_equally_slow_disks_evict_nobody(tmp_path, record_figure):
     assert evicted == []
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(SECONDS + 300)
 def test_an_alternating_disk_does_not_flap(tmp_path, record_figure):
     with cluster_for(tmp_path, "slow-sync") as (cluster, sick), steady_writes(cluster) as writes:

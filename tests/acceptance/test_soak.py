@@ -157,7 +157,7 @@ def test_a_steady_client_makes_up_for_slow_turns(monkeypatch):
 
 
 @pytest.mark.timeout(360)
-@pytest.mark.proof
+@pytest.mark.long
 def test_all_kinds_of_work_outlast_a_kill(tmp_path):
     counts, _ = soak(tmp_path / "soak", kills=1, every_s=15)
     assert all(count for name, count in counts.items() if "acknowledged" in name)
@@ -188,7 +188,7 @@ def test_a_node_that_was_frozen_cancels_the_consumer_of_its_queue_in_memory(tmp_
             assert next_body(channel, "replies") == b"after"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(MINUTES * 60 + 900)
 def test_nothing_is_lost_and_nothing_grows(tmp_path, record_figure):
     need_psutil()

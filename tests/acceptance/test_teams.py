@@ -267,7 +267,7 @@ def admit_teams(admin):
     admin.create_topic("billing.events", partitions=1)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_one_teams_mistakes_do_not_stop_another(cluster):
     def billing_goes_on():
         goal = billing.rounds + 3

@@ -199,7 +199,7 @@ def high_watermarks(cluster):
         return consumer.end_offsets(TARGETS)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_kills_and_late_commits_leave_one_copy_of_each_record(tmp_path, record_figure):
     ends, is_over = {}, threading.Event()
 

@@ -16,7 +16,7 @@ from tests.support.load import read_all
 from tests.support.quorum import RealCluster, wait_for
 from tests.support.releases import install_release
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 WITHOUT_TRANSACTIONS = "3738dc2a"
 TOPIC = "invoices"

@@ -59,7 +59,7 @@ def test_a_killed_controller_is_got_over(tmp_path: Path, record_figure: RecordFi
     record_figure("kill-controller, once", str(worst))
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("name", BY_NAME)
 def test_twenty_trials(tmp_path: Path, name: str, record_figure: RecordFigure) -> None:
@@ -75,7 +75,7 @@ def test_twenty_trials(tmp_path: Path, name: str, record_figure: RecordFigure) -
     assert passed_bounds(kind, worst) == []
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3_600)
 def test_twenty_transfers(tmp_path: Path, record_figure: RecordFigure) -> None:
     with prepared(tmp_path, PARTITIONS, isolated=False) as chaos:

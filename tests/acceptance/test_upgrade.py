@@ -28,7 +28,7 @@ from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
 from tests.support.registry_http import Rest, record
 from tests.support.releases import RELEASES, install_release
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 NEW = METADATA_VERSION
 #: Node 1 is the first controller, so these change it first, second and last.

@@ -12,7 +12,7 @@ from tests.support.load import read_all
 from tests.support.quorum import RealCluster, wait_for
 from tests.support.releases import RELEASES, install_release
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 
 @pytest.mark.timeout(900)

@@ -28,7 +28,7 @@ from tests.support.kafka import RawClient, fetching
 from tests.support.nodes import ROOT, RealNode, environment
 from tests.support.quorum import PATIENCE_S, wait_for
 
-pytestmark = [pytest.mark.proof, pytest.mark.xdist_group("kafka-histories")]
+pytestmark = [pytest.mark.long, pytest.mark.xdist_group("kafka-histories")]
 
 HISTORIES = [History(seed) for seed in range(16)]
 TOPICS = [each.topic for each in HISTORIES]

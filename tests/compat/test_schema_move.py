@@ -20,7 +20,7 @@ from tests.support.nodes import RealNode, free_port
 from tests.support.quorum import PATIENCE_S, wait_for
 from tools.processes import Processes
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 ROUNDS = 50
 

@@ -166,7 +166,7 @@ async def test_equal_logins_share_one_derivation_and_the_queue_is_bounded():
     assert thread.jobs == WAITING_MAX + 1
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @enforced
 async def test_known_and_unknown_users_cost_the_same(_, node):
     async def cost(name, n):

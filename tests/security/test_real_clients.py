@@ -21,7 +21,7 @@ from tests.support.nodes import RealNode
 from tests.support.quorum import PATIENCE_S, wait_for
 
 pytestmark = pytest.mark.xdist_group("real-clients")
-proof = pytest.mark.proof
+proof = pytest.mark.long
 
 PASSWORD = "correct-horse-battery"
 MISTAKES = (

@@ -25,7 +25,7 @@ from tests.support.needs import lacking
 from tests.support.nodes import ROOT, free_port
 from tests.support.quorum import PATIENCE_S, wait_for
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 FILE = "cluster/docker-compose.secure.yml"
 IMAGE = (ROOT / "cluster/Dockerfile").read_text()

@@ -10,7 +10,7 @@ from hypothesis import settings
 
 def in_proof(*values):
     """Return a case that only `make proof` runs."""
-    return pytest.param(*values, marks=pytest.mark.proof)
+    return pytest.param(*values, marks=pytest.mark.long)
 
 
 def sampled(cases, first):

@@ -20,7 +20,7 @@ from tests.support.quorum import wait_for
 from tests.support.secured_cluster import SecuredCluster
 from tools import browser
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof, pytest.mark.timeout(1_800)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(1_800)]
 
 #: Longer than a token is accepted, which includes the nodes' allowance for clocks that differ.
 STEP_S = 65

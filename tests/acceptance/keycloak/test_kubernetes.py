@@ -16,7 +16,7 @@ from tests.support.issuer import DISCOVERY
 from tests.support.needs import need
 from tools import browser
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof, pytest.mark.timeout(1_800)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(1_800)]
 
 
 def section_of(guide, kubernetes, folder):

@@ -13,7 +13,7 @@ from tests.acceptance.mirror_guide.sites import SecuredLogd, done, running
 from tests.support.quorum import wait_for
 from tests.support.secured_kafka import SecuredKafka
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 KILLS = 20
 VALUES = [b"%d" % number for number in range(20)]

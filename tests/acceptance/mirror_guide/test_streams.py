@@ -14,7 +14,7 @@ from tests.support.quorum import PATIENCE_S, wait_for
 from tests.support.secured_kafka import SecuredKafka, java_login, write_properties
 from tools.processes import kill_group
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
 
 CLICKS, PARTITIONS, USERS = "shop.clicks", 2, 7
 GUARANTEES = "at_least_once", "exactly_once_v2"

@@ -43,7 +43,7 @@ def cells():
     for client, measures in COLUMNS.items():
         for measure in measures:
             is_cheap = measure in (STORED, MEMORY) and not issubclass(client, clients.Celery)
-            marks = () if is_cheap else pytest.mark.proof
+            marks = () if is_cheap else pytest.mark.long
             yield pytest.param(client, measure, id=f"{client.__name__}-{measure}", marks=marks)
 
 

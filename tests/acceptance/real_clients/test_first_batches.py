@@ -13,7 +13,7 @@ from logd_client import LogdError
 from tests.support.load import read_all
 from tests.support.quorum import RealCluster
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.proof, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(1800)]
 
 TOPICS, PARTITIONS, PRODUCERS, BATCHES, BATCH_RECORDS = 200, 8, 6, 4, 60
 SENT = range(BATCHES * BATCH_RECORDS)

@@ -48,7 +48,7 @@ def test_the_short_form():
 
 @compiled_only
 @pytest.mark.acceptance
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("part", range(1, 8))
 def test_seeds_of_two_minutes(part, record_figure):
     seeds = f"{(part - 1) * SEEDS_IN_A_PART}:{part * SEEDS_IN_A_PART}"
@@ -60,7 +60,7 @@ def test_seeds_of_two_minutes(part, record_figure):
 
 @compiled_only
 @pytest.mark.acceptance
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(1_200)
 def test_tiered_topics(record_figure):
     need_program("minio", "minio-server from conda-forge")

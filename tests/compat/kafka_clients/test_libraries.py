@@ -11,14 +11,14 @@ pytestmark = pytest.mark.xdist_group("kafka-clients")
 
 
 @pytest.mark.parametrize(
-    "name", [*LIGHT, *(pytest.param(name, marks=pytest.mark.proof) for name in HEAVY)]
+    "name", [*LIGHT, *(pytest.param(name, marks=pytest.mark.long) for name in HEAVY)]
 )
 def test_scenario_on_logd(on_logd, name):
     with running(name, on_logd) as client:
         scenario.run(client)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("name", [*LIGHT, *HEAVY])
 def test_scenario_on_kafka(on_kafka, name):
     with running(name, on_kafka) as client:

@@ -22,7 +22,7 @@ from tests.compat.kafka_clients.test_topic_settings import outcome, own_settings
 from tests.support.needs import need_program
 from tests.support.quorum import PATIENCE_S, wait_for
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600), pytest.mark.xdist_group("kafka-clients")]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600), pytest.mark.xdist_group("kafka-clients")]
 
 RECORDS = 20
 TOPICS = {

@@ -13,7 +13,7 @@ from tests.support.quorum import wait_for
 from tests.support.releases import install_release
 from tests.support.worked_queue import add_and_settle
 
-pytestmark = [pytest.mark.proof, pytest.mark.xdist_group("kafka-clients")]
+pytestmark = [pytest.mark.long, pytest.mark.xdist_group("kafka-clients")]
 
 VALUES = [b"%d" % number for number in range(6000)]
 

@@ -14,7 +14,7 @@ from tests.compat.kafka_clients.programs import java, running
 from tests.support.needs import need_program
 from tests.support.quorum import PATIENCE_S
 
-pytestmark = [pytest.mark.proof, pytest.mark.xdist_group("kafka-clients")]
+pytestmark = [pytest.mark.long, pytest.mark.xdist_group("kafka-clients")]
 
 
 @pytest.fixture(params=["on_logd", "on_kafka"])

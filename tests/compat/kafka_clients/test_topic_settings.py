@@ -91,7 +91,7 @@ CASES = [
 ]
 
 
-@pytest.fixture(params=["logd", pytest.param("kafka", marks=pytest.mark.proof)])
+@pytest.fixture(params=["logd", pytest.param("kafka", marks=pytest.mark.long)])
 def admin(request):
     is_logd = request.param == "logd"
     server = request.getfixturevalue("node" if is_logd else "on_kafka")

@@ -65,7 +65,7 @@ def append(address, topic, number):
 
 
 @pytest.mark.parametrize(
-    "name", [*PYTHON, *(pytest.param(name, marks=pytest.mark.proof) for name in OTHERS)]
+    "name", [*PYTHON, *(pytest.param(name, marks=pytest.mark.long) for name in OTHERS)]
 )
 def test_only_what_is_committed_counts(node, name):
     topic = f"{name}-transactions"
@@ -102,7 +102,7 @@ def cluster(tmp_path_factory):
     assert not any("Traceback" in node.log_path.read_text() for node in nodes.nodes.values())
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", ["kafkajs", "java-3.9", "java-classic", *PYTHON])
 def test_1000_transactions_of_which_a_third_are_aborted(cluster, name, tmp_path):

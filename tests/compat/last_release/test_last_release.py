@@ -32,7 +32,7 @@ SELECTION = (
 )
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_the_last_releases_tests_pass(tmp_path, record_figure):
     tree, differences = tmp_path / "release", DIFFERENCES.get(LAST, ())

@@ -27,7 +27,7 @@ def test_the_demo(tmp_path):
     assert "Everything was as it must be" in run(tmp_path, sys.executable, "-m", "tools.demo")
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_tests_of_make_test(tmp_path):
     # TypeScript's compiler for Linux finds its own files through /proc.
     bullmq.build()

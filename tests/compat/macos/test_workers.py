@@ -74,7 +74,7 @@ def test_a_child_works_and_ends_with_its_program_at_the_time_limit(worker, queue
     assert have_ended(pids)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_with_ps_the_programs_of_other_groups_and_sessions_end_too(worker, queue):
     process = worker(wrapped=list)
     assert failure(queue.add("crash")).error == "ProcessError: the process was killed by SIGKILL"
@@ -84,14 +84,14 @@ def test_with_ps_the_programs_of_other_groups_and_sessions_end_too(worker, queue
     assert have_ended(pids)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_memory_limit_that_nothing_can_measure_is_refused(worker):
     process = worker("--max-memory", "100MB")
     assert "cannot be measured here" in process.communicate(timeout=30)[1]
     assert process.returncode == 2
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", FILES)
 def test_the_tests_of_workers_pass(name):

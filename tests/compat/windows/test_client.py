@@ -10,7 +10,7 @@ from logd_client import Admin, Consumer, Producer
 from tests.support.nodes import ROOT, free_port
 from tests.support.secured_by_commands import secured_node
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 
 def examples_of(page, address):

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 from logd_client import Admin, Consumer, Producer
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 #: Pipes that Windows makes differ from those that Wine gets from Linux, so programs make their own.
 PRELUDE = """

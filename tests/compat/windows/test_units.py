@@ -11,7 +11,7 @@ from tests.compat.windows.unit_tests import LEFT_OUT
 from tests.support.nodes import ROOT
 from tools.wine import windows_path
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 
 def test_the_unit_tests_pass(windows, tmp_path, record_figure):

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 TASKS = """
 import os, subprocess, sys, time

@@ -140,7 +140,7 @@ def test_one_command_writes_a_directory_while_others_read_it(shell, path):
         shell.out("backup", "verify", str(path))
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_both_commands_continue_after_kill_9(tmp_path):
     path, shell = tmp_path / "backup", Shell(clean_environ(tmp_path))
 

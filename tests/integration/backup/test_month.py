@@ -197,7 +197,7 @@ def test_what_an_event_removes_can_be_restored_until_the_retention_ends(seed):
     run(scenario, seed=seed, config=NODE)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_without_losses_the_number_of_objects_stays_level():
     async def scenario(cluster):
         month, objects, manifests = Month(cluster), [], []

@@ -44,7 +44,7 @@ def interrupted(*_):
     raise Interrupted
 
 
-@pytest.mark.parametrize("unit", [2**15, pytest.param(2**20, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("unit", [2**15, pytest.param(2**20, marks=pytest.mark.long)])
 def test_clients_of_both_ports_wait_for_the_restore_and_then_go_on(tmp_path, monkeypatch, unit):
     shell, path = Shell(clean_environ(tmp_path)), str(tmp_path / "backup")
     large, message = os.urandom(63 * unit), os.urandom(16 * unit)

@@ -11,7 +11,7 @@ from tests.support.nodes import RealNode, installed_environment
 from tests.support.releases import RELEASES, install_release
 from tests.support.s3 import minio
 
-pytestmark = [pytest.mark.proof, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 @pytest.mark.parametrize("commit", [RELEASES[13], RELEASES[16], RELEASES[18]])

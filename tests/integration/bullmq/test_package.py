@@ -187,7 +187,7 @@ def test_the_examples_of_the_page_run(node, application):
         assert out == "{ sent: 'ann@example.com' }\n"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_fresh_clone_installs_as_the_page_says(node, tmp_path):
     products = shutil.ignore_patterns("node_modules", "dist")
     for folder in ("bullmq-logd", "proto"):

@@ -59,7 +59,7 @@ def test_mutual_tls_carries_large_jobs_and_refuses_a_client_without_a_certificat
         assert run(ROUND_TRIP, "q", "300", **variables).startswith("LogdError: gave up ")
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_slow_and_distant_link_carries_large_jobs(tmp_path):
     node = RealNode(tmp_path / "data")
     with Proxy(node.port, round_trip_s=0.3, up=250_000, down=250_000) as link:
@@ -68,7 +68,7 @@ def test_a_slow_and_distant_link_carries_large_jobs(tmp_path):
             assert run(TRAFFIC, "2", LOGD_BOOTSTRAP=link.address) == "whole\n"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_release_that_knows_no_mark_serves_the_package_through_grpcio(tmp_path):
     release = install_release("222c18d", tmp_path)
     plain = RealNode(tmp_path / "plain")

@@ -224,7 +224,7 @@ def test_membership_and_leases_stay_with_the_parent(node, tmp_path):
     assert sent_by(node, tmp_path, "leases", COMMON + LEASES) == ["before", "child read before"]
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_child_does_not_keep_the_leases_of_a_dead_parent_alive(node, tmp_path):
     assert sent_by(node, tmp_path, "orphan", COMMON + DEAD_PARENT) == ["delivery 2"]
 
@@ -238,8 +238,8 @@ def test_a_pool_sends_through_the_producer_of_its_parent(node, tmp_path):
     ("loop", "forks"),
     [
         ("uvloop", 5),
-        pytest.param("uvloop", 1_000, marks=pytest.mark.proof),
-        pytest.param("asyncio", 1_000, marks=pytest.mark.proof),
+        pytest.param("uvloop", 1_000, marks=pytest.mark.long),
+        pytest.param("asyncio", 1_000, marks=pytest.mark.long),
     ],
 )
 def test_forks_beside_a_busy_producer_and_a_member(node, loop, forks, record_figure):
@@ -318,7 +318,7 @@ def serving(site, topic, *command, **options):
     assert server.pid not in senders
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_django_sends_under_gunicorn_with_preload(site):
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -331,7 +331,7 @@ def test_django_sends_under_gunicorn_with_preload(site):
                     assert reply.read() == b"ordered"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_the_prefork_pool_of_celery_sends(site):
     options = ("--pool", "prefork", "--concurrency", "2", "--max-tasks-per-child", "10")

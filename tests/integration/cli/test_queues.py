@@ -215,7 +215,7 @@ def test_a_slow_retry_shows_progress_and_can_be_interrupted(node, queue, termina
     assert (process.returncode, [job.id for job in queue.failed()]) == (130, ["b"])
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_watching_shows_rates_and_ends_with_its_reader(node, queue):
     with node.start("queue", "stats", queue.name, "--watch", "--timeout=30") as process:
         header = process.stdout.readline().split()
@@ -226,7 +226,7 @@ def test_watching_shows_rates_and_ends_with_its_reader(node, queue):
     assert 0 < float(row[header.index(b"ADDED/S")]) <= 1
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_queues_and_failed_jobs_are_completed(node, queue):
     fail(queue, **{"$(a b)": "why", "mail-1": "why"})
     for words, offers in (([queue.name[:-1]], [queue.name]), ([queue.name, ""], ["mail-1", "0-0"])):

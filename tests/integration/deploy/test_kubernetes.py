@@ -189,7 +189,7 @@ def stop(admin, pods, number):
     assert pods[number].terminate() == 0
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_rolling_update_loses_no_write(machine):
     for line in commands("Kubernetes"):

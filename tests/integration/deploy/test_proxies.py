@@ -14,7 +14,7 @@ from tests.support.needs import need_program
 from tests.support.nodes import ROOT, RealNode, free_port
 from tests.support.quorum import wait_for
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 PAGE = (ROOT / "docs/operating/proxies.md").read_text()
 #: Its temporary folders are the test's own: those of the package may be missing or not writable.

@@ -14,7 +14,7 @@ import pytest
 from tests.integration.dist.environments import Environment
 from tools.dist import CONSTRAINTS, ROOT, copy_sources
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 #: The tests of the code that calls the dependencies.
 SUITES = (

@@ -17,7 +17,7 @@ from tests.integration.dist.environments import Environment
 from tests.support.nodes import free_ports
 from tools.dist import CONSTRAINTS, ROOT, copy_sources
 
-pytestmark = pytest.mark.proof
+pytestmark = pytest.mark.long
 
 URL = f"git+{ROOT.as_uri()}"
 #: A release whose `logd` depends on `logd-client`.

@@ -110,7 +110,7 @@ def test_the_wheels_hold_the_compiled_codec(wheels: dist.Wheels, installed: Envi
     assert re.search(r"produce-path\s+compiled", said)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_without_a_compiler_the_wheel_is_a_working_pure_one(
     wheels: dist.Wheels, installed: Environment, tmp_path: Path
 ) -> None:
@@ -124,7 +124,7 @@ def test_without_a_compiler_the_wheel_is_a_working_pure_one(
     assert said.startswith("pure [WireRecord(offset=0, timestamp=5, key=b'key', value=b'value'")
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_read_only_checkout_is_built(wheels: dist.Wheels, tmp_path: Path) -> None:
     sources = dist.copy_sources(tmp_path / "sources")
     sources.chmod(0o555)

@@ -52,7 +52,7 @@ def test_the_program_runs_with_the_given_rights_and_the_commands_show_it(tmp_pat
     assert messages == "tea\n"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_celery_application_connects():
     install.ensure("celery")
     program = f"{CELERY}app.send_task('greet'); print(app.control.purge())"
@@ -60,7 +60,7 @@ def test_the_celery_application_connects():
         assert run(install.clients("celery"), program, node.amqp) == "1\n"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_application_runs_on_celery(tmp_path):
     install.ensure("celery")
     python = install.clients("celery")

@@ -31,7 +31,7 @@ def test_a_sample_of_seeds_for_the_tails():
         assert counts[f"{kind}_compared"] > 50 and counts[f"{kind}_left_to_python"] > 10, kind
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.timeout(7_000)
 @pytest.mark.parametrize("module", ["produce_fuzz", "tail_fuzz"])
 def test_the_sanitizers_find_nothing(tmp_path, record_figure, module):

@@ -158,7 +158,7 @@ def test_a_handler_that_spins_leaks_or_segfaults_costs_only_its_own_job(worker, 
     assert (totals.failed, totals.retried, totals.lost) == (3, 1, 0)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(worker, queue):
     worker("--max-jobs", "3", "--max-memory", "140MiB")
     sizes = [0, 0, 0, 70, 70, 0]
@@ -205,7 +205,7 @@ def test_a_cancel_or_the_workers_death_ends_a_child_and_its_children(worker, que
     assert have_ended(pids)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_busy_processes_hold_no_leases_and_finish_although_all_get_a_signal(
     worker, queue, tmp_path
 ):
@@ -237,7 +237,7 @@ def test_the_script_of_the_manual_runs(python, code, tmp_path):
     assert python("script.py").communicate(timeout=30)[0] == "168\n"
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_script_without_its_guard_is_refused_and_sends_once(python, code, queue, tmp_path):
     (tmp_path / "script.py").write_text(code.replace('__name__ == "__main__"', "True"))
     errors = python("script.py").communicate(timeout=30)[1]
@@ -295,7 +295,7 @@ def test_reload_survives_a_syntax_error_and_leaves_no_process(worker, queue, tmp
     assert have_ended(first + second)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_worker_of_a_killed_supervisor_stops_in_order(worker, queue):
     process = worker("--reload")
     pids = [queue.add(name).result(30) for name in ("in_thread", "pid")]
@@ -304,7 +304,7 @@ def test_the_worker_of_a_killed_supervisor_stops_in_order(worker, queue):
     assert process.stdout.read().count("on_stop") == 2
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_stop_that_times_out_kills_the_children(worker, queue):
     process, _ = worker("--stop-timeout", "100ms"), queue.add("spin")
     pids = numbers_after("spins", process.stdout)

@@ -103,7 +103,7 @@ def test_a_signal_lets_the_running_job_finish(python, queue):
     assert next(queue.take()).delivery_count == 1
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_second_signal_gives_up_a_blocked_thread(python, queue):
     queue.add("hold")
     worker = python(*WORKER, "shop:app")
@@ -127,7 +127,7 @@ def test_the_jobs_of_a_killed_worker_reach_another(python, queue):
     assert [(each.id, each.delivery_count) for each in again] == [(each.id, 2) for each in added]
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_blocked_loop_keeps_its_job_and_a_frozen_process_loses_it(python, queue):
     worker = python(*WORKER, "shop:app", "-c", "2", timeout_ms=2000)
     assert queue.add("block", {"seconds": 5}).result(30) == [1, False]
@@ -144,7 +144,7 @@ def test_a_blocked_loop_keeps_its_job_and_a_frozen_process_loses_it(python, queu
     read_until(worker.stdout, "lost True")
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("arguments", "cure"),
     [

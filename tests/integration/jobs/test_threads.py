@@ -89,9 +89,9 @@ PROGRAM = ("-c", "import stubborn; stubborn.app.run(stop_timeout=0.2)")
     ("command", "data", "code"),
     [
         (COMMAND, {}, 1),
-        pytest.param(PROGRAM, {}, 1, marks=pytest.mark.proof),
-        pytest.param(COMMAND, {"finishes": True}, 0, marks=pytest.mark.proof),
-        pytest.param(COMMAND, {"blocks": True}, 1, marks=pytest.mark.proof),
+        pytest.param(PROGRAM, {}, 1, marks=pytest.mark.long),
+        pytest.param(COMMAND, {"finishes": True}, 0, marks=pytest.mark.long),
+        pytest.param(COMMAND, {"blocks": True}, 1, marks=pytest.mark.long),
     ],
 )
 def test_no_thread_or_process_of_a_handler_outlasts_the_stop_timeout(

@@ -101,7 +101,7 @@ def test_lines_tick_rightly_over_the_changes_of_a_zone(name, year, searches):
     check_zone(name, year, searches)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("name", ZONES)
 def test_lines_tick_rightly_in_every_zone(name, searches):
     check_zone(name, 2026, searches)

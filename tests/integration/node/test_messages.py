@@ -113,7 +113,7 @@ def test_consumers_are_served_by_priority_and_an_exclusive_one_alone():
     run(scenario)
 
 
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(2, 41))]
+SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 41))]
 
 
 @pytest.mark.parametrize("seed", SEEDS)

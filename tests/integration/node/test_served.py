@@ -98,7 +98,7 @@ def test_the_plugin_is_found_and_imports_nothing_else(tmp_path):
     assert " 1 passed in " in run_pytest(tmp_path, test_light=LIGHT)
 
 
-@pytest.mark.parametrize("workers", ["0", pytest.param("2", marks=pytest.mark.proof)])
+@pytest.mark.parametrize("workers", ["0", pytest.param("2", marks=pytest.mark.long)])
 def test_the_manual_and_the_fixtures(tmp_path, workers):
     modules = {"conftest": CONFTEST, "test_manual": "\n".join(EXAMPLES), "test_more": FIXTURES}
     shown = run_pytest(tmp_path, "-n", workers, **modules)
@@ -106,7 +106,7 @@ def test_the_manual_and_the_fixtures(tmp_path, workers):
     assert "for Kafka clients" in shown.partition("log of logd_node")[2]
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_two_commands_lead_from_an_empty_environment_to_a_passing_test(tmp_path):
     wheel = dist.build(tmp_path / "wheels").node
     empty = Environment.create(tmp_path / "project")

@@ -130,7 +130,7 @@ def test_finding_a_record_opens_one_segment_and_reads_one_interval(tmp_path: Pat
     look(tmp_path, config, end, batch_bytes)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_the_same_in_ten_gibibytes(tmp_path: Path, record_figure: RecordFigure) -> None:
     config = LogConfig()
     end, batch_bytes = build(tmp_path, 10 * 1024 * MIB, config)
@@ -142,7 +142,7 @@ def test_the_same_in_ten_gibibytes(tmp_path: Path, record_figure: RecordFigure) 
     record_figure("10 GiB: seconds to open after an unclean stop", round(seconds, 3))
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_recovery_reads_fast(tmp_path: Path, record_figure: RecordFigure) -> None:
     config = LogConfig(segment_bytes=1024 * MIB)
     end, _ = build(tmp_path, 1_000 * MIB, config)

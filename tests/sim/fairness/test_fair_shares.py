@@ -13,7 +13,7 @@ def test_a_seed(seed):
     World(seed).run()
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("first", range(20, 1_020, 100))
 def test_further_seeds(first):
     for seed in range(first, first + 100):

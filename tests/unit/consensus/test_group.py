@@ -258,7 +258,7 @@ def test_the_two_voters_that_remain_elect_a_leader() -> None:
     group.teardown()
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     run_state_machine_as_test(
         GroupUnderFaults, settings=settings(max_examples=1_000, stateful_step_count=300)

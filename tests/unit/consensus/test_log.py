@@ -167,7 +167,7 @@ TestLogBesideTwin = LogBesideTwin.TestCase
 TestLogBesideTwin.settings = settings(stateful_step_count=40)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     run_state_machine_as_test(
         LogBesideTwin, settings=settings(max_examples=500, stateful_step_count=200)

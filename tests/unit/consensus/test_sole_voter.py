@@ -151,7 +151,7 @@ TestSoleVoterUnderCrashes = SoleVoterUnderCrashes.TestCase
 TestSoleVoterUnderCrashes.settings = settings(stateful_step_count=50)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     run_state_machine_as_test(
         SoleVoterUnderCrashes, settings=settings(max_examples=300, stateful_step_count=300)

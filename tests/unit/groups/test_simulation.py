@@ -104,7 +104,7 @@ def test_the_same_seed_is_the_same_history() -> None:
     assert run(7).log == run(7).log
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_many_seeds() -> None:
     for seed in range(1_000, 6_000):
         run(seed, 600)

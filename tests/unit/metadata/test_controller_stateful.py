@@ -525,7 +525,7 @@ def test_a_proposal_that_is_taken_is_not_refused_after_a_member_has_restarted() 
     assert not is_refusal(model.error)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     long = settings(max_examples=500, stateful_step_count=300)
     run_state_machine_as_test(ControllerOfAModel, settings=long)

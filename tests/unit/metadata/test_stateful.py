@@ -320,7 +320,7 @@ TestMetadataMachineAgainstModel = MetadataMachineAgainstModel.TestCase
 TestMetadataMachineAgainstModel.settings = settings(stateful_step_count=40)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     run_state_machine_as_test(
         MetadataMachineAgainstModel, settings=settings(max_examples=300, stateful_step_count=300)

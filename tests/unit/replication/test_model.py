@@ -221,7 +221,7 @@ def test_the_machines_of_a_calm_history_rest() -> None:
     history.teardown()
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_long_runs() -> None:
     run_state_machine_as_test(
         Replication, settings=settings(max_examples=2_000, stateful_step_count=200)

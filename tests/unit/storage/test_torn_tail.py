@@ -33,7 +33,7 @@ def test_the_tail_is_64_kib(image: torn_tail.TailImage) -> None:
     assert image.ledger_end > 0
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_every_byte_of_the_tail(record_figure: Callable[[str, int | float | str], None]) -> None:
     cases = torn_tail.run(torn_tail.build_image())
     record_figure("torn tails, each opened as a prefix at a batch border", cases)

@@ -19,7 +19,7 @@ def test_one_fault_at_any_point(protocol):
         assert any(entry.partitions and entry.unmarked for entry in entries)
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_million_states(record_figure):
     states = 0
     for protocol, transactions, faults in ((1, 3, 3), (2, 5, 3)):

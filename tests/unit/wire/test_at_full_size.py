@@ -26,13 +26,13 @@ PROPERTIES: list[Callable[[], None]] = [
 ]
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("property_", PROPERTIES, ids=lambda one: one.__name__)
 def test_a_property(property_: Callable[[], None]) -> None:
     property_()
 
 
-@pytest.mark.proof
+@pytest.mark.long
 @pytest.mark.parametrize("packed_with", [Compression.NONE, Compression.GZIP, Compression.ZSTD])
 def test_every_bit_and_every_cut_of_a_batch(
     packed_with: Compression, record_figure: Callable[[str, int | float | str], None]

@@ -94,7 +94,7 @@ def test_a_sample_of_damaged_batches() -> None:
     assert 0 < flood(3_000, SEED) < 2_500
 
 
-@pytest.mark.proof
+@pytest.mark.long
 def test_a_flood_of_damaged_batches(
     record_figure: Callable[[str, int | float | str], None],
 ) -> None:
