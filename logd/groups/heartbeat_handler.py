@@ -238,8 +238,19 @@ class HeartbeatHandler:
             current.epoch,
             self._settings.heartbeat_interval_ms(session_ms),
             session_ms,
-            None if request.member_epoch == current.epoch else current.assigned,
+            current.assigned if _may_lack_assignment(request, current) else None,
         )
+
+
+def _may_lack_assignment(request: Heartbeat, current: CurrentMember) -> bool:
+    if request.member_epoch != current.epoch:
+        return True
+    if not request.as_given:
+        return False
+    # Kafka's clients may take an epoch and set its assignment aside. They then describe themselves
+    # again, or own less than they were given.
+    is_described = request.topics is not None or request.pattern is not None
+    return is_described or (request.owned is not None and not current.assigned <= request.owned)
 
 
 def _check_not_classic(group: Group, member_id: str) -> None:

@@ -329,3 +329,17 @@ def test_most_of_a_session_is_left_when_a_coordinator_dies(session_ms: int) -> N
     interval_ms = GroupSettings().heartbeat_interval_ms(session_ms)
     assert session_ms - 2 * interval_ms >= session_ms * 2 / 3
     assert interval_ms <= 5_000
+
+
+def test_a_kafka_member_that_set_its_assignment_aside_is_told_again() -> None:
+    rig = Coordinator()
+    given = rig.join("a", as_given=True, session_timeout_ms=0).assignment
+    assert given
+
+    def told(**said: object) -> object:
+        return rig.stay("a", as_given=True, **said).assignment
+
+    assert told(owned=frozenset()) == given
+    assert told(owned=frozenset(sorted(given)[1:])) == given
+    assert told(owned=given, topics=rig.member("a").topics) == given
+    assert told(owned=given) is None
