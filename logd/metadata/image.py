@@ -73,7 +73,7 @@ class TopicImage:
     name: str
     partitions: tuple[PartitionImage, ...]
     overrides: Overrides
-    #: The settings in which a queue's policy prevails. Replay derives them.
+    #: As `QueueRef.from_policy`. Replay derives them.
     from_policy: Overrides = ()
     #: `replication_factor` once it is known; 0: not yet.
     _factor: int = field(default=0, init=False, repr=False, compare=False)

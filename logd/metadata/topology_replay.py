@@ -23,7 +23,7 @@ from logd.metadata.records import (
     PolicySet,
     TopologyRecord,
 )
-from logd.model.declarations import config_of, declaration_of, queue_type
+from logd.model.declarations import config_of, declaration_of, kind_defaults, queue_type
 from logd.model.edits import with_edit
 from logd.model.ids import NodeId
 from logd.model.originals import Original
@@ -48,10 +48,13 @@ def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
     policy = None
     if candidates and queue.partitions == 1 and declaration_of(queue).by_amqp:
         policy = choose_policy(candidates, queue_type(queue), queue.plain_name)
-    if not (policy or queue.policy):
+    if not (policy or queue.policy or queue.from_policy or queue.config.is_bounded):
         return queue
-    own, kind = dict(queue.overrides), queue_type(queue)
-    prevailing = policy_settings(policy, own, kind, durable=queue.durable) if policy else {}
+    if policy:
+        own, kind = dict(queue.overrides), queue_type(queue)
+        prevailing = policy_settings(policy, own, kind, durable=queue.durable)
+    else:
+        prevailing = kind_defaults(queue) if config_of(queue.overrides).is_bounded else {}
     settings = tuple(sorted(prevailing.items()))
     config = config_of(queue.overrides + settings)
     return replace(queue, config=config, policy=policy, from_policy=settings)

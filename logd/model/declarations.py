@@ -18,8 +18,10 @@ from logd.model.queue_config import (
     DEAD_LETTER_EXCHANGE,
     DEFAULT_EXCHANGE,
     JOB_KIND,
+    OVERFLOW,
     QUEUE,
     QUORUM,
+    REJECT_PUBLISH,
     QueueConfig,
     field_of,
     parse_queue_config,
@@ -150,6 +152,13 @@ def declaration_of(queue: QueueRef) -> Declaration:
 def queue_kind(queue: QueueRef) -> str:
     """`amqp` or `job`."""
     return AMQP_KIND if declaration_of(queue).by_amqp else JOB_KIND
+
+
+def kind_defaults(queue: QueueRef) -> dict[str, str]:
+    """The defaults in which a job queue differs from RabbitMQ's, unless it has its own values."""
+    if declaration_of(queue).by_amqp or OVERFLOW in dict(queue.overrides):
+        return {}
+    return {OVERFLOW: REJECT_PUBLISH}
 
 
 def queue_arguments(queue: QueueRef) -> dict[str, Any]:

@@ -31,6 +31,8 @@ QUEUE_TYPE: Final = "queue.type"
 CONSUMER_TIMEOUT: Final = "queue.consumer_timeout.ms"
 FAIR: Final = "queue.fair"
 RATE_PER_KEY: Final = "queue.rate_per_key"
+OVERFLOW: Final = "queue.overflow"
+REJECT_PUBLISH: Final = "reject-publish"
 QUORUM: Final = "quorum"
 #: Higher priorities count as this one in a quorum queue.
 QUORUM_PRIORITY_MAX: Final = 31
@@ -110,6 +112,10 @@ class QueueConfig:
     consumer_timeout_ms: int = -1
     #: None unless an operator has chosen it. `declarations.declaration_of` has the kind in force.
     kind: str | None = None
+
+    @property
+    def is_bounded(self) -> bool:
+        return self.max_length >= 0 or self.max_length_bytes >= 0
 
     @property
     def limits_keys(self) -> bool:
@@ -320,12 +326,13 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         syntax=check_full_name,
     ),
     QueueSetting(
-        "queue.overflow",
+        OVERFLOW,
         Kind.CHOICE,
         "drop-head",
-        "A full queue drops its next message (`drop-head`) or refuses new ones (`reject-publish`).",
+        "A full queue drops its next message (`drop-head`) or refuses new ones (`reject-publish`). "
+        "For a job queue, the default is `reject-publish`.",
         level=QUEUE_LEVEL,
-        choices=("drop-head", "reject-publish"),
+        choices=("drop-head", REJECT_PUBLISH),
     ),
     QueueSetting(
         "queue.per_key",

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from logd.model.declarations import (
     declaration_of,
     declared_settings,
+    kind_defaults,
     queue_arguments,
     queue_kind,
     queue_type,
@@ -23,12 +24,14 @@ def with_origins(
     """Yield the entries of a queue's `own` settings, with their origins and its policy's values."""
     policy, kind = queue.policy, queue_type(queue)
     from_policy = policy_settings(policy, own, kind, durable=queue.durable) if policy else {}
-    declared = _declared(queue)
+    declared, defaults = _declared(queue), kind_defaults(queue)
     for entry in entries:
         name = entry.name
         if policy and name in from_policy:
             origin = f"policy {policy.name}"
             yield entry._replace(value=from_policy[name], source="policy", origin=origin)
+        elif name in defaults and name not in own:
+            yield entry._replace(value=defaults[name])
         elif name == QUEUE_KIND and name not in own and queue_kind(queue) == AMQP_KIND:
             yield entry._replace(value=AMQP_KIND, origin="declaration")
         elif declared and name in own and name.startswith("queue"):

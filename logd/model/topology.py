@@ -109,7 +109,7 @@ class QueueRef:
     #: None while `overrides` imply it: see `declarations.declaration_of`.
     declaration: Declaration | None = None
     policy: Policy | None = None
-    #: The settings in which the policy prevails.
+    #: The settings in which the policy prevails; for a bounded job queue, its `kind_defaults`.
     from_policy: tuple[tuple[str, str], ...] = ()
 
     @property

@@ -24,8 +24,7 @@ def dropped_letters(
     """
     if _asks_to_keep(source):
         return []
-    config = source.config
-    if max(config.max_length, config.max_length_bytes) >= 0:
+    if source.config.is_bounded:
         return [offset for offset, _, reason in letters if reason in ("maxlen", "expired")]
     return [
         offset

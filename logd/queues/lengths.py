@@ -19,7 +19,7 @@ from logd.queues.waiting import START
 
 def refuses(config: QueueConfig) -> bool:
     """Whether the queue has a limit at which it refuses new jobs, rather than fail its first."""
-    return config.overflow != "drop-head" and max(config.max_length, config.max_length_bytes) >= 0
+    return config.overflow != "drop-head" and config.is_bounded
 
 
 def never_holds(config: QueueConfig, jobs: int, size_bytes: int) -> bool:
@@ -77,7 +77,7 @@ def without_room(state: State, config: QueueConfig, arrived: range) -> list[int]
 
 def overflow(state: State, config: QueueConfig, at_most: int) -> list[int]:
     """The first jobs, as far as the queue is too long."""
-    if config.max_length < 0 and config.max_length_bytes < 0:
+    if not config.is_bounded:
         return []
     waiting, (jobs, size) = state.waiting, _excess(state, config)
     if (jobs <= 0 and size <= 0) or refuses(config):

@@ -10,6 +10,6 @@ def test_the_table_leaves_out_amqps_settings_until_one_is_set(queue, cli):
     table = cli("describe Q")
     assert "queue.per_key" in table and "queue.overflow" not in table
     assert "queue.overflow" in cli("describe Q -F wide")
-    assert cli("describe Q -F json")["config"]["queue.overflow"] == "drop-head"
+    assert cli("describe Q -F json")["config"]["queue.overflow"] == "reject-publish"
     cli(f"create {queue.name}-short -c queue.max_length=5")
     assert "queue.overflow" in cli(f"describe {queue.name}-short")

@@ -53,6 +53,7 @@ def test_a_limit_bounds_what_is_stored(policy, own, failed, dropped, caplog):
 def test_a_job_queue_keeps_its_failed_jobs():
     async def scenario(cluster):
         config = {"queue": "true", "queue.max_length": "1", "queue.dead_letter.exchange": "missing"}
+        config["queue.overflow"] = "drop-head"
         await cluster.admin().create_topic("q", partitions=1, config=config)
         client = Client(cluster)
         await client.send(queue := client.broker.image.topology.queue_named("q"), *numbered(4))

@@ -142,7 +142,8 @@ def test_a_resting_queue_follows_its_settings():
             await queue.add("task", {})
         (driver,) = drivers_of(cluster.process)
         await asyncio.sleep(10)
-        await cluster.admin().alter_topic("q", set_config={"queue.max_length": "1"})
+        limits = {"queue.max_length": "1", "queue.overflow": "drop-head"}
+        await cluster.admin().alter_topic("q", set_config=limits)
         await asyncio.sleep(1)
         assert len(driver.machine.queue.state.waiting) == 1
 

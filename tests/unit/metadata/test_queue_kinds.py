@@ -131,3 +131,23 @@ def test_a_restored_queue_has_the_kind_of_the_backup(cluster, last_step, saved):
     records = (kept,) if saved == "job" else ()
     cluster.run(Restore(backup_id, source_id, last_step, records, cluster.new_id()))
     assert kind(cluster) == saved
+
+
+@pytest.mark.parametrize("limit", ["queue.max_length", "queue.max_length.bytes"])
+@pytest.mark.parametrize("config", [{}, LIKE_AMQP])
+def test_a_bounded_job_queue_refuses_new_jobs_unless_it_is_told_to_drop(cluster, config, limit):
+    def overflow_after(settings):
+        cluster.run(AlterTopic("q", settings))
+        queue = cluster.topology.queues["q"]
+        own, topic = dict(queue.overrides), cluster.machine.image.topic_named("q")
+        shown = {it.name: it.value for it in with_origins(topic_config_entries(own), own, queue)}
+        in_force = dict(topic.overrides + topic.from_policy).get("queue.overflow", "drop-head")
+        assert shown["queue.overflow"] == queue.config.overflow == in_force
+        return in_force
+
+    cluster.run(RaiseLevel(POLICY_LEVEL))
+    create(cluster, config)
+    assert overflow_after({limit: "3"}) == "reject-publish"
+    assert overflow_after(AMQP) == "drop-head"
+    assert overflow_after(JOB) == "reject-publish"
+    assert overflow_after({"queue.overflow": "drop-head"}) == "drop-head"
