@@ -34,6 +34,7 @@ from logd.model.amqp_properties import (
     without_bcc,
 )
 from logd.model.amqp_values import to_text
+from logd.model.delay_queues import NoDelayQueueError
 from logd.model.messages import Message, to_message
 from logd.node.parcels import RoutedMessage
 
@@ -111,12 +112,31 @@ class Publishing:
             properties = self._checked_properties(properties, handling)
         message = Message(exchange, key, properties, body)
         routed_by = to_text(key) if exchange else to_text(key).removeprefix(REPLY_PREFIX)
-        routed = self._messages.route(message, routed_by, handling, self._done)
+        try:
+            routed = self._messages.route(message, routed_by, handling, self._done)
+        except NoDelayQueueError:
+            return self._with_new_delay_queue(message, routed_by, handling, mandatory)
+        return self._pass_on(routed, message, handling, mandatory)
+
+    async def _with_new_delay_queue(
+        self, message: Message, key: str, handling: Handling, mandatory: bool
+    ) -> None:
+        routed = await self._messages.route_waiting(message, key, handling, self._done)
+        if rest := self._pass_on(routed, message, handling, mandatory):
+            await rest
+
+    def _pass_on(
+        self, routed: RoutedMessage, message: Message, handling: Handling, mandatory: bool
+    ) -> Continuation | None:
         self._edge.published += 1
+        if mandatory and (routed.has_no_route_yet or not routed.queues):
+            self._return_unroutable(message, handling)
         if self.confirms:
             routed.number = self._number = self._number + 1
         if not routed.queues:
-            self._unroutable(message, handling, mandatory)
+            self._edge.unroutable += 1
+            if self.confirms:
+                self._session.wire.reply(methods.ack(self._context.number, self._number, False))
         elif self.is_transactional:
             self._uncommitted.append(routed)
             self._hold(routed.size + 16 * len(routed.queues))
@@ -152,19 +172,15 @@ class Publishing:
         address = REPLY_PREFIX + self._context.reply_queue
         return encode_properties(decode_properties(properties) | {"reply_to": address})
 
-    def _unroutable(self, message: Message, handling: Handling, mandatory: bool) -> None:
-        self._edge.unroutable += 1
-        if mandatory:
-            if handling.bcc is not None:
-                message = message._replace(properties=without_bcc(message.properties))
-            frames = self._return(message, Code.NO_ROUTE, "NO_ROUTE")
-            if self.is_transactional:
-                self._returns.append(frames)
-                self._hold(len(frames))
-            else:
-                self._session.wire.reply(frames)
-        if self.confirms:
-            self._session.wire.reply(methods.ack(self._context.number, self._number, False))
+    def _return_unroutable(self, message: Message, handling: Handling) -> None:
+        if handling.bcc is not None:
+            message = message._replace(properties=without_bcc(message.properties))
+        frames = self._return(message, Code.NO_ROUTE, "NO_ROUTE")
+        if self.is_transactional:
+            self._returns.append(frames)
+            self._hold(len(frames))
+        else:
+            self._session.wire.reply(frames)
 
     def _return(self, message: Message, code: int, text: str) -> bytes:
         channel, (exchange, key, properties, body) = self._context.number, message

@@ -35,6 +35,7 @@ from logd.metadata.settings import MetadataSettings
 from logd.metadata.topics import create_topic
 from logd.model.amqp_values import check_table
 from logd.model.declarations import check_binding, check_exchange, implied_declaration
+from logd.model.delay_queues import delay_queue_name, delay_queue_settings
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
 from logd.model.levels import POLICY_LEVEL
 from logd.model.originals import CHANGE_BYTES_MAX, ORIGINALS_BYTES_MAX, Original
@@ -100,6 +101,10 @@ class DeclareQueue(Command[TopologyChange]):
     arguments: Arguments = NO_ARGUMENTS
 
     repeatable = True
+
+
+def declare_delay_queue(queue_id: bytes, exchange: str) -> DeclareQueue:
+    return DeclareQueue(queue_id, delay_queue_name(exchange), delay_queue_settings(exchange))
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from typing import Final
 
 from logd.metadata.image import ClusterImage
 from logd.model.access import Operation, Resource, User
+from logd.model.delay_queues import delayed_exchange_of
 from logd.model.policies import Policy
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, DEFAULT_EXCHANGE
 from logd.model.routing import is_job_queue
@@ -66,7 +67,9 @@ def dead_letters_spare_jobs(image: ClusterImage, source: QueueRef) -> bool:
     A message does not tell who sent it, so one such user is enough. See
     docs/internals/rabbitmq-tools.md.
     """
-    return bool(image.access.kept_from_jobs) and not (is_job_queue(source) or fixed_target(source))
+    if not image.access.kept_from_jobs:
+        return False
+    return bool(delayed_exchange_of(source)) or not (is_job_queue(source) or fixed_target(source))
 
 
 def fixed_target(source: QueueRef) -> str:

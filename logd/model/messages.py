@@ -22,6 +22,7 @@ from logd.model.amqp_properties import (
     check_properties,
     decode_properties,
     encode_properties,
+    handling_of,
     routing_keys,
     take_delay,
     without_bcc,
@@ -37,6 +38,7 @@ from logd.model.amqp_values import (
     to_bytes,
     to_text,
 )
+from logd.model.delay_queues import delayed_exchange_of
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX
 from logd.model.routing import DelayedRoute, route
 from logd.model.topology import QueueRef, Topology
@@ -128,7 +130,7 @@ def ranked(record: WireRecord, priority: int, queue: QueueRef) -> WireRecord:
 
 
 def delayed(record: WireRecord) -> WireRecord:
-    """Return a result of `to_record` as it is for the queues behind a delayed exchange.
+    """Return a result of `to_record` as it is for a delay queue; the same one without a delay.
 
     Raises InvalidRequestError and RecordTooLargeError.
     """
@@ -137,6 +139,7 @@ def delayed(record: WireRecord) -> WireRecord:
     delay_ms, properties = take_delay(properties or b"")
     if not delay_ms:
         return record
+    others = [each for each in others if each[0] != job_headers.TTL]
     headers = ((PROPERTIES, properties), *others, (job_headers.DELAY, b"%d" % delay_ms))
     if (made := storable(whole._replace(headers=headers))) is None:
         raise RecordTooLargeError(
@@ -207,12 +210,17 @@ def dead_letter_targets(
     *,
     spares_jobs: bool = False,
 ) -> list[QueueRef]:
-    """Return the queues that get the dead letter, without those that close a cycle."""
+    """Return the queues that get the dead letter, without those that close a cycle.
+
+    Raises NoDelayQueueError.
+    """
     if source.config.dead_letter_exchange is None:
         return []
-    letter = _Letter(source, record, reason, 0)
+    letter = _letter(source, record, reason, 0)
     queues = letter.route(topology, spares_jobs)
-    if reason not in _AUTOMATIC:
+    if isinstance(queues, DelayedRoute) and letter.delayed() is not None:
+        queues = queues.with_delay(topology)
+    if reason not in _AUTOMATIC or isinstance(letter, _DueLetter):
         return list(queues)
     if letter.with_history is None:
         # Without its history, a cycle would never be noticed.
@@ -241,25 +249,77 @@ def dead_letter(
 
     `topology` tells whether the target lies behind a delayed exchange.
     """
-    letter = _Letter(source, record, reason, at_ms)
+    letter = _letter(source, record, reason, at_ms)
     if (made := letter.with_history) is not None:
         queues = letter.route(topology) if topology and "x-delay" in letter.headers else ()
-        if isinstance(queues, DelayedRoute) and target in queues.delayed:
-            with suppress(InvalidRequestError, RecordTooLargeError):
-                made = delayed(made)
+        if isinstance(queues, DelayedRoute) and target not in queues.direct:
+            made = letter.delayed() or made
         return ranked(made, letter.priority, target)
     headers = tuple(each for each in record.headers if each[0] not in _OPTIONS)
     return WireRecord(0, at_ms, record.key, record.value, headers)
 
 
-class _Letter:
+def _letter(source: QueueRef, record: RecordView, reason: str, at_ms: int) -> _Letter | _DueLetter:
+    if exchange := delayed_exchange_of(source):
+        return _DueLetter(source, record, exchange, at_ms)
+    return _Letter(source, record, reason, at_ms)
+
+
+class _Routable:
+    """A message on its way from a queue to that queue's dead letter exchange."""
+
+    key: str
+    more_keys: tuple[str, ...]
+    priority: int
+    headers: Table
+    #: The record for its targets; None if that would be too large.
+    with_history: WireRecord | None
+    _exchange: str
+    _properties: bytes
+
+    def route(self, topology: Topology, spares_jobs: bool = False) -> tuple[QueueRef, ...]:
+        keys = self.more_keys
+        return route(
+            topology, self._exchange, self.key, self._properties, keys, spares_jobs=spares_jobs
+        )
+
+    def delayed(self) -> WireRecord | None:
+        """The record for a delay queue; None unless it has a delay that can be kept."""
+        if self.with_history is not None and "x-delay" in self.headers:
+            with suppress(InvalidRequestError, RecordTooLargeError):
+                if (made := delayed(self.with_history)) is not self.with_history:
+                    return made
+        return None
+
+
+class _DueLetter(_Routable):
+    """A message that leaves a delay queue as it was published. Its TTL begins."""
+
+    def __init__(self, source: QueueRef, record: RecordView, exchange: str, at_ms: int) -> None:
+        message, whole = to_message(record, source.plain_name), unpacked(record)
+        self._exchange, self._properties = exchange, message.properties
+        self.headers = decode_properties(message.properties).get("headers", {})
+        self.key = to_text(message.routing_key)
+        self.more_keys = routing_keys(self.headers.get("CC")) + _blind_keys(whole)
+        self.priority, self.with_history = 0, None
+        headers = tuple(each for each in whole.headers if each[0] not in _OPTIONS)
+        with suppress(InvalidRequestError):
+            handling = handling_of(message.properties)
+            self.priority = handling.priority
+            if handling.ttl_ms >= 0:
+                headers += ((job_headers.TTL, b"%d" % handling.ttl_ms),)
+        if headers and headers[0][0] == PROPERTIES:
+            self.with_history = storable(WireRecord(0, at_ms, whole.key, whole.value, headers))
+
+
+class _Letter(_Routable):
     """A message after one more death."""
 
     def __init__(self, source: QueueRef, record: RecordView, reason: str, at_ms: int) -> None:
-        self._message = message = to_message(record, source.plain_name)
+        message = to_message(record, source.plain_name)
         values = decode_properties(message.properties)
-        self.priority: int = values.get("priority", 0)
-        self.headers: Table = values.setdefault("headers", {})
+        self.priority = values.get("priority", 0)
+        self.headers = values.setdefault("headers", {})
         record = unpacked(record)
         stored = dict(record.headers)
         if REPUBLISHED in stored or stored.get(PROPERTIES) != message.properties:
@@ -282,8 +342,8 @@ class _Letter:
             self.key, cc, bcc = source.config.dead_letter_routing_key, (), ()
             self.headers.pop("CC", None)
         self.more_keys = cc + bcc
-        self._properties = properties = encode_properties(values)
-        self.with_history: WireRecord | None = None
+        properties = encode_properties(values)
+        self.with_history = None
         exchange = source.config.dead_letter_exchange or ""
         self._exchange = beside(source.name, exchange)
         with suppress(MalformedError):
@@ -292,17 +352,12 @@ class _Letter:
             # A worker of the target finds a job's task by this header.
             task = [each for each in record.headers if each[0] == job_headers.NAME][-1:]
             self.with_history = storable(made._replace(headers=(*made.headers, *task)))
+        self._properties = message.properties if self.with_history is None else properties
 
     def visited(self) -> list[str]:
         """The queues in which it has died since its last rejection."""
         deaths = takewhile(lambda it: it.get("reason") != "rejected", self.headers["x-death"])
         return [name for death in deaths if isinstance(name := death.get("queue"), str)]
-
-    def route(self, topology: Topology, spares_jobs: bool = False) -> tuple[QueueRef, ...]:
-        properties = self._message.properties if self.with_history is None else self._properties
-        return route(
-            topology, self._exchange, self.key, properties, self.more_keys, spares_jobs=spares_jobs
-        )
 
 
 def _blind_keys(record: RecordView) -> tuple[str, ...]:

@@ -9,6 +9,7 @@ from typing import Any, Final
 from logd.model.amqp_properties import NO_PROPERTIES, headers_of
 from logd.model.amqp_values import Table, decode_table, plain
 from logd.model.declarations import declaration_of
+from logd.model.delay_queues import DELAY_SUFFIX, delay_queue_of
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.topology import Binding, Exchange, QueueRef, Topology
 from logd.model.vhosts import DEFAULT_VHOST, full_name, split_name
@@ -19,9 +20,16 @@ _ENTRY_WEIGHT: Final = 50
 
 
 class DelayedRoute(tuple[QueueRef, ...]):
-    """The queues of a route with a delayed exchange. Only such exchanges lead to the `delayed`."""
+    """The queues that a message without a delay reaches on a route with delayed exchanges."""
 
-    delayed: Sequence[QueueRef]
+    #: The queues to which a way leads without such an exchange.
+    direct: tuple[QueueRef, ...]
+    #: The first delayed exchange of each other way.
+    exchanges: tuple[str, ...]
+
+    def with_delay(self, topology: Topology) -> tuple[QueueRef, ...]:
+        """The queues that a message with a delay goes to at once. Raises NoDelayQueueError."""
+        return (*self.direct, *(delay_queue_of(topology, each) for each in self.exchanges))
 
 
 def is_job_queue(queue: QueueRef | None) -> bool:
@@ -98,9 +106,10 @@ class _Walk:
         undelayed = self._found()
         if not postponed:
             return undelayed
+        exchanges = tuple(dict.fromkeys(postponed))
         self._visit(vhost, postponed, enters_delayed=True)
         queues = DelayedRoute(self._found())
-        queues.delayed = queues[len(undelayed) :]
+        queues.direct, queues.exchanges = undelayed, exchanges
         return queues
 
     def _found(self) -> tuple[QueueRef, ...]:
@@ -133,6 +142,9 @@ class _Walk:
 
     def _add_named(self, vhost: str) -> None:
         for key in self._keys:
+            if key.endswith(DELAY_SUFFIX):
+                # It would lead to an exchange to which the publisher may have no right.
+                continue
             name = full_name(vhost, key)
             if not (self._spares_jobs and is_job_queue(self._topology.queue_named(name))):
                 self._names[name] = None

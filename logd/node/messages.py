@@ -20,6 +20,7 @@ from logd.metadata import ClusterImage
 from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
 from logd.model.declarations import queue_type
+from logd.model.delay_queues import NoDelayQueueError
 from logd.model.levels import DEFAULTS_LEVEL, LARGE_LEVEL, TRAILER_LEVEL
 from logd.model.messages import Message, delayed, to_record
 from logd.model.names import MOVE_TAG
@@ -145,7 +146,39 @@ class MessageSession:
         handling: Handling,
         done: Callable[[list[RoutedMessage]], None],
     ) -> RoutedMessage:
-        """Check a message, and find its queues by `key`."""
+        """Check a message, and find its queues by `key`.
+
+        After NoDelayQueueError, call `route_waiting`.
+        """
+        routed = self._undelayed(message, key, handling, done)
+        ways, record = routed.queues, routed.record
+        if type(ways) is DelayedRoute and (late := delayed(record)) is not record:
+            routed.queues = queues = ways.with_delay(self._broker.image.topology)
+            routed.delayed = {each.queue_id: late for each in queues[len(ways.direct) :]}
+            routed.has_no_route_yet = not ways
+        return routed
+
+    async def route_waiting(
+        self,
+        message: Message,
+        key: str,
+        handling: Handling,
+        done: Callable[[list[RoutedMessage]], None],
+    ) -> RoutedMessage:
+        """As `route`, and create the delay queues that the message needs."""
+        while True:
+            try:
+                return self.route(message, key, handling, done)
+            except NoDelayQueueError as error:
+                await self._topology.create_delay_queue(error.exchange)
+
+    def _undelayed(
+        self,
+        message: Message,
+        key: str,
+        handling: Handling,
+        done: Callable[[list[RoutedMessage]], None],
+    ) -> RoutedMessage:
         exchange = to_text(message.exchange) if message.exchange else ""
         more_keys = () if handling is USUAL else handling.more_keys
         if more_keys and not exchange and MOVE_TAG in self._access.tags(self.caller):
@@ -164,18 +197,14 @@ class MessageSession:
             image.topology, exchange, key, message.properties, more_keys, spares_jobs=spares_jobs
         )
         size = _OVERHEAD_BYTES + len(message.properties) + len(message.body) + 64 * len(more_keys)
-        routed = RoutedMessage(self, record, queues, handling.priority, size, destination, done)
-        if type(queues) is DelayedRoute:
-            ids = [queue.queue_id for queue in queues.delayed]
-            routed.delayed = dict.fromkeys(ids, delayed(record))
-        return routed
+        return RoutedMessage(self, record, queues, handling.priority, size, destination, done)
 
     def body_bytes_max(self, exchange: bytes, key: bytes, properties: bytes) -> int:
         """The largest body that is worth receiving. What else is wrong, `route` says later."""
         queues: Sequence[QueueRef] = ()
         with suppress(LogdError, MalformedError):
             message, handling = Message(exchange, key, properties, b""), handling_of(properties)
-            queues = self.route(message, to_text(key), handling, lambda _: None).queues
+            queues = self._undelayed(message, to_text(key), handling, lambda _: None).queues
         return body_bytes_max(self._broker, queues)
 
     def has_bystanders(self, refused: RoutedMessage) -> bool:

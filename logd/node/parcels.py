@@ -50,8 +50,10 @@ class RoutedMessage:
     #: Its publisher expects no answer, so it waits for memory instead of being refused.
     is_unconfirmed: bool = False
     is_mandatory: bool = False
-    #: By queue id: the record for the queues behind a delayed exchange.
+    #: By queue id: the record for the delay queues among them.
     delayed: Mapping[bytes, WireRecord] | None = None
+    #: It goes only to delay queues, and would reach no queue if it were due now.
+    has_no_route_yet: bool = False
     #: Why a queue may lack the message.
     error: LogdError | None = None
     #: How many of its queues have answered with an error.

@@ -46,7 +46,8 @@ async def publish(
     message = Message(to_bytes(name), to_bytes(key), properties, body)
     answered, session = asyncio.Event(), messages.session(replace(caller, vhost=vhost), _Waiter())
     try:
-        routed = session.route(message, key, handling_of(properties), lambda _: answered.set())
+        handling = handling_of(properties)
+        routed = await session.route_waiting(message, key, handling, lambda _: answered.set())
         if len(body) > (most := session.body_bytes_max(*message[:3])):
             raise RecordTooLargeError(
                 f"the body has {len(body)} bytes, more than {most}",

@@ -39,10 +39,12 @@ from logd.metadata.topology import (
     DeleteQueue,
     ReleaseOwner,
     TopologyCommand,
+    declare_delay_queue,
 )
 from logd.model import declarations, routing
 from logd.model.access import Operation, Resource
 from logd.model.amqp_properties import handling_of
+from logd.model.delay_queues import DELAY_SUFFIX, delay_queue_of
 from logd.model.ids import ID_BYTES
 from logd.model.levels import VHOST_LEVEL
 from logd.model.queue_config import DEFAULT_EXCHANGE
@@ -218,6 +220,11 @@ class TopologyService:
         with self._audit.changing(caller, f"deleted {located('exchange', name)}"):
             await self._change(DeleteExchange(name, if_unused, self._new_id()))
 
+    async def create_delay_queue(self, exchange: str) -> None:
+        """For a message that was routed to this full name, so its publisher needs no more right."""
+        await self._change(declare_delay_queue(self._new_id(), exchange))
+        delay_queue_of(self.current, exchange)
+
     # --- queues ------------------------------------------------------------------------------
 
     def queue(self, caller: Caller, owner: Owner, name: str) -> QueueRef:
@@ -279,6 +286,7 @@ class TopologyService:
         for _ in range(_DECLARATIONS_MAX):
             if name not in self.current.queues:
                 _check_not_reserved("queue", chosen)
+                _check_no_delay_queue(chosen)
                 owner.may_have_queues |= exclusive
                 what = f"declared {located('queue', name)}" if durable else ""
                 with self._audit.changing(caller, what):
@@ -369,6 +377,7 @@ class TopologyService:
             owner.may_have_queues = owner.owner_id in self.current.in_memory.get(node_id, ())
 
     def _queue(self, owner: Owner, name: str) -> QueueRef:
+        _check_no_delay_queue(name)
         queue = self.current.queue_named(name)
         if queue is None or queue.partitions > 1:
             check_no_other_topic(self._broker.image, name)
@@ -478,6 +487,13 @@ def _check_not_default(exchange: str) -> None:
 def _check_not_reserved(what: str, name: str) -> None:
     if (name := plain_name(name)).startswith(RESERVED_PREFIX):
         raise ForbiddenError(f"{what} name {name!r} contains reserved prefix '{RESERVED_PREFIX}*'")
+
+
+def _check_no_delay_queue(name: str) -> None:
+    if name.endswith(DELAY_SUFFIX):
+        raise ForbiddenError(
+            f"queue name {plain_name(name)!r} has reserved suffix '{DELAY_SUFFIX}'"
+        )
 
 
 def _locked(name: str) -> QueueLockedError:

@@ -15,12 +15,12 @@ from dataclasses import dataclass, field
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from logd_wire import WireRecord, job_headers
+from logd_wire import WireRecord
 from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.vhost_rights import dead_letters_spare_jobs
 from logd.model.levels import LINES_LEVEL
-from logd.model.messages import dead_letter, dead_letter_targets
+from logd.model.messages import dead_letter_targets
 from logd.model.room import Room
 from logd.model.topology import QueueRef
 from logd.model.trailers import body_bytes
@@ -124,7 +124,7 @@ class DeadLetterLines:
             line.rest_ms, line.is_late = _WAIT_MS, True
 
     def targets_of(self, offset: int, record: WireRecord | None) -> list[QueueRef]:
-        """The queues that a letter is routed to, and has not reached yet."""
+        """The queues that a letter is routed to, and has not reached. Raises NoDelayQueueError."""
         topology = self._relay.image().topology
         if not (record and (source := topology.queue_by_id(self._queue_id))):
             return []
@@ -249,8 +249,6 @@ class DeadLetterLines:
             elif left := room.after(body_bytes(record)):
                 room = left
                 fitting.append(offset)
-            elif self._is_delayed(offset, record, target):
-                fitting.append(offset)
             elif never_holds(target.config, 1, body_bytes(record)):
                 refused.append(offset)
             else:
@@ -266,15 +264,6 @@ class DeadLetterLines:
         line.is_late = not (fitting or refused)
         line.room, line.too_little = None, room if line.is_late else None
         return fitting, refused
-
-    def _is_delayed(self, offset: int, record: WireRecord, target: QueueRef) -> bool:
-        """Whether the letter passes a delayed exchange, and therefore needs no room."""
-        topology = self._relay.image().topology
-        if (source := topology.queue_by_id(self._queue_id)) is None:
-            return False
-        reason = self._pending.reason(offset)
-        letter = dead_letter(source, target, record, reason, 0, topology=topology)
-        return job_headers.DELAY in dict(letter.headers)
 
     def _is_partial(self, targets: Sequence[MoveTarget]) -> bool:
         planned = {each.queue_id: each.offsets for each in targets}

@@ -14,12 +14,14 @@ repeated until it is taken.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from logd_wire import WireRecord, decode_batch, encode_batch
 from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedError, StorageFullError
 
+from logd.model.delay_queues import NoDelayQueueError
 from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
@@ -71,7 +73,10 @@ class DeadLetterMover:
         relay: Relay,
         new_producer: NewProducer,
         metadata: Metadata,
+        *,
+        create_delay_queue: Callable[[str], Awaitable[None]],
     ) -> None:
+        self._create_delay_queue = create_delay_queue
         self._queue_id = queue_id
         self._dispatcher = dispatcher
         self._state = dispatcher.queue.state
@@ -100,7 +105,10 @@ class DeadLetterMover:
             try:
                 await (self._run_move(self._state.move) if self._state.move else self._plan())
                 failures = 0
-            except LogdError:
+            except LogdError as error:
+                if isinstance(error, NoDelayQueueError):
+                    with suppress(LogdError):
+                        await self._create_delay_queue(error.exchange)
                 if not self._state.move:
                     self._lines.clear()
                 await self._relay.clock.sleep_ms(backoff_ms(failures := failures + 1))

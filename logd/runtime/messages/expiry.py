@@ -4,14 +4,20 @@ The node that has the queue checks it shortly after each turn, and again at the 
 end. An idle queue thus costs one alarm at most. A queue counts as used while it has a consumer or
 cannot commit, and it stays until its dead letters, children and reports are moved. Before it ends,
 it dead-letters the messages that are past their TTL.
+
+The delay queue of an exchange ends once it has been empty for a while without that exchange.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from logd.runtime.messages.alarms import Alarms
 from logd.runtime.queues.dispatcher import Dispatcher
+
+#: Messages that were routed before their exchange was deleted have arrived by then.
+_ORPHAN_MS: Final = 60_000
 
 
 class QueueExpiry:
@@ -29,7 +35,10 @@ class QueueExpiry:
         is_suspended: Callable[[], bool],
         on_unused: Callable[[], None],
         forget: Callable[[QueueExpiry], object],
+        is_orphan: Callable[[], bool] | None = None,
     ) -> None:
+        self._is_orphan = is_orphan
+        self._orphan_end_ms: int | None = None
         self._dispatcher = dispatcher
         self._state = dispatcher.queue.state
         self._alarms = alarms
@@ -49,7 +58,11 @@ class QueueExpiry:
             # A new period starts at the change: without one, nothing watches the queue's use.
             self._expires_ms = config.expires_ms
             self._dispatcher.queue.sessions.used_ms = self._dispatcher.clock.monotonic_ms()
-        if (config.expires_ms >= 0 or config.auto_delete) and not self._dispatcher.closed:
+        is_orphan = self._is_orphan is not None and self._is_orphan()
+        if not is_orphan:
+            self._orphan_end_ms = None
+        may_end = is_orphan or config.expires_ms >= 0 or config.auto_delete
+        if may_end and not self._dispatcher.closed:
             self._alarms.set(self._check)
 
     before_turn = check_soon
@@ -72,6 +85,12 @@ class QueueExpiry:
         self._was_kept = is_kept
         if is_blocked:
             self.check_soon()
+        elif self._is_orphan is not None:
+            if is_kept or self._state.alive or not self._is_orphan():
+                self._orphan_end_ms = None
+            else:
+                self._orphan_end_ms = self._orphan_end_ms or now_ms + _ORPHAN_MS
+                self._end_at(self._orphan_end_ms, now_ms)
         elif not (is_in_use or self._state.pending_dead_letters or self._state.forwards):
             # What it owes is moved first. The turn that ends a move causes another check.
             if config.auto_delete and sessions.had_consumer:

@@ -19,7 +19,9 @@ from logd_wire import decode_batch
 from logd_wire.errors import LogdError, ShuttingDownError
 
 from logd.metadata import ClusterImage, DeleteQueue
-from logd.model.ids import NodeId
+from logd.metadata.topology import declare_delay_queue
+from logd.model.delay_queues import delayed_exchange_of
+from logd.model.ids import ID_BYTES, NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.queue_stats import QueueStats
 from logd.model.topology import QueueRef
@@ -268,20 +270,36 @@ class Messages:
 
     def _on_loaded(self, queue_id: bytes, dispatcher: Dispatcher) -> None:
         is_durable = queue_id not in self._local.in_memory
+        queue = self._metadata.image.topology.queue_by_id(queue_id)
+        exchange = queue and delayed_exchange_of(queue)
         expiry = QueueExpiry(
             dispatcher,
             self._relay.alarms,
             is_suspended=lambda: is_durable and self._metadata.image.access.suspends_expiry,
             on_unused=partial(self._start_delete, queue_id),
             forget=lambda closed: self._expiries.pop(closed, None),
+            is_orphan=partial(self._is_gone, exchange) if exchange else None,
         )
         if is_durable:
             self._expiries[expiry] = None
         dispatcher.add_listener(expiry)
-        dispatcher.add_listener(
-            DeadLetterMover(queue_id, dispatcher, self._relay, self._new_producer, self._metadata)
+        mover = DeadLetterMover(
+            queue_id,
+            dispatcher,
+            self._relay,
+            self._new_producer,
+            self._metadata,
+            create_delay_queue=self._create_delay_queue,
         )
+        dispatcher.add_listener(mover)
         dispatcher.wake()
+
+    def _is_gone(self, exchange: str) -> bool:
+        return exchange not in self._metadata.image.topology.exchanges
+
+    async def _create_delay_queue(self, exchange: str) -> None:
+        queue_id = self._ports.rng.randbytes(ID_BYTES)
+        await self._metadata.submit(declare_delay_queue(queue_id, exchange))
 
     def _check_expiries(self, _now_ms: int) -> None:
         """A queue may have lost the replicas that it needs to commit, or a move has ended."""

@@ -9,7 +9,7 @@ from logd.metadata.commands import RaiseLevel
 from logd.model.amqp_properties import encode_properties, handling_of
 from logd.model.messages import Message
 from logd.model.topology import DELAYED, Binding
-from logd.node.caller import Caller
+from logd.node.caller import Caller, ForbiddenError
 from logd.testing import run
 from tests.support.loops import until
 from tests.support.message_client import TO_DEAD, Client, values
@@ -43,7 +43,7 @@ class Publisher(Client):
             properties["headers"] = {"x-delay": delay_s * 1000}
         raw, done = encode_properties(properties), asyncio.get_running_loop().create_future()
         message = Message(b"" if delay_s is None else b"late", key.encode(), raw, body)
-        routed = self.session.route(message, key, handling_of(raw), done.set_result)
+        routed = await self.session.route_waiting(message, key, handling_of(raw), done.set_result)
         routed.is_unconfirmed = not confirms
         if not self.session.try_send(routed):
             await self.session.send([routed])
@@ -84,15 +84,58 @@ def test_a_confirmed_delayed_message_outlasts_its_leader():
         client = Publisher(cluster)
         queue = await client.behind_delay("q")
         assert client.broker.image.level == 11
-        victim, clock = client.leader(queue), asyncio.get_running_loop().time
-        client, started = Publisher(cluster, victim % 3 + 1), clock()
         assert not await client.publish("q", b"next year", 365 * DAY_S)
+        victim, clock = client.leader(delay_queue(client)), asyncio.get_running_loop().time
+        client, started = Publisher(cluster, victim % 3 + 1), clock()
         assert not await client.publish("q", b"soon", 30)
         await cluster.crash(victim)
         assert values(await (await client.consume(queue, 5)).receive()) == [b"soon"]
         assert 30 <= clock() - started < 31
 
     run(scenario, nodes=3)
+
+
+def delay_queue(client):
+    return client.broker.image.topology.queue_named("late/amq.delayed")
+
+
+def test_a_delayed_message_follows_the_bindings_of_the_time_when_it_is_due():
+    async def scenario(cluster):
+        client = Publisher(cluster)
+        session, topology = client.session, client.topology
+        await client.behind_delay("restarts")
+        left = await client.behind_delay("left")
+        for key in ("restarts", "left", "new"):
+            assert not await client.publish(key, key.encode(), 100)
+        await topology.delete_queue(session.caller, session.owner, "restarts")
+        await topology.delete_exchange(session.caller, "late")
+        await asyncio.sleep(90)
+        queues = [await client.behind_delay(name) for name in ("restarts", "new")]
+        await asyncio.sleep(11)
+        assert [await client.drain(it) for it in (*queues, left)] == [[b"restarts"], [b"new"], []]
+        with pytest.raises(ForbiddenError, match="reserved suffix"):
+            await topology.purge(session.caller, session.owner, "late/amq.delayed")
+
+        unrouted = cluster.admin().queue(delay_queue(client).name)
+        assert (await unrouted.counts()).failed == 1
+
+    run(scenario)
+
+
+def test_a_delay_queue_ends_when_it_is_empty_and_its_exchange_is_gone():
+    async def scenario(cluster):
+        client = Publisher(cluster)
+        queue = await client.behind_delay("q")
+        assert not await client.publish("q", b"m", 1)
+        await asyncio.sleep(100)
+        assert await client.drain(queue) == [b"m"]
+        await client.topology.delete_exchange(client.session.caller, "late")
+        await asyncio.sleep(50)
+        assert delay_queue(client)
+        await asyncio.sleep(20)
+        assert not delay_queue(client)
+
+    run(scenario)
 
 
 def test_a_dead_letter_is_delayed_by_its_exchange():

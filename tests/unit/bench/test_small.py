@@ -4,6 +4,7 @@ import json
 from dataclasses import asdict
 
 import pytest
+from tools.release_check import of_figures
 
 from bench.interpreters import ROOT
 from bench.publish import publish_part
@@ -14,7 +15,6 @@ from bench.small.__main__ import arguments_of, plan_of
 from bench.small.plan import Shape
 from bench.warm_up import WarmUp
 from tests.unit.bench.pages import DETAILS, copy_pages
-from tools.release_check import of_figures
 
 ROUND = dict.fromkeys(("rate", "p50", "p99", "cpu", "server", "load", "mib", "steal"), 1)
 

@@ -3,12 +3,15 @@
 import pytest
 from logd_wire.errors import InvalidRequestError
 
+from logd.metadata.topology import declare_delay_queue
 from logd.model.amqp_properties import NO_PROPERTIES, encode_properties, headers_of, take_delay
 from logd.model.amqp_values import Typed
 from logd.model.declarations import check_same_exchange, kind_of
-from logd.model.messages import dead_letter, to_message
+from logd.model.delay_queues import NoDelayQueueError, delay_queue_of
+from logd.model.messages import dead_letter, dead_letter_targets, delayed, ranked, to_message
 from logd.model.routing import route
 from logd.model.topology import DELAYED, Exchange
+from logd.model.vhosts import full_name
 from logd.model.work import DELAY_MS_MAX
 from tests.support.topologies import Declarer
 from tests.unit.model.test_messages import record_of
@@ -75,15 +78,43 @@ def test_only_what_lies_behind_a_delayed_exchange_is_delayed():
             world.bind(source, destination)
     queues = route(world.topology, "front", "")
     assert sorted(each.name for each in queues) == ["both", "far", "near", "now"]
-    assert sorted(each.name for each in queues.delayed) == ["far", "near"]
-
+    assert sorted(each.name for each in queues.direct) == ["both", "now"]
+    with pytest.raises(NoDelayQueueError):
+        queues.with_delay(world.topology)
+    world.run(declare_delay_queue(world.new_id(), "late"))
     source = world.queue("source", {"x-dead-letter-exchange": "front"})
 
-    def letter(target, delay):
-        record, queue = record_of(headers={"x-delay": delay}), world.topology.queue_named(target)
-        made = dead_letter(source, queue, record, "rejected", 0, topology=world.topology)
-        header = headers_of(to_message(made, target).properties)["x-delay"]
-        return dict(made.headers).get("logd-delay"), header
+    def letters(delay):
+        record, topology, found = record_of(headers={"x-delay": delay}), world.topology, {}
+        for queue in dead_letter_targets(topology, source, record, "rejected"):
+            made = dead_letter(source, queue, record, "rejected", 0, topology=topology)
+            header = headers_of(to_message(made, queue.name).properties)["x-delay"]
+            found[queue.name] = dict(made.headers).get("logd-delay"), header
+        return found
 
-    assert [letter("far", 70), letter("now", 70)] == [(b"70", -70), (None, 70)]
-    assert [letter("far", -70), letter("far", "soon")] == [(None, -70), (None, "soon")]
+    assert letters(70) == {"both": (None, 70), "now": (None, 70), "late/amq.delayed": (b"70", -70)}
+    for none in (-70, "soon"):
+        assert letters(none) == dict.fromkeys(["both", "far", "near", "now"], (None, none))
+    assert world.routed("", "late/amq.delayed") == []
+
+
+@pytest.mark.parametrize("vhost", ["/", "shop"])
+def test_a_due_message_is_as_it_was_published(vhost):
+    world, late = Declarer(), full_name(vhost, "é" * 127)
+    world.exchange(late, f"{DELAYED}:direct")
+    world.run(declare_delay_queue(world.new_id(), late))
+    holder = delay_queue_of(world.topology, late)
+    target = world.queue(full_name(vhost, "q"), {"x-max-priority": 5})
+    world.bind(late, target.name, "blind")
+
+    def published(delay):
+        headers = {"x-delay": delay, "BCC": ["blind"], "large": "x" * 70_000}
+        return record_of(headers=headers, expiration="9", priority=2)
+
+    waiting = delayed(published(70))
+    assert "logd-ttl" not in dict(waiting.headers)
+    assert dead_letter_targets(world.topology, holder, waiting, "expired") == [target]
+    due = dead_letter(holder, target, waiting, "expired", 0, topology=world.topology)
+    expected = ranked(published(-70), 2, target)
+    assert to_message(due, "q") == to_message(expected, "q")
+    assert dict(due.headers) == dict(expected.headers)
