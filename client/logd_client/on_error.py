@@ -14,6 +14,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Protocol
 
 from logd_wire import deferred
+from logd_wire.backoff import backoff as _backoff
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError
 
@@ -105,7 +106,7 @@ class Retries:
         return Retry(self._backoff_s(failures))
 
     def _backoff_s(self, failures: int) -> float:
-        return min(self.backoff_max, self.backoff * 2.0 ** min(failures - 1, 30))
+        return _backoff(self.backoff, max(failures - 1, 0), self.backoff_max)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from logd_client._administering import registry_answer, transactions_of
 from logd_client._transport import methods
 from logd_proto.v1 import admin_pb2, group_pb2
 from logd_proto.v1 import backup_pb2 as pb
+from logd_wire.backoff import doubled
 from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, UnknownTopicError
 from logd_wire.limits import KIB
 
@@ -34,6 +35,7 @@ Ts = TypeVarTuple("Ts")
 #: Partitions that are copied at once.
 PARTITIONS_AT_ONCE: Final = 4
 _SHOWN_BYTES: Final = 256 * KIB
+_PAUSE_MS_MIN: Final = 20
 _PAUSE_MS_MAX: Final = 1_000
 _DESCRIBE_MS_MAX: Final = 5_000
 #: Every call is safe to repeat, also when its outcome is unknown.
@@ -229,7 +231,7 @@ class Calls:
             except LogdError as error:
                 if not may_pass(error) or self.clock.monotonic_ms() >= deadline_ms:
                     raise
-            pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
+            pause_ms = doubled(pause_ms, _PAUSE_MS_MIN, _PAUSE_MS_MAX)
             await self.clock.sleep_ms(pause_ms)
 
 

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import BootstrapError, DataLossError, LogdError
 from logd_wire.platform.clock import wall_ms
 
@@ -70,7 +71,7 @@ class ContinuousBackup:
                         raise
                     self.failed += 1
                     self.is_failing = True
-                    pause = retry = min(2 * retry, _RETRY_SECONDS_MAX, self.every_seconds)
+                    pause = retry = doubled(retry, 0, min(_RETRY_SECONDS_MAX, self.every_seconds))
                     reason = self._describe(error)
                     logger.warning("the run failed; next try in %g s: %s", pause, reason)
                 else:

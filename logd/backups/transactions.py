@@ -16,12 +16,14 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from logd_wire import BatchHeader, empty_batch
+from logd_wire.backoff import doubled
 from logd_wire.control import is_marker, read_marker, without_transaction
 from logd_wire.errors import LogdError
 
 from logd.backups.calls import Calls, UnavailableError, may_pass
 from logd.model.names import TRANSACTION_TOPIC_ID
 
+_PAUSE_MS_MIN: Final = 20
 _PAUSE_MS_MAX: Final = 1_000
 
 
@@ -41,7 +43,7 @@ async def wait_for_commits(calls: Calls) -> None:
                 else "a coordinator of transactions is missing",
                 retriable=True,
             )
-        pause_ms = min(2 * pause_ms + 20, _PAUSE_MS_MAX)
+        pause_ms = doubled(pause_ms, _PAUSE_MS_MIN, _PAUSE_MS_MAX)
         await calls.clock.sleep_ms(pause_ms)
 
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 from logd_wire.limits import KIB, MIB
 
@@ -217,7 +218,7 @@ class CopyLog:
             async with asyncio.timeout(seconds):
                 yield
         except TimeoutError:
-            self._patience_seconds = min(2 * seconds, _PATIENCE_SECONDS_MAX)
+            self._patience_seconds = doubled(seconds, _PATIENCE_SECONDS, _PATIENCE_SECONDS_MAX)
             raise UnavailableError(
                 "the copy's leader does not answer in time",
                 hint="see `logd cluster health`",

@@ -8,6 +8,7 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import CorruptBatchError, InvalidRecordError, InvalidRequestError, LogdError
 
 from logd.backups.calls import TopicGoneError
@@ -145,7 +146,7 @@ class PartitionCopier:
                 if not (is_first and isinstance(error, EndMovedError | OutOfRange)):
                     self.waiting = self._named(error, retriable=True)
             await self._pause(self._retry_ms)
-            self._retry_ms = min(2 * self._retry_ms, _RETRY_MS_MAX)
+            self._retry_ms = doubled(self._retry_ms, _RETRY_MS_MIN, _RETRY_MS_MAX)
 
     async def wait_for_readers(self) -> bool:
         """After `run`: wait until no group is behind. False if the stop has another cause."""
@@ -199,7 +200,9 @@ class PartitionCopier:
                 continue
             await self._note_progress(offsets, asked_ms)
             if self._offset >= offsets.stable:
-                idle_ms = _IDLE_MS_MIN if self._offset > before else min(2 * idle_ms, _IDLE_MS_MAX)
+                idle_ms = doubled(
+                    0 if self._offset > before else idle_ms, _IDLE_MS_MIN, _IDLE_MS_MAX
+                )
                 await self._pause(idle_ms)
 
     async def _take(self, span: Span, offsets: Offsets) -> tuple[_Next, Offsets]:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from logd_wire.backoff import doubled
+
 from logd.runtime.ports import Clock
 
 _logger = logging.getLogger("logd.node")
@@ -49,7 +51,7 @@ class Waiting:
             self.words = f"{what}, for {waited_ms // 1000} s by now; {remedy}"
         if now_ms >= self._next_ms:
             self._next_ms = now_ms + self._pause_ms
-            self._pause_ms = min(2 * self._pause_ms, PAUSE_MS_MAX)
+            self._pause_ms = doubled(self._pause_ms, PAUSE_MS, PAUSE_MS_MAX)
             _logger.warning("%s%s", self.words, f" ({detail})" if detail else "")
 
     def over(self) -> None:

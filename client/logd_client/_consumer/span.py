@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Run, Work
-from logd_client._core.backoff import doubled
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine

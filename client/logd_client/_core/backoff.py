@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from logd_wire.backoff import backoff
 from logd_wire.deferred import dataclass
 
 from logd_client._core.ports import Rng
@@ -22,13 +23,8 @@ class Backoff:
         Uniform between 0 and min(ceiling, base * 2**attempt); never exactly 0, so that a retry
         never runs in the same instant as the failure.
         """
-        bound = min(self.ceiling_ms, self.base_ms * 2.0 ** min(attempt, 30))
+        bound = backoff(self.base_ms, attempt, self.ceiling_ms)
         return 1.0 + rng.random() * (bound - 1.0)
-
-
-def doubled(pause: float, least: float, most: float) -> float:
-    """The pause after one of `pause` (0: none yet), without jitter, in the unit of the limits."""
-    return min(most, max(least, 2 * pause))
 
 
 class Pace:

@@ -6,6 +6,7 @@ import traceback
 from datetime import timedelta
 from typing import Final, NamedTuple
 
+from logd_wire.backoff import backoff
 from logd_wire.errors import ConfigError, OverloadedError
 
 from logd_client._core import conflicts
@@ -85,7 +86,7 @@ class Backoff(NamedTuple):
 
     def delay_ms(self, failures: int, rng: Rng) -> int:
         """The wait after a run that had `failures` failed runs before it."""
-        full_ms = min(self.first_ms << min(failures, 64), self.max_ms)
+        full_ms = backoff(self.first_ms, failures, self.max_ms)
         return full_ms - int(full_ms * self.jitter * rng.random())
 
     def header(self) -> bytes:

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import AuthenticationError, LogdError, NetworkError
 
 from logd_client import _fork, _threads
@@ -112,7 +113,7 @@ class TokenCache:
             token = await self._ask_source()
         except LogdError as error:
             if self._failure is not None:
-                self._pause_s = min(2 * self._pause_s, _PAUSE_S_MAX)
+                self._pause_s = doubled(self._pause_s, _PAUSE_S_MIN, _PAUSE_S_MAX)
             elif self.has_worked:
                 logger.warning("cannot renew the token, and will try again: %s", error)
             self._failure = error

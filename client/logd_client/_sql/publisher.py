@@ -6,6 +6,7 @@ import time
 from abc import ABC, abstractmethod
 from typing import Final
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import (
     ErrorCode,
     InvalidRecordError,
@@ -15,7 +16,6 @@ from logd_wire.errors import (
     TransactionStateError,
 )
 
-from logd_client._core.backoff import doubled
 from logd_client._sql.store import State, Store, logger
 
 ROUND_ROWS: Final = 2_000

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 
 from logd.cli.exits import UsageProblem
@@ -80,7 +81,7 @@ def read_as_member(
         yield records
         if left is not None:
             left -= len(records)
-        seconds = shortest if batches else min(2 * seconds, _POLL_SECONDS)
+        seconds = shortest if batches else doubled(seconds, shortest, _POLL_SECONDS)
         if ends is None or batches:
             continue
         # A member without partitions may still be joining.

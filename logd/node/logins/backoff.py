@@ -11,6 +11,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import OverloadedError
 
 from logd.runtime.ports import Clock
@@ -76,7 +77,7 @@ class Backoff:
                     await self._clock.sleep_ms(state.next_ms - now_ms())
                 if await check():
                     return True
-                state.delay_ms = min(max(2 * state.delay_ms, DELAY_MS_MIN), DELAY_MS_MAX)
+                state.delay_ms = doubled(state.delay_ms, DELAY_MS_MIN, DELAY_MS_MAX)
                 state.next_ms = now_ms() + state.delay_ms
                 return False
         finally:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from jwt import PyJWK, PyJWTError
+from logd_wire.backoff import doubled
 from logd_wire.errors import NetworkError
 
 from logd.model.oidc_settings import OidcSection
@@ -123,8 +124,7 @@ class IssuerKeys:
             self._settled.clear()
             await self._refresh()
             self._settled.set()
-            doubled_ms = min(max(2 * retry_ms, _RETRY_MS_MIN), FETCH_INTERVAL_MS)
-            retry_ms = doubled_ms if self.failure else 0
+            retry_ms = doubled(retry_ms, _RETRY_MS_MIN, FETCH_INTERVAL_MS) if self.failure else 0
             due_ms = self._clock.monotonic_ms() + (retry_ms or interval_ms)
             await take_wake(self._wanted, due_ms, self._clock)
 

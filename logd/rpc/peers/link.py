@@ -16,6 +16,7 @@ from typing import Final
 from google.protobuf.message import Message
 from logd_client._transport.api import Channel, Stream
 from logd_proto.v1 import peer_pb2 as pb
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NetworkError
 
 from logd.consensus.messages import Body
@@ -49,7 +50,7 @@ class Backoff:
     def next_ms(self) -> float:
         """How long to wait now."""
         half_ms = self._most_ms / 2
-        self._most_ms = min(2 * self._most_ms, BACKOFF_MS_MAX)
+        self._most_ms = doubled(self._most_ms, BACKOFF_MS_MIN, BACKOFF_MS_MAX)
         return half_ms + half_ms * self._rng.random()
 
 

@@ -14,6 +14,7 @@ import itertools
 from collections.abc import Callable
 from typing import Final, TypeVar
 
+from logd_wire.backoff import backoff
 from logd_wire.errors import (
     LogdError,
     NotLeaderError,
@@ -50,7 +51,7 @@ RETRY_TIMEOUT_MS: Final = 30_000
 
 
 def backoff_ms(failures: int) -> int:
-    return min(5 << min(failures, 6), 250)
+    return backoff(5, failures, 250)
 
 
 def error_of(answer: RelayAnswer) -> LogdError:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 from logd_wire.shield import shield
 
@@ -124,7 +125,7 @@ class Repairs:
             job.news.clear()
             await self._attempt(partition, job, ())
             await take_wake(job.news, clock.monotonic_ms() + pause_ms, clock)
-            pause_ms = min(2 * pause_ms, RETRY_MS_MAX)
+            pause_ms = doubled(pause_ms, RETRY_MS, RETRY_MS_MAX)
         del self._jobs[partition]
 
     async def _attempt(

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
+from logd_wire.backoff import backoff
 from logd_wire.errors import InvalidRequestError, LogdError, ShuttingDownError
 from logd_wire.shield import shield
 
@@ -486,7 +487,7 @@ class Cleaner:
             return
         before = self._troubles.get(partition.id)
         attempts = 1 if before is None else before.attempts + 1
-        wait_ms = min(RETRY_MS << min(attempts - 1, 10), RETRY_MS_MAX)
+        wait_ms = backoff(RETRY_MS, attempts - 1, RETRY_MS_MAX)
         retry_at_ms = self._clock.monotonic_ms() + wait_ms
         is_error = before is not None or not isinstance(error, PassInterruptedError)
         self._troubles[partition.id] = _Trouble(words, attempts, retry_at_ms, is_error, room_bytes)

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NetworkError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 from logd_wire.shield import shield
@@ -238,7 +239,7 @@ class _LeaderLink:
             if self._clock.monotonic_ms() - began_ms > BACKOFF_MS_MAX:
                 delay_ms = BACKOFF_MS
             await self._clock.sleep_ms(delay_ms)
-            delay_ms = min(2 * delay_ms, BACKOFF_MS_MAX)
+            delay_ms = doubled(delay_ms, BACKOFF_MS, BACKOFF_MS_MAX)
 
     async def _one_stream(self) -> None:
         address = self._address_of(self._leader)

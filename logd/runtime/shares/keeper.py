@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Protocol
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NetworkError
 
 from logd.model.share_settings import ShareConfig, share_config
@@ -74,7 +75,7 @@ class WindowKeeper:
             except LogdError as error:
                 self._due = dict.fromkeys(taken) | self._due
                 await clock.sleep_ms(pause_ms)
-                pause_ms = min(2 * pause_ms, _PAUSE_MS_MAX)
+                pause_ms = doubled(pause_ms, _PAUSE_MS_MIN, _PAUSE_MS_MAX)
                 failing_ms += clock.monotonic_ms() - begun_ms
                 if failing_ms >= _WARN_AFTER_MS:
                     self._context.warn(self.group_id, "store", f"cannot store its state: {error}")

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NotLeaderError, OutcomeUnknownError
 
 from logd.metadata.tier_records import TierPointer
@@ -101,7 +102,7 @@ class Uploader:
             is_told = isinstance(error, NotLeaderError) or (bucket and bucket.failure)
             if work not in self._pauses_ms and not is_told and self._leads():
                 _logger.warning("%s: its tier waits: %s", self._partition.name, error)
-            pause_ms = min(2 * self._pauses_ms.get(work, RETRY_MS // 2), _RETRY_MS_MAX)
+            pause_ms = doubled(self._pauses_ms.get(work, 0), RETRY_MS, _RETRY_MS_MAX)
             self._pauses_ms[work] = pause_ms
             await self._context.clock.sleep_ms(pause_ms)
         del self._running[work]

@@ -8,10 +8,10 @@ from collections import defaultdict
 from typing import Final, NamedTuple
 
 from logd_wire import job_headers
+from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, TimeoutError, UnknownTopicError
 from logd_wire.words import counted, printable
 
-from logd_client._core.backoff import doubled
 from logd_client._engine.jobs.queue_admin import QueueCalls, all_of
 from logd_client.queue_values import Child, FlowJob, JobInfo, number_in
 
