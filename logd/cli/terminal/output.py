@@ -47,7 +47,9 @@ def emit(
     if chosen is Format.JSON:
         print(json_text(document, indent=2))
     elif chosen is Format.YAML:
-        print("\n".join(yaml_lines(document)))
+        from logd.cli.terminal.yaml_text import yaml_text
+
+        print(_steering_escaped(yaml_text(document)), end="")
     elif chosen is Format.NAME:
         for name in names:
             print(printable(name))
@@ -57,10 +59,15 @@ def emit(
 
 def json_text(value: Any, indent: int | None = None) -> str:
     """JSON with readable letters, and escapes for all that could steer a terminal."""
+    return _steering_escaped(exact_json.dumps(value, indent=indent, ensure_ascii=False))
+
+
+def _steering_escaped(text: str) -> str:
+    """For a text that has its unprintable characters between double quotes."""
     return re.sub(
         r"[^\n -~]+",
         lambda found: found[0] if found[0].isprintable() else "".join(map(_escaped, found[0])),
-        exact_json.dumps(value, indent=indent, ensure_ascii=False),
+        text,
     )
 
 
@@ -130,14 +137,14 @@ def _cell(value: Any) -> str:
 
 def aligned(header: Sequence[str], rows: Sequence[Sequence[str]], *, bold: bool) -> list[str]:
     """Columns as wide as their widest cell, two blanks apart; numbers to the right."""
-    widths = [max(map(len, column)) for column in zip(header, *rows, strict=True)]
+    widths = [max(map(width_of, column)) for column in zip(header, *rows, strict=True)]
     right = [
         bool(rows) and all(_is_number(row[index]) for row in rows) for index in range(len(header))
     ]
     lines = []
     for row in [list(header), *rows]:
         cells = [
-            cell.rjust(width) if to_right else cell.ljust(width)
+            padded(cell, width, to_right=to_right)
             for cell, width, to_right in zip(row, widths, right, strict=True)
         ]
         lines.append("  ".join(cells).rstrip())
@@ -146,43 +153,22 @@ def aligned(header: Sequence[str], rows: Sequence[Sequence[str]], *, bold: bool)
     return lines
 
 
+def width_of(text: str) -> int:
+    """The columns that `text` takes on a terminal."""
+    if text.isascii():
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
+
+
+def padded(text: str, width: int, *, to_right: bool = False) -> str:
+    blanks = " " * (width - width_of(text))
+    return blanks + text if to_right else text + blanks
+
+
 def _is_number(cell: str) -> bool:
     return cell in ("-", "") or cell.removeprefix("-").replace(".", "", 1).isdigit()
-
-
-def yaml_lines(value: Any, indent: str = "") -> list[str]:
-    """`value`, made of what JSON knows, as YAML lines."""
-    if isinstance(value, dict) and value:
-        return [line for key, item in value.items() for line in _yaml_entry(key, item, indent)]
-    if isinstance(value, list | tuple) and value:
-        lines = []
-        for item in value:
-            first, *rest = yaml_lines(item, indent + "  ")
-            lines += [f"{indent}- {first.removeprefix(indent + '  ')}", *rest]
-        return lines
-    return [indent + _yaml_scalar(value)]
-
-
-def _yaml_entry(key: Any, item: Any, indent: str) -> list[str]:
-    name = _yaml_scalar(str(key))
-    if isinstance(item, dict | list | tuple) and item:
-        return [f"{indent}{name}:", *yaml_lines(item, indent + "  ")]
-    return [f"{indent}{name}: {_yaml_scalar(item)}"]
-
-
-_YAML_WORDS = frozenset({"true", "false", "null", "yes", "no", "on", "off", "y", "n", "~"})
-
-
-def _yaml_scalar(value: Any) -> str:
-    """A plain word where YAML reads it back as that text, otherwise JSON, which is YAML."""
-    if isinstance(value, str):
-        plain = value.replace("_", "").replace("-", "").replace(".", "").isalnum()
-        if plain and value[0].isalpha() and value.lower() not in _YAML_WORDS and value.isascii():
-            return value
-        return json_text(value)
-    if isinstance(value, dict | list | tuple):
-        return "[]" if not isinstance(value, dict) else "{}"
-    return exact_json.dumps(value)
 
 
 class Progress:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted, printable, shortened
 
+from logd.cli.terminal.output import padded, width_of
 from logd.model.units import rough_duration
 from logd.reports.activity import Activity, GroupFigures, QueueFigures, activity_document
 from logd.reports.attention import CRITICAL, Finding, finding_document, findings
@@ -117,13 +118,11 @@ def _shares(wanted: Sequence[int], room: int) -> list[int]:
 def _columns(header: list[str], rows: list[list[Any]], width: int) -> list[str]:
     """Aligned lines. The first column, of names, gives way to the figures."""
     cells = [header, *([printable("-" if c is None else str(c)) for c in row] for row in rows)]
-    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    widths = [max(map(width_of, column)) for column in zip(*cells, strict=True)]
     widths[0] = min(widths[0], max(width - sum(each + 2 for each in widths[1:]), _NAME_WIDTH_MIN))
     return [
         "  ".join(
-            shortened(cell, size, "...").ljust(size)
-            if not index or name in _WORDS
-            else cell.rjust(size)
+            padded(shortened(cell, size, "..."), size, to_right=index > 0 and name not in _WORDS)
             for index, (name, cell, size) in enumerate(zip(header, row, widths, strict=True))
         ).rstrip()
         for row in cells

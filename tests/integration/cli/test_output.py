@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import json
 
 import pytest
-from hypothesis import given
+import yaml
+from hypothesis import example, given
 from hypothesis import strategies as st
 from logd_wire import errors
 
 from logd.cli.exits import ExitCode, UsageProblem, exit_code_for, one_line
 from logd.cli.options import Format, Invocation
-from logd.cli.terminal.output import aligned, emit, yaml_lines
+from logd.cli.terminal.output import aligned, emit
 
 
 def shown(capsys: pytest.CaptureFixture[str], chosen: Format | None) -> str:
@@ -46,25 +49,31 @@ def test_columns() -> None:
     assert aligned(["A"], [], bold=True) == ["\x1b[1mA\x1b[0m"]
 
 
-def test_yaml() -> None:
-    document = {"a": {"b": [1, [2, {"c": None}], []]}, "d": {}, "e f": "yes", "g": "x: y"}
-    assert yaml_lines(document) == [
-        "a:",
-        "  b:",
-        "    - 1",
-        "    - - 2",
-        "      - c: null",
-        "    - []",
-        "d: {}",
-        '"e f": "yes"',
-        'g: "x: y"',
-    ]
+def test_wide_and_combining_characters_keep_the_columns() -> None:
+    rows = [["注文", "1"], ["e\u0301", "2"], ["abcde", "3"]]
+    assert aligned(["A", "N"], rows, bold=False)[1:] == ["注文   1", "e\u0301      2", "abcde  3"]
+
+
+def as_yaml(document: object) -> str:
+    with contextlib.redirect_stdout(io.StringIO()) as printed:
+        emit(Invocation(format=Format.YAML), document=document, tables=[], names=[])
+    return printed.getvalue()
+
+
+def test_yaml_has_the_values_of_json_for_readers_of_any_version() -> None:
+    shared = (1, None)
+    assert as_yaml({"texts": ["yes", "y", "1e3", "größe"], "aa": shared, "bb": shared}) == (
+        'texts:\n- \'yes\'\n- "y"\n- "1e3"\n- größe\naa:\n- 1\n- null\nbb:\n- 1\n- null\n'
+    )
+    assert yaml.safe_load(as_yaml([Format.JSON, {}])) == ["json", {}]
 
 
 @given(st.text())
-def test_yaml_text_stays_on_one_line(text: str) -> None:
-    [line] = yaml_lines({"k": text})
-    assert line.startswith("k: ")
+@example("a\u202eb\x1b[2J👩\u200d💻\x7f" + " long" * 40)
+def test_yaml_text_stays_on_one_line_and_steers_no_terminal(text: str) -> None:
+    [line] = as_yaml({"key": text}).splitlines()
+    assert yaml.safe_load(line) == {"key": text}
+    assert all(each.isprintable() or each > "\uffff" for each in line)
 
 
 @pytest.mark.parametrize(
@@ -95,7 +104,3 @@ def test_an_error_is_one_line() -> None:
     assert one_line(ValueError("x")) == (
         "internal error: ValueError: x (run again with -vv to see where)"
     )
-
-
-def test_yaml_escapes_no_emoji_beside_an_invisible_character():
-    assert yaml_lines({"k": "👩\u200d💻\x7f"}) == ['k: "👩\\u200d💻\\u007f"']
