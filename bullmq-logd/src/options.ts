@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { resolve } from "node:path";
 import { Code, LogdError } from "./errors";
+import { textOf } from "./text";
 import { tokenIn } from "./token-file";
 
 /** BullMQ's option `connection`. What is left out comes from a variable such as LOGD_BOOTSTRAP. */
@@ -183,6 +184,8 @@ function pemOf(path: string): Buffer {
   } catch (error) {
     throw invalid(`cannot read a TLS file: ${(error as Error).message}`, "correct its path");
   }
-  if (!data.includes("-----BEGIN")) throw invalid(`${path} holds no PEM`, "give a PEM file");
-  return data;
+  const text = textOf(data);
+  if (text === undefined) throw invalid(`${path} is not text`, "give a PEM file, saved as UTF-8");
+  if (!text.includes("-----BEGIN")) throw invalid(`${path} holds no PEM`, "give a PEM file");
+  return Buffer.from(text);
 }

@@ -1,5 +1,6 @@
 import { readFileSync, statSync } from "node:fs";
 import { Code, LogdError } from "./errors";
+import { textOf } from "./text";
 import { now } from "./timing";
 
 /** A token is used for so long before its file is read again. */
@@ -20,8 +21,10 @@ export function tokenIn(path: string): string {
     const { code } = error as NodeJS.ErrnoException;
     throw new LogdError(Code.Config, `cannot read ${where}: ${code}`, "correct its path");
   }
-  // Windows PowerShell redirects output as UTF-16. `trim` also drops a byte order mark.
-  const token = data?.toString(data[0] === 0xff ? "utf16le" : "utf8").trim() ?? "";
+  const token = (data ? textOf(data) : "")?.trim();
+  if (token === undefined) {
+    throw new LogdError(Code.Config, `${where} is not text`, "save it as UTF-8");
+  }
   if (!SYNTAX.test(token) || token.length > TOKEN_BYTES_MAX) {
     const hint = "give the token alone, of at most 32 KiB, without `Bearer`, quotes or JSON";
     throw new LogdError(Code.Config, `${where} holds no access token`, hint);

@@ -26,6 +26,8 @@ produced        compiled steps of a node for a small request; `runs` has those f
 producer_table  the producers that a node's log has in memory
 wide            the inner loop of the node's `WideSet`: `pure_wide`, or its compiled twin
 sockets         reads and writes of a node's sockets
+text            files and pipes as text
+backoff         how long to wait before trying again
 pem             certificates and keys as people save them
 scram           what a cluster stores in place of a password
 issuer_urls     which URLs of an identity provider are safe

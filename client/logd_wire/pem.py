@@ -5,6 +5,7 @@ Nodes, clients and `logd tls` all read it here. `source` names the file in each 
 
 from __future__ import annotations
 
+import os
 import re
 import ssl
 from typing import Final
@@ -12,13 +13,12 @@ from typing import Final
 from logd_wire.errors import ConfigError
 from logd_wire.limits import MIB
 from logd_wire.platform.secret_files import secret_path
+from logd_wire.text import NotText, read_text, text_of
 
 FILE_BYTES_MAX: Final = 16 * MIB
 _BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----")
 #: An ASN.1 sequence with a long length, or the start of a bare P-256 key.
 _DER: Final = (b"0\x81", b"0\x82", b"0w\x02")
-#: PEM is ASCII. Without these bytes, UTF-16 is too, and so is a mix with byte order marks anywhere.
-_NOT_ASCII: Final = bytes((0, *range(128, 256)))
 
 
 def certificates(source: str, data: bytes) -> tuple[str, ...]:
@@ -44,6 +44,14 @@ def trust(context: ssl.SSLContext, authorities: bytes) -> None:
         context.load_verify_locations(path)
 
 
+def https_context(cafile: str | os.PathLike[str] | None) -> ssl.SSLContext:
+    """It trusts the authorities in the file, or the system's. Raises OSError and NotText."""
+    if not cafile:
+        return ssl.create_default_context()
+    with secret_path(read_text(cafile).encode()) as path:
+        return ssl.create_default_context(cafile=path)
+
+
 def present(context: ssl.SSLContext, chain: bytes, key: bytes) -> None:
     """Let `context` show this certificate. Raises ssl.SSLError."""
     with secret_path(chain + key) as path:
@@ -56,7 +64,10 @@ def _text(source: str, data: bytes, converter: str) -> str:
             f"{source} is DER or PKCS #12, not PEM",
             hint=f"convert it with `openssl {converter} -inform der` or `openssl pkcs12 -nodes`",
         )
-    return data.translate(None, _NOT_ASCII).decode()
+    try:
+        return text_of(data)
+    except NotText as error:
+        raise ConfigError(f"cannot read {source}: {error}") from None
 
 
 def _blocks(source: str, text: str, kind: str) -> tuple[str, ...]:

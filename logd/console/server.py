@@ -11,6 +11,8 @@ from typing import Final
 
 import uvicorn
 from logd_wire.errors import ConfigError
+from logd_wire.platform.secret_files import secret_path
+from logd_wire.text import NotText, read_text
 
 from logd.console.app import Console
 
@@ -45,16 +47,20 @@ def serve(
         lifespan="on",
         ws="none",
         timeout_graceful_shutdown=_STOP_S,
-        ssl_certfile=cert,
-        ssl_keyfile=key,
     )
     for library in ("uvicorn", "httpx2", "httpcore2"):
         logging.getLogger(library).setLevel(logging.WARNING)
     try:
-        config.load()
-    except OSError as error:
+        if cert is None:
+            config.load()
+        else:
+            with secret_path(f"{read_text(cert)}\n{read_text(key or cert)}".encode()) as path:
+                config.ssl_certfile = path
+                config.load()
+    except (OSError, NotText) as error:
         raise ConfigError(
-            f"cannot use the certificate {cert} with the key {key}: {error.strerror or error}",
+            f"cannot use the certificate {cert} with the key {key}: "
+            f"{getattr(error, 'strerror', None) or error}",
             hint="give a certificate and its unencrypted key in PEM",
         ) from None
     server = _Server(config, console)

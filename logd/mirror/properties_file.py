@@ -5,7 +5,6 @@ Any part of a damaged line may be a password, so messages give its number and ne
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections import deque
 from collections.abc import Iterator
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from logd_wire.pem import FILE_BYTES_MAX
+from logd_wire.text import NotText, text_of
 
 from logd.mirror.source_errors import BadSourceConfig
 
@@ -44,7 +44,10 @@ class Properties:
         #: How a message names each entry that has not been taken.
         self._unused: dict[str, str] = {}
         self.warnings: list[str] = []
-        text = re.sub(r"\r+\n?", "\n", _decoded(data).replace("\ufeff", ""))
+        try:
+            text = text_of(data)
+        except NotText as error:
+            raise BadSourceConfig(str(error)) from None
         is_java = bool(_ONLY_JAVA.search(text) or not _ONLY_LIBRDKAFKA.search(text))
         for number, line in _logical_lines(text, is_java):
             key, separator, value = _ENTRY.findall(line)[0]
@@ -112,17 +115,6 @@ def _unquoted(value: str) -> str:
     if value[0] not in "\"'":
         return value
     return re.sub(r"\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))", character, value[1:-1])
-
-
-def _decoded(data: bytes) -> str:
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    try:
-        text = data.decode("utf-16" if is_wide else "utf-8")
-    except UnicodeDecodeError:
-        text = data.removeprefix(codecs.BOM_UTF8).decode("latin-1")
-    if "\0" in text:
-        raise BadSourceConfig("it is not a text file: save the properties as UTF-8")
-    return text
 
 
 def _logical_lines(text: str, is_java: bool) -> Iterator[tuple[int, str]]:

@@ -19,6 +19,7 @@ from typing import Any, Final
 from logd_wire.installing import install_command
 from logd_wire.limits import MIB
 from logd_wire.platform.processes import lifeline_watch
+from logd_wire.text import NotText, text_of
 
 from logd.model.schemas import (
     Flaw,
@@ -42,16 +43,23 @@ _MESSAGE_CHARACTERS: Final = 600
 
 
 def parse(module: Any, given: GivenSchema, imports: Imports, normalize: bool) -> Schema:
-    text = given.text.removeprefix("\ufeff").replace("\r\n", "\n")
-    parsed: Parsed = module.parse(text, imports, normalize=normalize)
+    parsed: Parsed = module.parse(_text(given), imports, normalize=normalize)
     references = given.references
     if normalize:
         references = tuple(sorted(references, key=lambda each: each.name))
     return _stored(given.type, parsed, references)
 
 
+def _text(given: GivenSchema) -> str:
+    """Scripts pass a file on as they have read it, with its mark and line ends."""
+    try:
+        return text_of(given.text.encode(errors="surrogatepass"))
+    except NotText as error:
+        raise invalid(str(error)) from None
+
+
 def _unchecked(_module: Any, given: GivenSchema) -> Schema:
-    document = load(given.text.removeprefix("\ufeff"))
+    document = load(_text(given))
     if not isinstance(document, dict):
         raise invalid("it is not a JSON object")
     text = dump(document)

@@ -36,8 +36,6 @@ def load(text: str) -> Any:
         depth += _STEPS.get(token[0], 0)
         if depth > DEPTH_MAX:
             raise invalid(f"too deep: it has more than {DEPTH_MAX} levels of objects and arrays")
-    if "\0" in text:
-        raise invalid("it holds NUL characters, as UTF-16 does", "send it as UTF-8")
     try:
         value = json.loads(text)
         # Python reads NaN and halves of surrogate pairs, which other readers refuse.

@@ -217,7 +217,7 @@ def test_a_password_file_is_read_as_editors_save_it(tmp_path, encoding, end):
         (b"\n", "is empty"),
         (b"a\nb", "several lines"),
         (b"a\0b\0", "UTF-16"),
-        (b"\xe4", "not UTF-8 text;"),
+        (b"\xe4", "not UTF-8 text:"),
     ],
 )
 def test_an_unusable_password_file_is_refused(tmp_path, data, words):

@@ -28,8 +28,9 @@ def secret(tmp_path):
 
 
 @pytest.mark.parametrize("text", [" pä ", " pä \n", " pä \r\n", "\ufeff pä \r\n\r\n"])
-def test_only_line_endings_and_a_byte_order_mark_are_dropped(secret, text):
-    secret.write_bytes(text.encode())
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_only_line_endings_and_a_byte_order_mark_are_dropped(secret, text, encoding):
+    secret.write_bytes(text.encode(encoding))
     assert read_password(str(secret)) == " pä "
 
 

@@ -23,8 +23,7 @@ SAVED = {
     "no final newline": lambda text: text.rstrip().encode(),
     "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
     "UTF-16 big-endian": lambda text: codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
-    "UTF-16 without a mark": lambda text: text.encode("utf-16-le"),
-    "text around": lambda text: f"subject=CN = Müller\n{text}# end\n".encode("latin-1"),
+    "text around": lambda text: f"subject=CN = Müller\n{text}# end\n".encode(),
     "indented": lambda text: text.replace("\n", " \n\n\u00a0\t").encode(),
     "one line": lambda text: text.replace("\n", " ").encode(),
 }
@@ -42,13 +41,22 @@ def texts(ca):
     return [Path(path).read_text() for path in paths]
 
 
-@pytest.mark.parametrize("first", SAVED)
-def test_any_two_files_may_be_joined(texts, first):
+@pytest.mark.parametrize("form", SAVED)
+def test_files_of_one_encoding_may_be_joined(texts, form):
     other, own, _, key = texts
-    for second in SAVED.values():
-        joined = SAVED[first](other) + second(own) + second(key)
-        assert pem.certificates("file", joined) == (other, own)
-        assert pem.private_key("file", joined) == key
+    joined = b"".join(map(SAVED[form], (other, own, key)))
+    assert pem.certificates("file", joined) == (other, own)
+    assert pem.private_key("file", joined) == key
+
+
+def test_a_file_that_mixes_encodings_is_refused(texts):
+    with pytest.raises(ConfigError, match=r"cannot read file: line \d+ is not UTF-8 text"):
+        pem.certificates("file", texts[0].encode() + SAVED["UTF-16"](texts[1]))
+
+
+def test_an_authority_for_https_may_come_from_powershell(texts, tmp_path):
+    (tmp_path / "ca.pem").write_bytes(SAVED["UTF-16"](texts[0]))
+    assert len(pem.https_context(tmp_path / "ca.pem").get_ca_certs()) == 1
 
 
 @pytest.mark.parametrize("cut", [slice(None, -40), slice(40, None)], ids=["end", "start"])

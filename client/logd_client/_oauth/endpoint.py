@@ -16,6 +16,8 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from logd_wire.errors import AuthenticationError, ConfigError, LogdError, NetworkError
 from logd_wire.issuer_urls import check_url, is_loopback_url
+from logd_wire.pem import https_context
+from logd_wire.text import NotText
 
 from logd_client._oauth.token import Token, token_of
 
@@ -115,9 +117,10 @@ def token_in_answer(answer: Mapping[str, Any], asked_s: float) -> Token:
 def trusting(cafile: str | None) -> ssl.SSLContext:
     """A context that trusts the authorities in `cafile`, or the system's. Raises ConfigError."""
     try:
-        return ssl.create_default_context(cafile=cafile)
-    except OSError as error:
+        return https_context(cafile)
+    except (OSError, NotText) as error:
         raise ConfigError(
-            f"cannot read the issuer's authority from {cafile}: {error.strerror}",
+            f"cannot read the issuer's authority from {cafile}: "
+            f"{getattr(error, 'strerror', error)}",
             hint="name a file of PEM certificates",
         ) from None

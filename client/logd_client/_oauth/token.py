@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import codecs
 import json
 import math
 import re
@@ -12,6 +11,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthenticationError, ConfigError, NetworkError
 from logd_wire.limits import TOKEN_BYTES_MAX
+from logd_wire.text import NotText, read_text
 
 from logd_client._user_functions import check_result
 
@@ -61,14 +61,11 @@ def token_in_file(path: str) -> Token:
     # A token in the place of its path is an easy mistake. Every JWT begins so.
     where = "the token file" if "eyJ" in path else f"the token file {path}"
     try:
-        with open(path, "rb") as file:
-            data = file.read(4 * TOKEN_BYTES_MAX)
+        return token_of(read_text(path, 4 * TOKEN_BYTES_MAX), where)
     except OSError as error:
         raise ConfigError(f"cannot read {where}: {error.strerror}") from None
-    # Windows PowerShell redirects output as UTF-16.
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if is_wide else "utf-8", errors="replace")
-    return token_of(text.removeprefix("\ufeff"), where)
+    except NotText as error:
+        raise ConfigError(f"cannot read {where}: {error}") from None
 
 
 def token_of_function(function: Callable[[], str]) -> Token:

@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError, TlsError
+from logd_wire.pem import https_context
+from logd_wire.text import NotText
 
 _logger = logging.getLogger("logd_client.schemas")
 
@@ -150,8 +152,8 @@ def _server(url: str, login: tuple[str, str] | None) -> _Server:
 
 def _context(ca_file: str | os.PathLike[str] | None) -> ssl.SSLContext:
     try:
-        return ssl.create_default_context(cafile=ca_file)
-    except OSError as problem:
+        return https_context(ca_file)
+    except (OSError, NotText) as problem:
         raise ConfigError(
             f"ca_file {ca_file} cannot be read: {problem}", hint="name a file of PEM certificates"
         ) from problem

@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from logd_wire.text import NotText, read_text
 from logd_wire.words import counted, printable
 
 from logd.cli.connection.connect import open_admin
 from logd.cli.exits import ExitCode, UsageProblem, complain
-from logd.cli.input.text_files import NotText, read_text
+from logd.cli.input.arguments import file_or_stdin
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import TitledTable, emit
 from logd.cli.terminal.status_line import StatusLine
@@ -42,7 +43,7 @@ def import_file(
 ) -> ExitCode:
     with open_admin(invocation) as admin:
         try:
-            document = Document(read_text("/dev/stdin" if path == "-" else path), vhost)
+            document = Document(read_text(file_or_stdin(path)), vhost)
             image = read_image(admin)
             plan = plan_import(admin, image, document)
             expiring = expiry_warning(image, document)

@@ -21,6 +21,7 @@ from logd_wire.errors import (
     RecordTooLargeError,
     TransactionAbortedError,
 )
+from logd_wire.text import NotText
 
 from logd.cli.exits import TimeLimitPassed
 from logd.cli.input.record_parser import BadLine, Chunk
@@ -132,7 +133,7 @@ class Sender:
                 for part in self._paced(chunk):
                     self._send(part)
                     self._collect(_RECORDS_IN_FLIGHT)
-        except BadLine:
+        except (BadLine, NotText):
             self._collect(0)
             raise
         self.reached_the_end = True

@@ -230,7 +230,8 @@ def seek(
     from logd.cli.actions import group_seek
     from logd.cli.connection.connect import open_admin
     from logd.cli.input.arguments import parse_partitions
-    from logd.cli.input.seek_targets import parse_place, read_offsets
+    from logd.cli.input.offset_files import read_offsets
+    from logd.cli.input.seek_targets import parse_place
     from logd.cli.views import group_view
 
     invocation = invocation_of(ctx)

@@ -28,11 +28,11 @@ _YOUNG_OBJECTS_MAX = 50_000
 
 HELP = """Append records read from standard input, one per line.
 
-Each line's bytes become a record's value unchanged, without the newline. The summary goes to
+Each line becomes a record's value, in UTF-8 and without its line end. The summary goes to
 stderr; -F json prints it to stdout instead.
 
--K, -f, -J and --schema read text: a byte-order mark, CRLF, UTF-16 and empty lines make no
-difference. A line that cannot be read ends the command, after the lines before it have been sent.
+The input is text: a byte-order mark, CRLF and UTF-16 make no difference, and binary data needs
+--raw or -D. A line that cannot be read ends the command, after the lines before it have been sent.
 
 \b
 Examples:
@@ -91,7 +91,7 @@ Headers = Annotated[
 
 Raw = Annotated[
     bool,
-    typer.Option("--raw", help="Keep every byte: byte-order mark, CR, UTF-16 and empty lines."),
+    typer.Option("--raw", help="Read bytes instead of text, and cut them at each LF."),
 ]
 
 Skip = Annotated[
@@ -322,6 +322,9 @@ def _parser(
     ends = b"\n" if raw else None
     if delimiter is not None and not (ends := _bytes_of("-D", delimiter)):
         raise UsageProblem("-D: the delimiter must not be empty")
+    separators = recipe.template.literals if recipe.template else recipe.key_delimiter or b""
+    if ends is None and b"\r" in separators:
+        raise UsageProblem(r"in text, \r ends a line: add --raw to have it between fields")
     return Parser(recipe, warn_once, delimiter=ends, skip=skip, topic=topic)
 
 
@@ -340,8 +343,7 @@ def _send(
     from logd.cli.actions.record_sender import Sender
     from logd.cli.actions.wait_notice import WaitNotice
     from logd.cli.connection.connect import open_producer, suggest_topic
-    from logd.cli.input.lines import read_chunks
-    from logd.cli.input.record_parser import BadLine
+    from logd.cli.input.lines import check_text, read_chunks
     from logd.cli.process.signals import ended_in_order
     from logd.cli.terminal.output import Progress
     from logd.cli.views.produce_view import extent, summarize
@@ -366,13 +368,12 @@ def _send(
     failure: BaseException | None = None
     with ended_in_order():
         try:
+            if parser.is_text:
+                check_text(stream)
             with WaitNotice(invocation.say, sender.pending, sender.last_error):
                 sender.run(parser.chunks(read_chunks(stream)))
-        except BadLine as bad:
-            failure = bad.error
-            failure.message = f"{parser.unit} {bad.number}: {failure.message}"
         except BaseException as error:
-            failure = error
+            failure = _explained(error, parser.unit)
         sender.finish(0 if isinstance(failure, TimeLimitPassed) else _LAST_WAIT_SECONDS)
         progress.clear()
         if failure is None or (sender.accepted and not sender.is_transactional):
@@ -385,3 +386,19 @@ def _send(
         if isinstance(failure, LogdError):
             failure = suggest_topic(failure, topic, invocation)
         raise failure
+
+
+def _explained(error: BaseException, unit: str) -> BaseException:
+    from logd_wire.errors import InvalidRecordError
+    from logd_wire.text import NotText
+
+    from logd.cli.input.record_parser import BadLine
+
+    if isinstance(error, NotText):
+        return InvalidRecordError(
+            str(error), hint="--raw stores the bytes of each line as they are"
+        )
+    if isinstance(error, BadLine):
+        error.error.message = f"{unit} {error.number}: {error.error.message}"
+        return error.error
+    return error

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import InvalidConfigError
+from logd_wire.text import NotText, read_text
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.text_files import NotText, read_text
+from logd.cli.input.arguments import file_or_stdin
 from logd.cli.options import (
     CONSOLE_PORT_DEFAULT,
     ConsolePort,
@@ -112,7 +113,7 @@ def _read(path: str | None) -> str | None:
     if path is None:
         return None
     try:
-        return read_text(path)
+        return read_text(file_or_stdin(path))
     except NotText as error:
         raise UsageProblem(f"--config: {path}: {error}") from None
     except OSError as error:

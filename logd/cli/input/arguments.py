@@ -1,11 +1,18 @@
-"""Lists in the arguments of commands: settings, partitions and replicas."""
+"""The arguments of commands: files, and lists of settings, partitions and replicas."""
 
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Mapping
+from typing import BinaryIO
 
 from logd.cli.exits import UsageProblem
+
+
+def file_or_stdin(path: str) -> str | BinaryIO:
+    """What `read_text` takes for a FILE. Windows has no /dev/stdin of its own."""
+    return sys.stdin.buffer if path in ("-", "/dev/stdin") else path
 
 
 def parse_assignment(text: str | None) -> list[list[int]] | None:

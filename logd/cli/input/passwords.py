@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import getpass
-import re
 import secrets
 import string
 import sys
 
 from logd_wire.errors import ConfigError
+from logd_wire.text import NotText, read_text
 
-from logd.cli.input.text_files import NotText, read_text, text_of
+from logd.cli.input.arguments import file_or_stdin
 
 _RANDOM_CHARACTERS = 24
 
@@ -41,20 +41,17 @@ def read_password(path: str | None) -> str:
     """The only line of a file (None: stdin), with its blanks. Raises ConfigError."""
     where = "stdin" if path is None else f"the password file {path}"
     try:
-        return _only_line(text_of(sys.stdin.buffer) if path is None else read_text(path), where)
+        return _only_line(read_text(file_or_stdin("-" if path is None else path)), where)
     except OSError as error:
         raise ConfigError(f"cannot read {where}: {error.strerror}") from None
     except NotText as error:
-        cause = re.sub(r" \(byte \w+\)", "", str(error))
-        raise ConfigError(f"cannot read {where}: {cause}") from None
+        raise ConfigError(f"cannot read {where}: {error}") from None
 
 
 def _only_line(text: str, where: str) -> str:
     password = text.rstrip("\n")
     if not password.strip():
         raise ConfigError(f"{where} is empty", hint="it has to hold the password")
-    if "\0" in password:
-        raise ConfigError(f"{where} holds NUL characters, as UTF-16 does", hint="save it as UTF-8")
     if "\n" in password:
         raise ConfigError(f"{where} has several lines", hint="it has to hold only the password")
     return password

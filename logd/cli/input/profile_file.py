@@ -14,8 +14,7 @@ from typing import Any
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
-
-from logd.cli.input.text_files import NotText, read_text
+from logd_wire.text import NotText, read_text
 
 _NAME = r"[A-Za-z0-9_-]{1,64}"
 _BARE_KEY = r"[A-Za-z0-9_-]+"
@@ -58,7 +57,9 @@ def load_profiles(path: Path) -> Profiles:
         document = tomllib.loads(text)
     except FileNotFoundError:
         return Profiles()
-    except (ValueError, NotText) as error:
+    except NotText as error:
+        raise ConfigError(f"cannot read {path}: {error}") from None
+    except ValueError as error:
         raise ConfigError(
             f"{path} is not valid TOML: {error}", hint="see `logd profile edit`"
         ) from None

@@ -1,9 +1,8 @@
-"""Lines of input to records: -K, -f and -J, empty lines, and warnings of likely mistakes."""
+"""Lines of input to records: -K, -f and -J, and empty lines."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import compress
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,7 +14,7 @@ from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
 from logd.cli.input.envelopes import SCHEMA_OPTIONS, is_bare_letter_from, read_envelope
-from logd.cli.input.lines import Warn, split, text_lines, unchanged_lines
+from logd.cli.input.lines import split, text_lines
 from logd.cli.input.template import InputTemplate
 from logd.model.share_letters import WHY_BARE
 
@@ -27,12 +26,8 @@ Record = ProducerRecord[bytes, bytes]
 #: So many lines at the start, and the last of each chunk, are examined for likely mistakes.
 _SAMPLE_LINES = 1_000
 _UNKNOWN_FIELDS_MAX = 5
-_KEY_TITLE = rb'(?i)"?(key|id|name|user|username|customer|email|[a-z]+[_ ](id|key))"?'
-#: Whole cells of text, then one whose quotes do not close.
-_OPEN_CELL = rb'(?:\xef\xbb\xbf)?(?:(?:"(?:[^"]|"")*+"|[^"\0,;:|\t]*+)[,;:|\t])*+"(?:[^"\0]|"")*+$'
 #: Headers that mark a record as a job or an AMQP message.
 _QUEUE_HEADERS = frozenset({job_headers.NAME, "amqp-properties", "amqp-trailer"})
-_VALUE_TITLES = rb'(?i)[a-z_ ",;:|\t]+'
 
 
 @dataclass(frozen=True)
@@ -86,7 +81,7 @@ class Parser:
     def __init__(
         self,
         recipe: Recipe,
-        warn: Warn,
+        warn: Callable[[str], None],
         *,
         delimiter: bytes | None = None,
         skip: int = 0,
@@ -99,16 +94,15 @@ class Parser:
         self._warn = warn
         self._topic = topic
         self._delimiter = delimiter
-        self._is_text = recipe.parses and delimiter is None
+        self.is_text = delimiter is None
         self._parsed_lines = 0
-        self._saw_open_quote = False
         self._keyless = 0
         self._first_keyless = ""
         self._doubts: set[str] = set()
         self._unknown_fields: set[str] = set()
 
     def chunks(self, data: Iterator[bytes]) -> Iterator[Chunk]:
-        """Yield the records of `data`. Raises BadLine."""
+        """Yield the records of `data`. Raises BadLine and NotText."""
         seen = 0
         try:
             for lines in self._lines(data):
@@ -136,21 +130,18 @@ class Parser:
         bytes_max = RECORD_BYTES_MAX * (2 if recipe.envelopes else 1)
         if self._delimiter is not None:
             return split(data, self._delimiter, bytes_max)
-        if not recipe.parses:
-            return unchanged_lines(data, bytes_max, self._warn)
-        literals = recipe.template.literals if recipe.template else recipe.key_delimiter or b""
-        return text_lines(data, bytes_max, self._warn, keep_cr=b"\r" in literals)
+        return text_lines(data, bytes_max)
 
     def _chunk(self, lines: list[bytes], numbers: Sequence[int]) -> Iterator[Chunk]:
-        self._warn_of_open_quote(lines, numbers)
         is_explicit = self._recipe.parses or self._recipe.empty_is_null or self._delimiter
         if not is_explicit and not all(lines):
             self._warn(r"empty lines are sent as empty records; -f '%v\n' skips them")
         if self._recipe == Recipe():
             yield Chunk(lines, numbers, list(map(len, lines)))
             return
+        skips_blanks = self._recipe.envelopes or (self.is_text and self._recipe.parses)
         # An empty or blank line sorts before every printable one.
-        if (self._is_text or self._recipe.envelopes) and min(lines) < b"!":
+        if skips_blanks and min(lines) < b"!":
             wanted = [bool(line.strip()) or self._blank_is_record(line) for line in lines]
             lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
         if self._recipe.envelopes:
@@ -176,19 +167,6 @@ class Parser:
             may_be_title = not self._parsed_lines and not lines[0].startswith((b"{", b"["))
             hint = f"if it is a header, leave it out with --skip {number}" if may_be_title else ""
             raise BadLine(number, InvalidRecordError(problem, hint=hint))
-
-    def _warn_of_open_quote(self, lines: list[bytes], numbers: Sequence[int]) -> None:
-        is_json = lines[0].startswith((b"{", b"["))
-        if is_json or self._delimiter or self._saw_open_quote or b'"' not in b"".join(lines):
-            return
-        for line, number in zip(lines, numbers, strict=True):
-            if line.count(b'"') % 2 and re.match(_OPEN_CELL, line):
-                self._saw_open_quote = True
-                self._warn(
-                    f"line {number} ends inside a quoted cell, and each line is sent as a record: "
-                    "CSV quoting is not read; write the rows as JSON, one a line"
-                )
-                return
 
     def _blank_is_record(self, line: bytes) -> bool:
         """Blanks may be delimiters or a value, and an empty line the tombstone of -k with -Z."""
@@ -259,19 +237,18 @@ class Parser:
         if self._keyless and not self._first_keyless:
             delimiter = self._recipe.key_delimiter or b""
             self._first_keyless = named([delimiter in line for line in lines].index(False))
-        if not self._is_text or self._recipe.encodes:
+        if not (self._recipe.envelopes or self._recipe.template):
             return
         last = len(records) - 1
         for at in (*range(min(last, _SAMPLE_LINES - self._parsed_lines)), last):
-            doubt = _doubt(records[at], self._recipe, is_first=not (at or self._parsed_lines))
+            doubt = _doubt(records[at], self._recipe)
             if doubt is not None and doubt not in self._doubts:
                 self._doubts.add(doubt)
-                self._warn(f"{named(at)} {doubt.format(numbers[at])}")
+                self._warn(f"{named(at)} {doubt}")
 
 
-def _doubt(record: Record, recipe: Recipe, *, is_first: bool) -> str | None:
-    """Why the record may not be what its author meant. `{}` stands for its line number."""
-    key, value = record.key, record.value or b""
+def _doubt(record: Record, recipe: Recipe) -> str | None:
+    """Why the record may not be what its author meant."""
     if isinstance(record.timestamp, int) and 10**9 <= record.timestamp < 10**10:
         return "has a time that looks like seconds; it is read as milliseconds, so as 1970"
     if recipe.envelopes and _QUEUE_HEADERS & dict(record.headers or ()).keys():
@@ -279,27 +256,7 @@ def _doubt(record: Record, recipe: Recipe, *, is_first: bool) -> str | None:
             "is a job without its state: a queue runs it even if it was done, failed or "
             "discarded; `logd backup` keeps the states"
         )
-    if key is None or recipe.envelopes or key is recipe.key:
-        return None
-    is_titles = re.fullmatch(_KEY_TITLE, key) and re.fullmatch(_VALUE_TITLES, value)
-    is_quoted = len(value) > 1 and value[0] == value[-1] == ord('"')
-    doubts = {
-        "looks like a header and is sent as a record; --skip {} leaves it out": (
-            is_first and (is_titles or key == b"sep=")
-        ),
-        "looks like a comment and is sent as a record": key.startswith(b"# "),
-        "has an empty key and is sent with it": not key,
-        "ends in its delimiter, which the value keeps": (
-            recipe.key_delimiter is not None and value.endswith(recipe.key_delimiter)
-        ),
-        "has quotes, which the record keeps: CSV quoting is not read": (
-            key.startswith(b'"') or is_quoted
-        ),
-        "has blanks around its key or value, which the record keeps": (
-            key != key.strip(b" \t") or value != value.strip(b" \t")
-        ),
-    }
-    return next((doubt for doubt, applies in doubts.items() if applies), None)
+    return None
 
 
 def _number(what: str, text: bytes) -> int:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import sys
 from typing import Final
 
 from logd_client.schemas import Reference, Schema, SchemaRegistry, SchemaType
+from logd_wire.text import NotText, read_text
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.text_files import NotText, read_text, text_of
+from logd.cli.input.arguments import file_or_stdin
 from logd.model.schemas import SCHEMA_BYTES_MAX
 
 _TYPES: Final[dict[str, SchemaType]] = {"avro": "AVRO", "json": "JSON", "protobuf": "PROTOBUF"}
@@ -26,7 +26,7 @@ def read_schema(file: str, type_name: str | None) -> Schema:
             "or a file that ends in .avsc, .json or .proto"
         )
     try:
-        text = (text_of(sys.stdin.buffer) if file == "-" else read_text(file)).strip()
+        text = read_text(file_or_stdin(file)).strip()
     except NotText as error:
         raise UsageProblem(f"cannot read {where}: {error}") from None
     if not text:

@@ -142,7 +142,10 @@ class InputTemplate:
     def __init__(self, text: str) -> None:
         """A trailing `\\n` is the end of the line, which is gone already. Raises ValueError."""
         self._text = text
-        pieces = parse_template(text.removesuffix("\\n"), _TOKENS_IN).pieces
+        # Only raw input still has the CR of CRLF.
+        has_cr = text.endswith("\\r\\n")
+        line = text.removesuffix("\\r\\n" if has_cr else "\\n")
+        pieces = parse_template(line, _TOKENS_IN).pieces
         tokens = ["v" if piece == "s" else piece for piece in pieces if isinstance(piece, str)]
         if len(set(tokens)) != len(tokens) or not tokens:
             raise ValueError(f"{text!r} must name each of %k %v %p %T %h at most once, and one")
@@ -151,13 +154,13 @@ class InputTemplate:
                 raise ValueError(f"{text!r}: put something between %{left} and %{right}")
         pattern = b""
         for number, piece in enumerate(pieces):
-            last = number == len(pieces) - 1
+            last = number == len(pieces) - 1 and not has_cr
             if isinstance(piece, bytes):
                 pattern += re.escape(piece)
             else:
                 name = b"v" if piece == "s" else piece.encode()
                 pattern += b"(?P<" + name + (b">.*)" if last else b">.*?)")
-        self._pattern = re.compile(pattern, re.DOTALL)
+        self._pattern = re.compile(pattern + b"\r?" if has_cr else pattern, re.DOTALL)
         #: Everything between the fields.
         self.literals = b"".join(piece for piece in pieces if isinstance(piece, bytes))
 

@@ -12,8 +12,7 @@ from pathlib import Path
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
-
-from logd.cli.input.text_files import read_text
+from logd_wire.text import read_text
 
 HOST = "127.0.0.1"
 BASE_PORT_DEFAULT = 7171

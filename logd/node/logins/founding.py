@@ -7,6 +7,7 @@ from typing import Final
 
 from logd_wire.errors import ConfigError
 from logd_wire.scram import SALT_BYTES, verifier
+from logd_wire.text import NotText, read_text
 
 from logd.metadata import ClusterImage, FormCluster
 from logd.model.access import Credential, Mechanism, Mode, Secret, User
@@ -59,19 +60,18 @@ class Founding:
 
 
 def read_password(path: str) -> str:
-    """The file's only line, without a byte order mark or line endings. Raises ConfigError."""
-    hint = f"it holds the password of admin: one line of UTF-8, up to {_PASSWORD_BYTES_MAX} bytes"
+    """The file's only line, with its blanks. Raises ConfigError."""
+    hint = f"it holds the password of admin: one line of text, up to {_PASSWORD_BYTES_MAX} bytes"
     try:
-        with open(path, encoding="utf-8-sig") as file:
-            password = file.read(2 * _PASSWORD_BYTES_MAX).rstrip("\n")
+        password = read_text(path, 8 * _PASSWORD_BYTES_MAX).rstrip("\n")
     except OSError as error:
         problem = f"cannot be read: {error.strerror}"
-    except ValueError:
-        problem = "is not UTF-8 text"
+    except NotText as error:
+        problem = f"cannot be read: {error}"
     else:
         if not password:
             problem = "is empty"
-        elif "\n" in password or "\0" in password:
+        elif "\n" in password:
             problem = "is not one line of text"
         elif len(password.encode()) > _PASSWORD_BYTES_MAX:
             problem = "is too long"

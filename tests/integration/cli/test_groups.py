@@ -10,7 +10,8 @@ import pytest
 from logd_client import Admin, Consumer, GroupNotEmptyError, Offset, TopicPartition
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.seek_targets import parse_offsets, parse_place
+from logd.cli.input.offset_files import parse_offsets
+from logd.cli.input.seek_targets import parse_place
 from tests.integration.cli.conftest import Shell
 
 
@@ -153,6 +154,6 @@ def test_what_is_no_place_is_refused(text: str) -> None:
 @pytest.mark.parametrize("line", ["orders 0", "orders x 1", "orders 0 -1", "orders 0 1 2"])
 def test_lines_that_are_no_offsets_are_refused(line: str) -> None:
     with pytest.raises(UsageProblem, match=r"f, line 2: write TOPIC PARTITION OFFSET"):
-        parse_offsets(["# x", line], "f")
+        parse_offsets(f"# x\n{line}", "f")
     with pytest.raises(UsageProblem, match=r"line 2: orders 0 is there twice"):
-        parse_offsets(["orders 0 1", "orders 0 1"], "f")
+        parse_offsets("orders 0 1\norders 0 1", "f")

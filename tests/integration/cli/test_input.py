@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from logd_client import ProducerRecord
 from logd_wire.errors import RecordTooLargeError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
+from logd_wire.text import NotText
 
 from logd.cli.input.lines import read_chunks, split
 from logd.cli.input.record_parser import BadLine, Parser, Recipe, parse_header
@@ -137,72 +138,57 @@ def test_text_gives_the_same_records_however_it_is_saved(
     pairs = [("上", "tea"), ("zoë", "🍰"), ("bob", "")]
     one, two, three = (form.format(*pair) for pair in pairs)
     expected = [ProducerRecord(value.encode(), key.encode()) for key, value in pairs]
-    for end in ("\n", "\r\n", "\r\r\n"):
+    for end in ("\n", "\r\n", "\r", "\r\r\n"):
         for lines in ([one, two, three], ["", one, "  ", "\ufeff" + two, three, "", ""]):
             data = ("\ufeff" + end.join(lines)).encode(encoding)
             for step in (1, 7, len(data)):
                 assert parsed(data, recipe, step) == (expected, set())
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_plain_lines_are_text(encoding: str, end: str) -> None:
+    lines = ["tea", " café ", "a\u2028b\x0cc"]
+    data = "".join(line + end for line in lines).encode(encoding)
+    for step in (1, len(data)):
+        assert parsed(data, Recipe(), step) == ([ProducerRecord(x.encode()) for x in lines], set())
+
+
 @pytest.mark.parametrize(
-    ("data", "delimiter"),
+    "data",
     [
-        (b"\xef\xbb\xbfa:1\r\nb:2\r\n", b"\n"),
-        (b"a:\x08\r\nb:x\r\n", None),
-        (b"a:1\nb:\xff\r\n", None),
-        (b"\xff\xfe:\0\x01\n", None),
-        (b"\xfe\xff:value\n", None),
+        b"a:\x08\r\nb:x\r\n",
+        b"a:1\nb:\xff\r\n",
+        b"\xff\xfe:\0\x01\n\0",
+        "a:1\n".encode("utf-16-le") + b":",
+        b"a:" + gzip.compress(b"a", mtime=0),
     ],
 )
-def test_binary_data_and_explicit_delimiters_keep_every_byte(
-    data: bytes, delimiter: bytes | None
-) -> None:
+def test_binary_data_needs_a_delimiter_and_then_keeps_every_byte(data: bytes) -> None:
+    with pytest.raises(NotText):
+        parsed(data, KEYED)
     for step in (1, len(data)):
-        records, _ = parsed(data, KEYED, step, delimiter=delimiter)
-        assert [[r.key, r.value] for r in records] == [p.split(b":") for p in pieces_of(data)]
+        records, _ = parsed(data, KEYED, step, delimiter=b"\n")
+        assert [b":".join([r.key, r.value]) if r.key is not None else r.value for r in records] == (
+            pieces_of(data)
+        )
 
 
 def test_what_a_format_asks_for_is_not_removed() -> None:
     with_cr = Recipe(template=InputTemplate(r"%k:%v\r\n"))
     assert only(b"a:1\r", with_cr) == ProducerRecord(b"1", b"a")
+    assert parsed(b"a:1\r\n", with_cr, delimiter=b"\n")[0] == [ProducerRecord(b"1", b"a")]
     assert only(b" \t", KEY_LAST) == ProducerRecord(b" ", b"")
     deleting = Recipe(key=b"k", template=InputTemplate("%v"), empty_is_null=True)
     assert only(b"", deleting) == ProducerRecord(None, b"k")
 
 
 @pytest.mark.parametrize(
-    ("data", "said"),
-    [
-        (b"a\r\nb\r\n", "CRLF"),
-        (b"a\n\n", "empty lines"),
-        (b"a\rb\r", r"-D '\r'"),
-        (b"\xef\xbb\xbfa\n", "byte-order mark"),
-        ("a\r\nb\r\n".encode("utf-16"), "UTF-16"),
-        ("hello\n".encode("utf-16-le"), "UTF-16 without"),
-        (gzip.compress(b"a\n", mtime=0), "compressed"),
-    ],
-)
-def test_plain_input_keeps_its_bytes_and_gets_one_warning(data: bytes, said: str) -> None:
-    records, [warning] = parsed(data, Recipe())
-    assert [each.value for each in records] == pieces_of(data)
-    assert said in warning
-    assert parsed(data, Recipe(), delimiter=b"\n") == (records, set())
-
-
-@pytest.mark.parametrize(
     ("recipe", "data", "said"),
     [
         (KEYED, b"a:1\n\nb 2\nc 3\n", "2 lines had no ':' and went without a key, first line 3"),
-        (KEYED, b"Key:Value\na:1\n", "header and is sent as a record; --skip 1"),
-        (KEYED, b'"a":"1"\n"b":"2"\n', "quotes"),
-        (KEYED, b"a : 1\n", "blanks"),
-        (KEYED, b"a:1\n:\n", "line 2 (':') has an empty key"),
-        (KEYED, b"a:1:\n", "ends in its delimiter"),
+        (Recipe(), b"a\n\n", "empty lines"),
         (JSON, b'{"ts": 1700000000, "payload": "1"}', "looks like seconds"),
-        (KEYED, b"# note: x\n", "comment"),
-        (KEYED, b"a:1\r\nzo\xeb:2\r\n", "not UTF-8"),
-        (KEYED, b"a:1\nb:2\r\n", "--raw keeps it"),
-        (KEYED, b"a:\0\r\n", r"keep the \r"),
         (JSON, b'{"Key": "a", "payload": "1"}\n', "ignores the field 'Key'"),
     ],
 )
@@ -215,14 +201,6 @@ def test_likely_mistakes_get_one_warning(recipe: Recipe, data: bytes, said: str)
 def test_skipped_lines_include_empty_ones(step: int) -> None:
     found = parsed(b"Title\n\nkey:value\na:1\n", KEYED, step, skip=3)
     assert found == ([ProducerRecord(b"1", b"a")], set())
-
-
-@pytest.mark.parametrize("damage", [b"x", b"\0\xdcx\0"])
-def test_lines_before_damaged_utf16_are_passed_on(damage: bytes) -> None:
-    chunks = Parser(KEYED, pytest.fail).chunks(iter(["a:1\nb:".encode("utf-16") + damage]))
-    assert next(chunks).records == [ProducerRecord(b"1", b"a")]
-    with pytest.raises(BadLine, match=r"\(2, .*not UTF-16"):
-        next(chunks)
 
 
 def test_a_pause_of_a_non_blocking_input_is_not_its_end() -> None:

@@ -7,8 +7,6 @@ import json
 import pytest
 
 from logd.cli.input.lines import split
-from logd.cli.input.record_parser import Recipe
-from tests.integration.cli.test_input import parsed
 from tests.integration.cli.test_queues import app, cli, queue
 
 __all__ = ["app", "cli", "queue"]
@@ -46,19 +44,6 @@ def test_exported_jobs_are_imported_with_a_warning(node, queue, cli):
     done = node.run("produce", queue.name, "-J", stdin=node.out("consume", queue.name, "-e", "-J"))
     assert b"line 1" in done.stderr
     assert b"`logd backup` keeps the states" in done.stderr
-
-
-@pytest.mark.parametrize("recipe", [Recipe(), Recipe(key_delimiter=b",")])
-@pytest.mark.parametrize("row", [b'7,"Main St\n4, Bath",x\n', b'7,"a,""b""","""c""\r\nd,e"\r\n'])
-def test_a_quoted_cell_of_two_lines_is_named_wherever_it_is(recipe, row):
-    _, warnings = parsed(b"1,a\n" * 5000 + row + b"2,b\n" + row, recipe, step=4096)
-    (warning,) = [each for each in warnings if "quoted cell" in each]
-    assert warning.startswith("line 5001 ends")
-
-
-@pytest.mark.parametrize("line", [b'1,a 5" disk', b'1,"a,""b"""', b'{"a":"\\""}', b'say "hi'])
-def test_other_quotes_are_no_open_cell(line):
-    assert parsed(line + b"\n", Recipe())[1] == set()
 
 
 def test_a_delimiter_is_found_across_chunks():

@@ -51,11 +51,19 @@ def test_lines_that_the_node_refuses_are_named(node: Shell) -> None:
 
 
 def test_a_warning_comes_once_and_raw_keeps_the_bytes(node: Shell) -> None:
-    assert (
-        node.run("produce", "crlf", stdin=(b"x" * 999 + b"\r\n") * 300).stderr.count(b"CRLF") == 1
-    )
+    done = node.run("produce", "gaps", stdin=(b"x" * 999 + b"\n\n") * 300)
+    assert done.stderr.count(b"empty lines") == 1
     node.out("produce", "raw", "-K", ":", "--raw", stdin=b"a:1\r\n\n")
     assert node.out("consume", "raw", "-e") == b"1\r\n\n"
+
+
+def test_nothing_is_stored_of_a_file_that_stops_being_text(node: Shell, tmp_path) -> None:
+    (file := tmp_path / "rows").write_bytes(b"tea\n" * 100_000 + "café\n".encode("cp1252"))
+    node.out("topic", "create", "legacy")
+    done = node.run("produce", "legacy", "-l", str(file))
+    assert done.returncode == 1
+    assert b"line 100001 is not UTF-8 text" in done.stderr and b"--raw" in done.stderr
+    assert node.out("consume", "legacy", "-e") == b""
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, -15)])

@@ -33,7 +33,7 @@ def described(node: Shell, name: str) -> dict[str, Any]:
 
 def test_bytes_go_in_and_come_out_unchanged(node: Shell, topic: str) -> None:
     data = b"plain\n\n  blanks \r\n\xff\xfe\x00binary\n" + bytes(range(11, 256)) + b"\n"
-    assert node.out("produce", topic, "-p", "1", stdin=data) == b""
+    assert node.out("produce", topic, "-p", "1", "--raw", stdin=data) == b""
     assert node.out("consume", topic, "-e") == data
     assert node.out("consume", topic, "-e", "-p", "0") == b""
 
@@ -76,7 +76,7 @@ def test_places(node: Shell, topic: str) -> None:
 def test_json_has_kcats_keys(node: Shell, topic: str) -> None:
     node.out("produce", topic, "-k", "k", "-p", "1", "-H", "h=x", stdin=b'{"a":1}\n')
     node.out("produce", topic, "-p", "1", "-Z", stdin=b"\n")
-    node.out("produce", topic, "-p", "1", stdin=b"\xff\n")
+    node.out("produce", topic, "-p", "1", "--raw", stdin=b"\xff\n")
     first, second, third = map(json.loads, node.out("consume", topic, "-e", "-J").splitlines())
     assert first.pop("ts") > 1_700_000_000_000
     assert first == {
@@ -147,7 +147,9 @@ def test_alter_trim_and_offsets(node: Shell, topic: str) -> None:
 def test_what_consume_prints_as_json_can_be_produced(node: Shell, topic: str) -> None:
     node.out("topic", "create", f"{topic}-again", "-p", "2")
     lines = b"ann:tea\nbob:\xff\0\n:\n" + b"cyd:" + b"\1" * 700_000 + b"\n"
-    node.out("produce", topic, "-K", ":", "-H", "a=1", "-H", "b=\udcff", "-H", "c", stdin=lines)
+    node.out(
+        "produce", topic, "-K", ":", "-H", "a=1", "-H", "b=\udcff", "-H", "c", "--raw", stdin=lines
+    )
     node.out("produce", topic, "-k", "ann", "-Z", stdin=b"\n")
     read = node.out("consume", topic, "-e", "-J")
     node.out("produce", f"{topic}-again", "-J", stdin=read)
@@ -397,5 +399,5 @@ def test_a_record_cannot_steer_a_terminal(node: Shell, words: list[str], expecte
     topic = f"steering-{words[0]}-{len(words)}"
     node.out("topic", "create", topic, "-c", "cleanup.policy=compact")
     record = "k\x07:é\x1b[2J\x9b\r\tend\n".encode()
-    node.out("produce", topic, "-K", ":", "-H", "h=\x1b", stdin=record)
+    node.out("produce", topic, "-K", ":", "-H", "h=\x1b", "--raw", stdin=record)
     assert expected in at_a_terminal(node, words[0], topic, *words[1:])

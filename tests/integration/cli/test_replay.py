@@ -1,5 +1,6 @@
 """Replays from the command line: by time, to saved offsets, and of a group with a database."""
 
+import csv
 import re
 import sqlite3
 from contextlib import closing
@@ -10,7 +11,7 @@ from logd_client import Admin, Consumer, Producer, TopicPartition
 from logd_client.sql import Database
 
 from logd.cli.exits import UsageProblem
-from logd.cli.input.seek_targets import read_offsets
+from logd.cli.input.offset_files import read_offsets
 
 START_MS = 1_700_000_000_000
 HEADER = "GROUP\tTOPIC\tPARTITION\tCOMMITTED\tPROBLEM\n"
@@ -59,9 +60,10 @@ def test_a_seek_takes_the_output_of_group_lag(node, form):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("separator", ["\t", "   ", ";", ","])
+@pytest.mark.parametrize("separator", ["\t", ";", ","])
 def test_saved_lag_is_read_as_windows_and_spreadsheets_save_it(tmp_path, encoding, separator):
-    (tmp_path / "lag").write_text(LAG.replace("\t", separator), encoding, newline="\r\n")
+    with open(tmp_path / "lag", "w", encoding=encoding, newline="") as file:
+        csv.writer(file, delimiter=separator).writerows(x.split("\t") for x in LAG.splitlines())
     assert read_offsets(str(tmp_path / "lag"), "a b") == {("t", 0): 4}
 
 
@@ -70,6 +72,7 @@ def test_saved_lag_is_read_as_windows_and_spreadsheets_save_it(tmp_path, encodin
     [
         (LAG, "2 groups, and g is not among them"),
         (LAG + LAG, "line 6: t 0 is there twice"),
+        (LAG.replace("\t", "   "), "9 of 5 columns"),
         (f"{HEADER}g\tt\t0\t12", "4 of 5 columns"),
         (f"{HEADER}g\tt\t0\t1,200\t-", "plain digits"),
         ('[{"topic": "t"}]', "item 1"),

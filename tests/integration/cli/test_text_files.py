@@ -8,8 +8,8 @@ import pytest
 from logd_client import TopicPartition
 
 from logd.cli.exits import UsageProblem
+from logd.cli.input.offset_files import parse_offsets, read_offsets
 from logd.cli.input.profile_file import load_profiles
-from logd.cli.input.seek_targets import parse_offsets, read_offsets
 from tests.integration.cli.conftest import Shell
 
 OFFSETS = {TopicPartition("orders", 1): 20}
@@ -36,13 +36,14 @@ def test_every_kind_of_file_is_decoded(
 @pytest.mark.parametrize(
     ("data", "said"),
     [
-        (b"orders 1 20\r\n# gr\xf6\xdfe", r"line 2 is not UTF-8 text \(byte 0xf6\)"),
+        (b"orders 1 20\r\n# gr\xf6\xdfe", "line 2 is not UTF-8 text"),
         ("orders 1 20".encode("utf-16-le"), "UTF-16 without a byte-order mark"),
-        (b"PK\x03\x04", "a workbook"),
+        (b"PK\x03\x04", "it is binary"),
         (b"orders 1,020", "line 1: write"),
         (b"orders 1 1,020,000", "line 1: write"),
         (b"orders;1;1.020", "plain digits"),
         (b"orders,1,1,020", "line 1: write"),
+        (b"orders|1|20", "blanks, tabs, commas or semicolons"),
         (b"orders,,1,20", "line 1: write"),
     ],
 )
@@ -56,9 +57,9 @@ def test_what_is_ambiguous_is_refused(tmp_path: Path, data: bytes, said: str) ->
     "lines",
     [
         ["TOPIC PARTITION OFFSET", "orders\t1\t20"],
-        ["sep=;", "Topic;Offset;Note;Partition", "orders;20;a, b;1", ";;;"],
+        ["Topic;Offset;Note;Partition", "orders;20;a, b;1", ";;;"],
         ['"orders", "1", "20",'],
     ],
 )
 def test_offsets_may_have_a_header_and_other_separators(lines: list[str]) -> None:
-    assert parse_offsets(lines, "f") == OFFSETS
+    assert parse_offsets("\n".join(lines), "f") == OFFSETS

@@ -16,7 +16,6 @@ SAVED = {
     "clean": str.encode,
     "bom": lambda text: text.encode("utf-8-sig"),
     "utf-16": lambda text: text.encode("utf-16"),
-    "latin-1": lambda text: text.encode("latin-1"),
     "crlf": lambda text: text.replace("\n", "\r\n").encode(),
     "cr": lambda text: text.replace("\n", "\r").encode(),
     "spaces": lambda text: text.replace("=", " = ").replace("\n", " \n\t").encode(),
@@ -64,13 +63,18 @@ def test_only_javas_form_has_escapes(text, password):
         ("security.protocol=SSL\\\nssl.key.password=s3cret", "must be one of"),
         (LIBRDKAFKA + "s3cret\nsasl.mechanism=GSSAPI", "has no GSSAPI"),
         ("config.providers=file", "put the values into the file"),
-        ("\0s3cret", "not a text file"),
+        ("\0s3cret", "it is binary"),
     ],
 )
 def test_a_mistake_gets_advice_without_the_secret(text, advice):
     with pytest.raises(BadSourceConfig, match=advice) as raised:
         parse_config(text.encode())
     assert "s3cret" not in "".join(traceback.format_exception(raised.value))
+
+
+def test_a_legacy_encoding_is_refused():
+    with pytest.raises(BadSourceConfig, match="line 4 is not UTF-8 text"):
+        parse_config((LIBRDKAFKA + "pä").encode("latin-1"))
 
 
 def test_every_entry_without_effect_is_named():
