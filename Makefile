@@ -46,7 +46,6 @@ COSTS := build/test-costs
 PART :=
 DIST ?= dist
 SEEDS ?= 0:100
-BENCHMARKS := rates jobs flows bullmq amqp steady single crowd small partitions links transactions shares console schemas quotas mirror sizing steps
 
 # The first of these that runs and is new enough. `make PYTHON=python3.13 test` chooses another.
 PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -55,7 +54,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/* logd/native/*.[ch]) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-full bench-compare proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-compare proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -121,33 +120,8 @@ bullmq: $(NODE_MODULES) ## build, lint and type-check the npm package bullmq-log
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
 
-# One that fails or misses a goal is published as it is, and does not keep the others from running.
-bench: $(DEV) ## this project beside its peers, for hours; writes the figures into the pages
-	@failed=; for name in $(or $(ONLY),$(BENCHMARKS)); do \
-		part=$${name#rates} status=0; \
-		$(BIN)/python -m bench$${part:+.$$part} || status=$$?; \
-		[ $$status -lt 128 ] || exit $$status; \
-		$(BIN)/python -m bench.publish $${part:+--$$part} && [ $$status = 0 ] || failed="$$failed $$name"; \
-	done; [ -z "$$failed" ] || { echo "failed, or missed a goal:$$failed"; exit 1; }
-
-bench-full: $(DEV) ## the same with every setting and longer rounds, and what grows with size
-	$(BIN)/python -m bench --full
-	$(BIN)/python -m bench.jobs --seconds 5
-	$(BIN)/python -m bench.flows --rounds 7
-	$(BIN)/python -m bench.bullmq --jobs 50000
-	$(BIN)/python -m bench.amqp --seconds 5
-	$(BIN)/python -m bench.steady --seconds 5
-	$(BIN)/python -m bench.single --seconds 5
-	$(BIN)/python -m bench.crowd --seconds 5
-	$(BIN)/python -m bench.links
-	$(BIN)/python -m bench.shares
-	$(BIN)/python -m bench.transactions --seconds 5 --records 1500000
-	$(BIN)/python -m bench.console --records 10000000
-	$(BIN)/python -m bench.schemas --seconds 5
-	$(BIN)/python -m bench.mirror
-	$(BIN)/python -m bench.sizing --rounds 3
-	$(BIN)/python -m bench.steps --rounds 3
-	$(BIN)/python -m bench.growth --only active
+bench: $(DEV) ## logd beside its peers or BASE=COMMIT, as one table, in about an hour; takes ONLY=
+	$(BIN)/python -m bench $(if $(BASE),--base "$(BASE)") $(if $(ONLY),--only $(ONLY))
 
 bench-compare: $(DEV) ## the working tree's CPU time beside that of BASE=COMMIT, in minutes
 	@test -n "$(BASE)" || { echo "name a commit: make bench-compare BASE=HEAD"; exit 2; }
@@ -177,7 +151,7 @@ ci: ## what CI runs, in a fresh clone of the last commit
 		git clone --quiet . "$$clone/logd" && "$$clone/logd/.ci/run"
 
 clean: ## remove everything that make made, the environments included
-	rm -rf $(VENV) $(GENERATOR) build dist client/build bench/results
+	rm -rf $(VENV) $(GENERATOR) build dist client/build
 	rm -rf bullmq-logd/node_modules bullmq-logd/dist
 	rm -rf .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache
 	rm -rf logd.egg-info client/logd_client.egg-info client/logd_wire/*.so logd/native/*.so

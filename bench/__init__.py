@@ -1,1 +1,1 @@
-"""Benchmarks: workloads, one JSON result a run, and a report page."""
+"""logd beside its peers, and beside another commit. README.md has the method."""

@@ -1,6 +1,6 @@
-"""Gets the peers, each with the ordinary client of its registry, into a folder of their own.
+"""Gets peers and clients for benchmarks and tests, each with the ordinary client of its registry.
 
-    python -m bench.install          everything that `make bench` compares with
+    python -m bench.install          all of them; a benchmark or a test gets its own by itself
 
 The folder is $LOGD_BENCH_CACHE, else $XDG_CACHE_HOME/logd-bench (~/.cache/logd-bench). Nothing is
 installed into the system, no service is started, and what is there is not fetched again. What
@@ -14,16 +14,13 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
 KAFKA_VERSION = "4.3.1"
-NATS_VERSION = "latest"
-_REQUIREMENTS = Path(__file__).resolve().parent / "peers-requirements.txt"
 #: Each has an environment of its own, because they need different versions of redis-py.
 _JOB_LIBRARIES = {
-    "arq": ("arq", "hiredis", "uvloop"),
     "celery": ("celery[redis]", "hiredis"),
     "dramatiq": ("dramatiq[rabbitmq,redis]", "hiredis"),
 }
@@ -73,7 +70,7 @@ def cache() -> Path:
 
 
 def clients(part: str = "clients") -> Path:
-    """The Python that has the peers' clients, or one job library."""
+    """The Python of an environment: by default, the one with pika."""
     return cache() / part / "bin" / "python"
 
 
@@ -81,27 +78,18 @@ def kafka_libraries() -> Path:
     return cache() / f"kafka-{KAFKA_VERSION}"
 
 
-def mirror_maker_libraries() -> Path:
-    return cache() / f"mirror-maker-{KAFKA_VERSION}"
-
-
-def nats_server() -> Path:
-    return cache() / "nats" / "nats-server"
-
-
 def debian_root() -> Path:
     """Where Debian's packages are unpacked, as if it were the root of a system."""
     return cache() / "debian"
 
 
-def _run(command: Sequence[str], *, cwd: Path, extra: Mapping[str, str] | None = None) -> str:
+def _run(command: Sequence[str], *, cwd: Path) -> str:
     if shutil.which(command[0]) is None:
         raise NotToBeHadError(f"there is no {command[0]} here")
     try:
         done = subprocess.run(
             command,
             cwd=cwd,
-            env={**os.environ, **(extra or {})},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -134,13 +122,6 @@ def install_kafka(artifacts: Sequence[str], folder: Path) -> None:
     _run([*copy, f"-DoutputDirectory={folder}"], cwd=folder)
 
 
-def install_nats(folder: Path) -> None:
-    module = f"github.com/nats-io/nats-server/v2@{NATS_VERSION}"
-    # The newest server may want a newer Go than the one that is here, which then fetches it.
-    extra = {"GOBIN": str(folder), "GOTOOLCHAIN": "auto"}
-    _run(["go", "install", module], cwd=folder, extra=extra)
-
-
 def _unpack(folder: Path, packages: Sequence[str]) -> None:
     downloads = folder / "downloads"
     downloads.mkdir(exist_ok=True)
@@ -169,15 +150,12 @@ def install_rabbitmq(folder: Path) -> None:
 
 #: What there is to get: name -> (what makes it, its folder below the cache).
 _PARTS: dict[str, tuple[Callable[[Path], None], str]] = {
-    "clients": (partial(install_packages, ("-r", str(_REQUIREMENTS))), "clients"),
+    "clients": (partial(install_packages, ("pika<2",)), "clients"),
     **{name: (partial(install_packages, each), name) for name, each in _JOB_LIBRARIES.items()},
-    "confluent-avro": (partial(install_packages, ("confluent-kafka[avro]",)), "confluent-avro"),
     "flower": (partial(install_packages, ("flower",)), "flower"),
     "kafka": (partial(install_kafka, ("kafka_2.13", "kafka-tools")), f"kafka-{KAFKA_VERSION}"),
     "kcat": (install_kcat, "debian"),
-    "mirror-maker": (partial(install_kafka, ("connect-mirror",)), f"mirror-maker-{KAFKA_VERSION}"),
     "nameko": (partial(install_packages, ("nameko==2.14.1",)), "nameko"),
-    "nats": (install_nats, "nats"),
     "pyspark": (partial(install_packages, ("pyspark==4.3.0",)), "pyspark"),
     "quixstreams": (partial(install_packages, ("quixstreams==3.28.1",)), "quixstreams"),
     "redis": (install_redis, "debian"),
@@ -190,13 +168,12 @@ def ensure(name: str) -> None:
     install, below = _PARTS[name]
     folder = cache() / below
     mark = cache() / f"{name}.installed"
-    wanted = _REQUIREMENTS.read_text() if name == "clients" else ""
-    if mark.exists() and folder.exists() and mark.read_text() == wanted:
+    if mark.exists() and folder.exists():
         return
-    print(f"installing {name} for comparison", flush=True)
+    print(f"installing {name} in {folder}", file=sys.stderr)
     folder.mkdir(parents=True, exist_ok=True)
     install(folder)
-    mark.write_text(wanted)
+    mark.touch()
 
 
 def main() -> None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import argparse
 import os
+import subprocess
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -13,7 +13,6 @@ from pathlib import Path
 from bench import install
 
 ROOT = Path(__file__).resolve().parent.parent
-_VENV_PYTHON = ".venv/bin/python"
 
 
 @dataclass(frozen=True)
@@ -28,7 +27,7 @@ class Interpreter:
         return [str(self.executable), "-P", "-m", module, *arguments]
 
     def environment(self) -> dict[str, str]:
-        """Bytecode is always cached: a session starts hundreds of processes."""
+        """Bytecode is always cached: a run starts hundreds of processes."""
         return {
             "PYTHONPATH": os.pathsep.join(map(str, self.path)),
             "PYTHONDONTWRITEBYTECODE": "",
@@ -37,22 +36,24 @@ class Interpreter:
 
 
 def own() -> Interpreter:
-    return Interpreter(Path(sys.executable), (ROOT, ROOT / "client"))
-
-
-def of_peers(part: str = "clients") -> Interpreter:
-    return Interpreter(install.clients(part), (ROOT,))
+    return of_checkout(ROOT)
 
 
 def of_checkout(folder: Path) -> Interpreter:
-    """Node, command line and client of another checkout. Without a `.venv`, on this Python."""
-    python = folder / _VENV_PYTHON
-    return Interpreter(python if python.exists() else own().executable, (folder, folder / "client"))
+    """The node and the client of a build, with the benchmarks of the working tree."""
+    return Interpreter(Path(sys.executable), (folder, folder / "client", ROOT))
 
 
-def driving_checkout(folder: Path) -> Interpreter:
-    """The drivers of this checkout with the client of another one."""
-    return Interpreter(of_checkout(folder).executable, (ROOT, folder / "client"))
+def of_peer(library: str) -> Interpreter:
+    """The environment of a job library. Raises NotToBeHadError."""
+    install.ensure(library)
+    return Interpreter(install.clients(library), (ROOT,))
+
+
+def current_commit() -> str:
+    command = ["git", "describe", "--always", "--dirty= with changes", "--exclude=*"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    return done.stdout.strip() or "unknown"
 
 
 def missing_extensions(folder: Path) -> list[Path]:
@@ -62,17 +63,3 @@ def missing_extensions(folder: Path) -> list[Path]:
         names.append("logd/native/_compiled")
     paths = (folder / (name + EXTENSION_SUFFIXES[0]) for name in names)
     return [path for path in paths if not path.exists()]
-
-
-def checkout_argument(text: str) -> Path:
-    """The value of `--baseline`."""
-    folder = Path(text).resolve()
-    if not (client := folder / "client" / "logd_client").exists():
-        raise argparse.ArgumentTypeError(f"{client} is missing: name a checkout of this project")
-    # In pure Python, the baseline would lose for that reason alone.
-    if not (folder / _VENV_PYTHON).exists() and (missing := missing_extensions(folder)):
-        raise argparse.ArgumentTypeError(
-            f"{missing[0]} is missing: run `{sys.executable} setup.py build_ext --inplace` "
-            f"in {folder}, or `make demo` to give it an environment of its own"
-        )
-    return folder

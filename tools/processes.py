@@ -42,8 +42,6 @@ class Processes:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        #: What the server was told besides its addresses and folders, for the report.
-        self.settings: dict[str, object] = {}
         #: Where logd's own client connects, whichever listener is measured.
         self.grpc_address = ""
         self.registry_address = ""
@@ -124,13 +122,6 @@ class Processes:
             if self.cpu_seconds() - before < 0.125 / 4:
                 return
 
-    def resident_bytes(self) -> int:
-        """Memory of the processes that were started, without their children."""
-        pages = 0
-        for process, _ in self._running:
-            pages += int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
-        return pages * os.sysconf("SC_PAGE_SIZE")
-
     def kill(self) -> None:
         """SIGKILL to all, at once."""
         for process, _ in self._running:
@@ -147,12 +138,6 @@ class Processes:
                 process.wait(max(0.1, deadline - time.monotonic()))
             except subprocess.TimeoutExpired:
                 kill_group(process)
-
-
-def memory_bytes_of(pid: int, field: str = "VmRSS") -> int:
-    """The resident memory of a process; with `VmHWM`, its peak."""
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.partition(f"{field}:")[2].split()[0]) * 1024
 
 
 def cpu_seconds_of(groups: set[int]) -> float:

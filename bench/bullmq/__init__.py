@@ -1,1 +1,1 @@
-"""BullMQ on logd beside BullMQ on Redis. The method is in bench/README.md."""
+"""One program of BullMQ's, on bullmq-logd and on Redis."""

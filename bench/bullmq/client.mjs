@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 const BULK = 1000;
-const HOUR_MS = 3_600_000;
 const CONCURRENCY = 50;
 
 const [folder, system, address] = process.argv.slice(2);
@@ -35,22 +34,12 @@ const orders = {
     await queue.getJobCounts();
   },
 
-  async bulk(_name, jobs, optionsOf = () => undefined) {
+  async bulk(_name, jobs) {
     for (let first = 0; first < jobs; first += BULK) {
-      const job = (_, at) => ({ name: "welcome", data: dataOf(first + at), opts: optionsOf(first + at) });
+      const job = (_, at) => ({ name: "welcome", data: dataOf(first + at) });
       await queue.addBulk(Array.from({ length: Math.min(BULK, jobs - first) }, job));
     }
   },
-
-  ids: (name, jobs) => orders.bulk(name, jobs, (number) => ({ jobId: `order-${number}` })),
-
-  delays: (name, jobs) =>
-    orders.bulk(name, jobs, (number) => ({
-      jobId: `order-${number}`,
-      delay: HOUR_MS + Math.floor(Math.random() * 720 * HOUR_MS),
-    })),
-
-  close: () => queue.close(),
 
   async single(_name, jobs) {
     for (let number = 0; number < jobs; number++) await queue.add("welcome", dataOf(number));

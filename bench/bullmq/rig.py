@@ -1,93 +1,66 @@
-"""The sender and the worker of one lane. They live through all rounds, and so stay warm."""
+"""A sender and a worker. They live through all rounds, and so stay warm."""
 
 from __future__ import annotations
 
-import select
-import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import cache
 from itertools import count
 from pathlib import Path
 
-from bench.runner import Figures
-from bench.runs import RunError, Running
+from bench.install import NotToBeHadError
+from bench.runs import Child, Round, Running
+from bench.task import Figures
 from tools import npm
-from tools.processes import cpu_seconds_of, kill_group
 
-SCRIPT = Path(__file__).with_name("client.mjs")
-_PATIENCE_S = 120.0
-#: Jobs of `addBulk` for each one of `add`.
-_BULK_SHARE = 10
+_SCRIPT = Path(__file__).with_name("client.mjs")
+#: Jobs for each second of a round: of `addBulk`, and of `add`.
+_BULK_JOBS, _SINGLE_JOBS = 5_000, 1_000
 
 
-class Rig:
-    """Its methods raise RunError when a client ends or hangs, or a job is lost or repeated."""
+@cache
+def _package(checkout: Path) -> Path:
+    """Build bullmq-logd, among whose tools are BullMQ and ioredis."""
+    folder = checkout / npm.PACKAGE.name
+    has_tools = (folder / "node_modules").exists()
+    if not (has_tools or npm.run("ci", "--include=dev", "--ignore-scripts", cwd=folder) == 0):
+        raise NotToBeHadError(f"npm cannot install the tools of {folder}")
+    if npm.run("run", "--silent", "prepare", cwd=folder):
+        raise NotToBeHadError(f"npm cannot build {folder}")
+    return folder
 
-    def __init__(self, system: str, server: Running) -> None:
-        self._server = server.processes
-        self._queues = (f"jobs-{number}" for number in count())
-        self._queue, self._jobs = "", 0
-        self._clients = {
-            role: subprocess.Popen(
-                [npm.NODE, SCRIPT, npm.PACKAGE, system, server.address],
-                bufsize=0,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                start_new_session=True,
-            )
-            for role in ("sender", "worker")
-        }
 
-    def measure(self, jobs: int) -> Figures:
-        """One round: jobs a second, and as `PHASE.PROCESS` the microseconds of CPU time per job."""
-        self._open(jobs)
-        figures = self._timed("bulk", sender="bulk")
-        self._order(worker="hire")
-        figures |= self._timed("work", worker="work")
-        self._order(worker="dismiss")
-        self._order(sender="remove")
+@contextmanager
+def bullmq(server: Running, seconds: float) -> Iterator[Round]:
+    """A round fails if a job is lost or runs twice."""
+    address = server.processes.grpc_address or server.address
+    command = [*map(str, (npm.NODE, _SCRIPT, _package(server.checkout))), server.system, address]
+    queues = (f"jobs-{number}" for number in count())
 
-        self._open(jobs)
-        self._order(worker="hire")
-        figures |= self._timed("both", worker="work", sender="bulk")
-        self._order(worker="dismiss")
-        self._order(sender="remove")
+    def order(queue: str, jobs: int, *orders: tuple[Child, str]) -> float:
+        """The clients carry them out at the same time. Returns jobs a second."""
+        begin = time.monotonic()
+        for client, name in orders:
+            client.tell(f"{name} {queue} {jobs}")
+        for client, _ in reversed(orders):
+            client.line(server.processes.check)
+        return jobs / (time.monotonic() - begin)
 
-        self._open(jobs // _BULK_SHARE)
-        figures |= self._timed("single", sender="single")
-        self._order(sender="remove")
-        self._server.settle()
+    def one_round() -> Figures:
+        queue, jobs = next(queues), round(seconds * _BULK_JOBS) or 1
+        order(queue, jobs, (sender, "open"), (worker, "hire"))
+        figures = {"bulk": order(queue, jobs, (worker, "work"), (sender, "bulk"))}
+        order(queue, jobs, (worker, "dismiss"))
+        order(queue, jobs, (sender, "remove"))
+
+        queue, jobs = next(queues), round(seconds * _SINGLE_JOBS) or 1
+        order(queue, jobs, (sender, "open"))
+        server.processes.settle()
+        figures["single"] = order(queue, jobs, (sender, "single"))
+        order(queue, jobs, (sender, "remove"))
         return figures
 
-    def _open(self, jobs: int) -> None:
-        self._queue, self._jobs = next(self._queues), jobs
-        self._order(sender="open")
-        self._server.settle()
-
-    def _order(self, **orders: str) -> None:
-        """The clients carry them out at the same time."""
-        for role, order in orders.items():
-            pipe = self._clients[role].stdin
-            assert pipe
-            pipe.write(f"{order} {self._queue} {self._jobs}\n".encode())
-        for role, order in reversed(orders.items()):
-            pipe = self._clients[role].stdout
-            assert pipe
-            if not select.select([pipe], [], [], _PATIENCE_S)[0] or not pipe.readline():
-                raise RunError(f"the {role} has ended or hangs at {order!r}")
-
-    def _cpu_seconds(self) -> Figures:
-        used = {role: cpu_seconds_of({client.pid}) for role, client in self._clients.items()}
-        return used | {"server": self._server.cpu_seconds()}
-
-    def _timed(self, phase: str, **orders: str) -> Figures:
-        before, begin = self._cpu_seconds(), time.monotonic()
-        self._order(**orders)
-        return {phase: self._jobs / (time.monotonic() - begin)} | {
-            f"{phase}.{name}": (used - before[name]) / self._jobs * 1e6
-            for name, used in self._cpu_seconds().items()
-        }
-
-    def close(self) -> None:
-        for client in self._clients.values():
-            with client:
-                kill_group(client)
+    with ExitStack() as stack:
+        sender, worker = (stack.enter_context(closing(Child(command))) for _ in range(2))
+        yield one_round

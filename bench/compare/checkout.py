@@ -33,7 +33,9 @@ def build(commit: str, cache: Path) -> Path:
     cache.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
         archive, tree = f"{scratch}/tree.tar", Path(scratch, "tree")
-        _run(ROOT, "git", "archive", "--prefix=tree/", "--output", archive, commit)
+        # Without these, a process of the build imports those of the working tree.
+        paths = (".", ":!bench", ":!tools")
+        _run(ROOT, "git", "archive", "--prefix=tree/", "--output", archive, commit, "--", *paths)
         _run(tree.parent, "tar", "-xf", archive)
         project = tree if (tree / "logd" / "native").is_dir() else tree / "client"
         built = _run(project, sys.executable, "setup.py", "build_ext", "--inplace")

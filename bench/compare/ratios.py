@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 #: Student's t for a two-sided 99 % interval, by degrees of freedom. A gap takes the wider value.
 _T = {1: 63.66, 2: 9.93, 3: 5.85, 4: 4.61, 5: 4.04, 6: 3.71, 7: 3.50, 9: 3.25, 14: 2.98, 29: 2.76}
-#: A run has 18 intervals. Without a margin, up to one run in six would report a false difference.
+#: A run has 30 intervals. Without a margin, up to one run in four would report a false difference.
 _MARGIN = 1.02
 #: An interval that reaches this ratio does not rule out a slowdown that matters.
 _SLOWDOWN = 1.15

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-KAFKA_APIS = ("kafka", "fetch", "fetch_small")
+#: The waits of a quiet client beside a producer that pipelines, which no CPU time shows.
+QUIET = "quiet"
 
 
 class Workload(NamedTuple):
@@ -15,27 +16,34 @@ class Workload(NamedTuple):
     messages: int
     nodes: int = 1
     partitions: int = 1
+    port: str = "grpc"
 
     @property
     def parts(self) -> tuple[str, ...]:
         """The processes that run this project's code."""
-        return ("nodes",) if self.api in (*KAFKA_APIS, "fanout", "lookup") else ("nodes", "client")
+        return ("nodes", "client") if self.port == "grpc" else ("nodes",)
 
 
+#: Those with 1 000 partitions come last on their nodes, whose idle cost they raise.
 WORKLOADS = {
     "send": Workload("send", 5_000, partitions=12),
     "read": Workload("read", 12_000, partitions=12),
     "group": Workload("group", 24_000, partitions=12),
-    "fetch": Workload("fetch", 48_000, partitions=12),
-    "fetch-small": Workload("fetch_small", 48_000, partitions=12),
+    "fetch": Workload("fetch", 48_000, partitions=12, port="kafka"),
+    "fetch-small": Workload("fetch_small", 48_000, partitions=12, port="kafka"),
     "lone": Workload("lone", 40),
     "commit": Workload("commit", 15),
     "transaction": Workload("transaction", 6),
     "jobs": Workload("jobs", 500),
+    "result": Workload("result", 8),
+    "results": Workload("results", 64),
     "flow": Workload("flow", 300),
-    "kafka": Workload("kafka", 40),
-    "fanout": Workload("fanout", 4),
-    "lookup": Workload("lookup", 50),
+    "kafka": Workload("kafka", 40, port="kafka"),
+    "fanout": Workload("fanout", 4, port="amqp"),
+    "lookup": Workload("lookup", 50, port="registry"),
+    "readers": Workload("readers", 5, port="kafka"),
+    "producers": Workload("producers", 1_500, partitions=1_000, port="kafka"),
     "send-3": Workload("send", 3_000, nodes=3, partitions=12),
     "lone-3": Workload("lone", 12, nodes=3, partitions=3),
+    "producers-3": Workload("producers", 1_500, nodes=3, partitions=1_000, port="kafka"),
 }

@@ -1,1 +1,1 @@
-"""Many clients on one node: `python -m bench.crowd`."""
+"""Hundreds of connections on raw sockets, for the benchmarks and the test of overload."""

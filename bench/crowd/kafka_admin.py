@@ -1,4 +1,4 @@
-"""Topics, their leaders and producer ids over Kafka's protocol, alike on logd and on Kafka."""
+"""Topics and their leaders over Kafka's protocol, alike on logd and on Kafka."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ from bench.crowd.load import Place
 from tools.processes import ServerError
 
 _LIST_OFFSETS, _METADATA, _CREATE_TOPICS, _DELETE_TOPICS = 2, 3, 19, 20
-_INIT_PRODUCER_ID = 22
 _PATIENCE_S = 90
 _TOO_FEW_NODES = 38
 
@@ -58,15 +57,6 @@ def create_topic(address: str, topic: str, partitions: int, replicas: int) -> No
 
 def delete_topic(address: str, topic: str) -> None:
     _Response(address, _DELETE_TOPICS, 1, INT.pack(1) + text(topic) + INT.pack(1_000 * _PATIENCE_S))
-
-
-def new_producer(address: str) -> tuple[int, int]:
-    """The id and the epoch of an idempotent producer."""
-    response = _Response(address, _INIT_PRODUCER_ID, 1, struct.pack(">hi", -1, 60_000))
-    _, error, producer_id, epoch = response.take("ihqh")
-    if error:
-        raise ServerError(f"{address} gives no producer id: error {error}")
-    return producer_id, epoch
 
 
 def places_of(addresses: Sequence[str], topic: str) -> list[Place]:

@@ -1,4 +1,4 @@
-"""Kafka's protocol on raw sockets: writers, readers, and clients that ask for metadata."""
+"""Kafka's protocol on raw sockets: writers and readers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bench.crowd.load import STAMP, WINDOW, Crowd, Link, Place, Values, Writer
 
 INT = struct.Struct(">i")
 NO_PRODUCER = (-1, -1)
-_PRODUCE, _FETCH, _METADATA, _INIT_PRODUCER_ID = 0, 1, 3, 22
+_PRODUCE, _FETCH, _INIT_PRODUCER_ID = 0, 1, 22
 _RETRIABLE = (14, 15)
 _KEY = b"user"
 _FETCH_BYTES = 2**20
@@ -23,7 +23,8 @@ _BATCH = struct.Struct(">qiibI")
 _CHECKED = struct.Struct(">hiqqqhii")
 _PAIR = struct.Struct(">ii")
 _PLACED = struct.Struct(">qi")
-_FETCHED = struct.Struct(">hqqi")
+#: A partition's error, high watermark, last stable and first offset, and aborted transactions.
+_FETCHED = struct.Struct(">hqqqi")
 _SHORT = struct.Struct(">h")
 
 
@@ -91,12 +92,11 @@ class KafkaWriter(Writer):
         window: int = WINDOW,
         *,
         idempotent: bool = False,
-        client_id: bytes = _CLIENT_ID,
     ) -> None:
         super().__init__(crowd, place.address, window)
         self._batches = Batches(place, values, len(crowd.writers))
         topics = struct.pack(">hhii", -1, -1, 30_000, 1) + text(place.topic) + INT.pack(1)
-        self._start = client_id + topics
+        self._start = _CLIENT_ID + topics
         self._error_at = 22 + len(place.topic)
         self.is_ready = not idempotent
         if idempotent:
@@ -135,42 +135,34 @@ class KafkaWriter(Writer):
             self._batches.producer, self.is_ready = (producer_id, epoch), True
 
 
-class _Asker(Link):
-    """A connection with one request at a time."""
-
-    def parse(self, data: bytes, now: float) -> int:
-        if len(data) < 4 or len(data) < 4 + INT.unpack_from(data)[0]:
-            return 0
-        self.on_response(data, now)
-        return len(data)
-
-    def on_response(self, data: bytes, now: float) -> None:
-        raise NotImplementedError
-
-
-class _Fetcher(_Asker):
-    """Reads the first partition of a place with Fetch v4."""
+class _Fetcher(Link):
+    """Reads the first partition of a place with Fetch v11, one request at a time."""
 
     def __init__(self, crowd: Crowd, place: Place, offset: int) -> None:
         super().__init__(crowd, place.address)
-        limits = struct.pack(">iiiibi", -1, 500, 1, 50 * _FETCH_BYTES, 0, 1)
-        body = limits + text(place.topic) + _PAIR.pack(1, place.partitions[0])
-        self._start = request(_FETCH, 4, body + bytes(_PLACED.size))[: -_PLACED.size]
-        self._error_at = 26 + len(place.topic)
+        # Without a session, a leader's epoch, forgotten topics or a rack.
+        limits = struct.pack(">iiiibiii", -1, 500, 1, 50 * _FETCH_BYTES, 0, 0, -1, 1)
+        self._start = limits + text(place.topic) + struct.pack(">iii", 1, place.partitions[0], -1)
+        self._rest_of_request = struct.pack(">qiih", -1, _FETCH_BYTES, 0, 0)
+        self._error_at = 32 + len(place.topic)
         self.is_ready = True
         self.fetch(offset)
 
     def fetch(self, offset: int) -> None:
         self.offset = offset
-        self.send(self._start + _PLACED.pack(offset, _FETCH_BYTES))
+        self.send(request(_FETCH, 11, self._start + offset.to_bytes(8) + self._rest_of_request))
 
-    def on_response(self, data: bytes, now: float) -> None:
-        error, end, _, aborted = _FETCHED.unpack_from(data, self._error_at)
+    def parse(self, data: bytes, now: float) -> int:
+        if len(data) < 4 or len(data) < 4 + INT.unpack_from(data)[0]:
+            return 0
+        error, end, _, _, aborted = _FETCHED.unpack_from(data, self._error_at)
         if error:
             self.lose(f"Fetch: error {error}")
         else:
-            at = self._error_at + _FETCHED.size + 16 * max(aborted, 0) + 4
+            # The preferred replica and the size of the batches come before them.
+            at = self._error_at + _FETCHED.size + 16 * max(aborted, 0) + 8
             self.fetch(self.on_batches(data, at, end, now))
+        return len(data)
 
     def on_batches(self, data: bytes, at: int, end: int, now: float) -> int:
         """Returns the offset to fetch next. `end` is the high watermark."""
@@ -232,17 +224,3 @@ class Replayer(_Fetcher):
         count = self._counts[self.offset, self._size]
         self.crowd.delivered += count
         return self.offset + count if self.offset + count < self._end else 0
-
-
-class Visitor(_Asker):
-    """Connects, asks for the metadata of all topics, and leaves. The next one takes its place."""
-
-    def __init__(self, crowd: Crowd, address: str) -> None:
-        super().__init__(crowd, address)
-        self._address, self.is_ready = address, True
-        self.send(request(_METADATA, 1, INT.pack(-1)))
-
-    def on_response(self, data: bytes, now: float) -> None:
-        self.crowd.delivered += 1
-        self.close()
-        Visitor(self.crowd, self._address)

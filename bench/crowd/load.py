@@ -153,8 +153,6 @@ class Writer(Link):
     def __init__(self, crowd: Crowd, address: str, window: int) -> None:
         super().__init__(crowd, address)
         self.window = window
-        #: If set, it has this writer's waits too.
-        self.own: Tally | None = None
         #: The due times of the requests that are sent, by their numbers, and of those to come.
         self.flying: dict[int, float] = {}
         self.held: deque[float] = deque()
@@ -197,8 +195,6 @@ class Writer(Link):
         else:
             self.crowd.acknowledged += 1
             self.crowd.acks.note(due, now)
-            if self.own:
-                self.own.note(due, now)
 
     def close(self, reason: str = "closed") -> None:
         for due in (*self.flying.values(), *self.held):
@@ -277,22 +273,17 @@ class Crowd:
         rate: float,
         seconds: float,
         *,
-        bound_s: float = math.inf,
         evenly: bool = False,
         until: Callable[[], bool] = _never,
     ) -> Outcome:
-        """Requests at random times on random writers, or `evenly` in rotation, and their answers.
-
-        With a bound, it ends as soon as the p99 is beyond that.
-        """
+        """Requests at random times on random writers, or `evenly` in rotation."""
         count, due = max(round(rate * seconds), 1), monotonic()
-        deadline = due + seconds + min(self.patience_s, bound_s)
-        acks = self.acks = Tally(due, deadline, count, bound_s)
-        deliveries = self.deliveries = Tally(due, deadline, count * self.readers, bound_s)
+        deadline = due + seconds + self.patience_s
+        acks = self.acks = Tally(due, deadline, count)
+        deliveries = self.deliveries = Tally(due, deadline, count * self.readers)
 
         def is_over() -> bool:
-            is_lost = bound_s < math.inf and (acks.is_beyond_bound or deliveries.is_beyond_bound)
-            return is_lost or until() or (acks.is_complete and deliveries.is_complete)
+            return until() or (acks.is_complete and deliveries.is_complete)
 
         writers, draw, look, end = self.writers, self._draw.random, due, due + seconds
         while count:

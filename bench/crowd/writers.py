@@ -7,14 +7,13 @@ from functools import partial
 
 from bench.crowd.amqp_links import AmqpWriter
 from bench.crowd.grpc_links import GrpcWriter
-from bench.crowd.kafka_links import KafkaWriter, text
+from bench.crowd.kafka_links import KafkaWriter
 from bench.crowd.load import WINDOW, Crowd, Place, Values, Writer
 
 PORTS = ("kafka", "grpc", "amqp")
 _WRITERS: dict[str, Callable[[Crowd, Place, Values, int], Writer]] = {
     "kafka": KafkaWriter,
     "idempotent": partial(KafkaWriter, idempotent=True),
-    "own-id": partial(KafkaWriter, client_id=text("quiet")),
     "grpc": GrpcWriter,
     "amqp": AmqpWriter,
 }
@@ -29,7 +28,7 @@ def add_writers(
     *,
     window: int = WINDOW,
 ) -> None:
-    """`kind` is a port, or `idempotent` or `own-id` for Kafka's. The nodes take turns."""
+    """`kind` is a port, or `idempotent` for Kafka's. The nodes take turns."""
     leaders = [place for place in places if place.partitions]
     for number in range(count):
         _WRITERS[kind](crowd, leaders[number % len(leaders)], values, window)

@@ -9,8 +9,9 @@ from contextlib import ExitStack
 
 from confluent_kafka import Producer
 
-from bench.drivers.worker import STALLED_SECONDS, records_of
+from bench.drivers.worker import STALLED_SECONDS
 from bench.task import Task
+from logd.cli.benchmark.events import events
 
 #: So many everyday records on 12 partitions fit into one response.
 _STORED = 12_000
@@ -18,7 +19,7 @@ _STORED = 12_000
 
 def fetcher(task: Task, stack: ExitStack, batch_records: int = _STORED) -> Callable[[], None]:
     """Fill the topic. The function fetches all of it again and again, for `task.records`."""
-    records = records_of(task)[:_STORED]
+    records = events(_STORED)
     producer = Producer(
         {"bootstrap.servers": task.address, "linger.ms": 1_000, "batch.num.messages": batch_records}
     )

@@ -1,40 +1,41 @@
 """The clients of `bench.compare`. Each line of input is a Task, and asks for one turn of it.
 
 A client stays connected until another task comes. A turn ends when its `records` are acknowledged,
-read or handled. The task on the command line has only the gRPC address.
+read or handled. The command line has the addresses of the gRPC listeners.
 """
 
 from __future__ import annotations
 
 import asyncio
 import gc
+import json
+import random
 import sys
 from collections.abc import Awaitable, Callable
-from contextlib import ExitStack
-from dataclasses import replace
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from itertools import cycle, groupby, islice
+from time import monotonic
 from typing import Any
 
-import pika
 import uvloop
-from logd_client import Consumer, Job, Producer, TopicPartition, aio
+from logd_client import Admin, App, Consumer, Job, Producer, TopicPartition, aio
 
-from bench.drivers import bare_fetch, logd, single_confluent, single_pika
-from bench.drivers.worker import (
-    STALLED_SECONDS,
-    Stall,
-    check_count,
-    records_of,
-    task_of_arguments,
-    value_of,
-)
-from bench.schemas.rest import ask, connect
+from bench.crowd.kafka_admin import places_of
+from bench.crowd.kafka_links import KafkaWriter
+from bench.crowd.load import Crowd, Values
+from bench.crowd.loads import add_readers
+from bench.drivers import amqp, bare_fetch, confluent, logd
+from bench.drivers.worker import STALLED_SECONDS, VALUE, check_count, until
 from bench.task import Task
-from logd.cli.benchmark.events import Deliveries
+from logd.cli.benchmark.events import Deliveries, events
 
 Turn = Callable[[], None]
 _FANOUT_QUEUES = 8
 _CONCURRENCY = 32
+_VALUES = Values(50, 450)
+#: Each writes to some of the partitions. With all, their first batches would take most of a round.
+_PRODUCERS, _PARTITIONS_OF_ONE = 300, 30
 
 
 def _one_by_one(task: Task, call: Callable[[], object]) -> Turn:
@@ -51,13 +52,14 @@ def _producer(task: Task, stack: ExitStack, **options: Any) -> Producer[bytes, b
 
 def send(task: Task, stack: ExitStack) -> Turn:
     # Batches that a timer ends would vary with the machine's load, and the cost with them.
-    producer = _producer(task, stack, **logd.producer_options(replace(task, linger_ms=1_000)))
-    records = list(islice(cycle(records_of(task)), task.records))
+    producer = stack.enter_context(logd.bulk_producer(task, linger_ms=1_000))
+    records = events(task.records)
 
     def turn() -> None:
-        deliveries = Deliveries()
-        logd.fill_each(producer, task, [records], deliveries)
-        check_count(deliveries, task.records)
+        heard = Deliveries()
+        logd.send_each(producer, task.topic, heard, records)
+        producer.flush()
+        check_count(heard, task.records)
 
     return turn
 
@@ -66,11 +68,11 @@ def read(task: Task, stack: ExitStack) -> Turn:
     with ExitStack() as filling:
         send(task, filling)()
     consumer: Consumer[bytes, bytes] = stack.enter_context(Consumer(bootstrap_servers=task.address))
-    consumer.assign([TopicPartition(task.topic, number) for number in task.own_partitions])
+    consumer.assign([TopicPartition(task.topic, number) for number in range(task.partitions)])
 
     def turn() -> None:
         consumer.seek_to_beginning()
-        logd.read_many(consumer, task, task.records)
+        logd.read_many(consumer, task.records)
 
     return turn
 
@@ -78,19 +80,14 @@ def read(task: Task, stack: ExitStack) -> Turn:
 def group(task: Task, stack: ExitStack) -> Turn:
     with ExitStack() as filling:
         send(task, filling)()
-    consumer: Consumer[bytes, bytes] = Consumer(
-        task.topic,
-        bootstrap_servers=task.address,
-        group_id=task.group_id,
-        auto_offset_reset="earliest",
-    )
+    consumer = logd.member(task)
     records = iter(stack.enter_context(consumer))
     # The first record shows that the member has its partitions.
     next(records)
 
     def turn() -> None:
         consumer.seek_to_beginning()
-        logd.look_at(task, islice(records, task.records))
+        logd.look_at(islice(records, task.records))
         consumer.commit()
 
     return turn
@@ -105,21 +102,15 @@ def fetch_small(task: Task, stack: ExitStack) -> Turn:
 
 
 def lone(task: Task, stack: ExitStack) -> Turn:
-    producer, value, places = _producer(task, stack), value_of(task), cycle(task.own_partitions)
+    producer, places = _producer(task, stack), cycle(range(task.partitions))
     return _one_by_one(
-        task, lambda: producer.send_and_wait(task.topic, value, partition=next(places))
+        task, lambda: producer.send_and_wait(task.topic, VALUE, partition=next(places))
     )
 
 
 def commit(task: Task, stack: ExitStack) -> Turn:
-    lone(replace(task, records=1), stack)()
-    consumer: Consumer[bytes, bytes] = Consumer(
-        task.topic,
-        bootstrap_servers=task.address,
-        group_id=task.group_id,
-        auto_offset_reset="earliest",
-        enable_auto_commit=False,
-    )
+    _producer(task, stack).send_and_wait(task.topic, VALUE)
+    consumer = logd.member(task, enable_auto_commit=False)
     # The first record shows that the member has its partition.
     next(iter(stack.enter_context(consumer)))
     partition, offsets = TopicPartition(task.topic, 0), cycle((0, 1))
@@ -127,11 +118,11 @@ def commit(task: Task, stack: ExitStack) -> Turn:
 
 
 def transaction(task: Task, stack: ExitStack) -> Turn:
-    producer, value = _producer(task, stack, transactional_id=task.topic), value_of(task)
+    producer = _producer(task, stack, transactional_id=task.topic)
 
     def call() -> None:
         with producer.transaction():
-            producer.send(task.topic, value)
+            producer.send(task.topic, VALUE)
 
     return _one_by_one(task, call)
 
@@ -163,6 +154,44 @@ def jobs(task: Task, stack: ExitStack) -> Turn:
     return _beside_worker(app, stack, turn)
 
 
+def _doubling(task: Task) -> tuple[aio.App, Any]:
+    app = aio.App(task.address)
+
+    @app.queue(f"{task.topic}-0").task(name="double")
+    async def double(number: int) -> int:
+        return 2 * number
+
+    return app, double
+
+
+def result(task: Task, stack: ExitStack) -> Turn:
+    app, _ = _doubling(task)
+    queue = stack.enter_context(App(task.address)).queue(f"{task.topic}-0")
+
+    @queue.task(name="double")
+    def double(number: int) -> int:
+        raise AssertionError("the worker has a task of its own")
+
+    def call() -> None:
+        if double.send(21).result() != 42:
+            raise RuntimeError("a job has a wrong result")
+
+    return _beside_worker(app, stack, lambda: asyncio.to_thread(_one_by_one(task, call)))
+
+
+def results(task: Task, stack: ExitStack) -> Turn:
+    app, double = _doubling(task)
+
+    async def call(number: int) -> None:
+        if await (await double.send(number)).result() != 2 * number:
+            raise RuntimeError("a job has a wrong result")
+
+    async def turn() -> None:
+        await asyncio.gather(*map(call, range(task.records)))
+
+    return _beside_worker(app, stack, turn)
+
+
 def flow(task: Task, stack: ExitStack) -> Turn:
     app = aio.App(task.address)
     totals, parts = app.queue(f"{task.topic}-totals"), app.queue(f"{task.topic}-parts")
@@ -185,12 +214,11 @@ def flow(task: Task, stack: ExitStack) -> Turn:
 
 
 def kafka(task: Task, _stack: ExitStack) -> Turn:
-    return _one_by_one(task, single_confluent.sender(task))
+    return _one_by_one(task, confluent.sender(task))
 
 
 def fanout(task: Task, stack: ExitStack) -> Turn:
-    channel, _ = stack.enter_context(single_pika.publisher(task))
-    value, persistent = value_of(task), pika.BasicProperties(delivery_mode=2)
+    channel = stack.enter_context(amqp.confirming(task))
     delivered: list[Any] = []
     channel.exchange_declare(task.topic, "fanout", durable=True)
     for number in range(_FANOUT_QUEUES):
@@ -200,11 +228,13 @@ def fanout(task: Task, stack: ExitStack) -> Turn:
         channel.basic_consume(queue, lambda _channel, method, *_: delivered.append(method))
 
     def call() -> None:
-        channel.basic_publish(task.topic, "", value, persistent)
-        stall = Stall()
-        while len(delivered) < _FANOUT_QUEUES:
-            stall.got(0, len(delivered), _FANOUT_QUEUES)
+        channel.basic_publish(task.topic, "", VALUE, amqp.PERSISTENT)
+        for _ in until(STALLED_SECONDS):
+            if len(delivered) == _FANOUT_QUEUES:
+                break
             channel.connection.process_data_events(1)
+        else:
+            raise RuntimeError(f"only {len(delivered)} queues have delivered a message")
         channel.basic_ack(max(each.delivery_tag for each in delivered), multiple=True)
         delivered.clear()
 
@@ -212,37 +242,65 @@ def fanout(task: Task, stack: ExitStack) -> Turn:
 
 
 def lookup(task: Task, stack: ExitStack) -> Turn:
-    connection = stack.enter_context(connect(task.address))
-    schema = ask(connection, f"/subjects/{task.topic}/versions", 200, {"schema": '"string"'})
-    return _one_by_one(task, lambda: ask(connection, f"/schemas/ids/{schema['id']}", 200))
+    link = stack.enter_context(closing(HTTPConnection(task.address, timeout=STALLED_SECONDS)))
+
+    def ask(method: str, path: str, body: str | None = None) -> Any:
+        link.request(method, path, body, {"Content-Type": "application/json"})
+        response = link.getresponse()
+        if response.status != 200:
+            raise RuntimeError(f"{path}: status {response.status}: {response.read()[:300]!r}")
+        return json.load(response)
+
+    schema = ask("POST", f"/subjects/{task.topic}/versions", json.dumps({"schema": '"string"'}))
+    return _one_by_one(task, lambda: ask("GET", f"/schemas/ids/{schema['id']}"))
+
+
+def _send_each(crowd: Crowd, count: int) -> None:
+    """So many requests of each writer. Returns when all are acknowledged and delivered."""
+    wanted, now = crowd.acknowledged + count * len(crowd.writers), monotonic()
+    for writer in crowd.writers * count:
+        writer.submit(now)
+    if not crowd.drain(10 * STALLED_SECONDS) or crowd.acknowledged != wanted or crowd.losses:
+        raise RuntimeError(f"requests have failed: {[*crowd.acks.errors, *crowd.losses][:1]}")
+
+
+def producers(task: Task, stack: ExitStack) -> Turn:
+    crowd, draw = stack.enter_context(closing(Crowd())), random.Random(0)
+    places = places_of(task.address.split(","), task.topic)
+    for place in islice(cycle(places), _PRODUCERS):
+        some = place._replace(partitions=draw.sample(place.partitions, _PARTITIONS_OF_ONE))
+        KafkaWriter(crowd, some, _VALUES, idempotent=True)
+        crowd.poll(0)
+    crowd.connect()
+    _send_each(crowd, _PARTITIONS_OF_ONE)
+    return lambda: _send_each(crowd, task.records // _PRODUCERS)
+
+
+def readers(task: Task, stack: ExitStack) -> Turn:
+    crowd = stack.enter_context(closing(Crowd()))
+    (place,) = places_of([task.address], task.topic)
+    KafkaWriter(crowd, place, _VALUES)
+    add_readers(crowd, place)
+    return _one_by_one(task, lambda: _send_each(crowd, 1))
 
 
 _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
     each.__name__: each
     for each in (
-        send,
-        read,
-        group,
-        fetch,
-        fetch_small,
-        lone,
-        commit,
-        transaction,
-        jobs,
-        flow,
-        kafka,
-        fanout,
-        lookup,
+        *(send, read, group, lone, commit, transaction, jobs, result, results, flow),
+        *(fetch, fetch_small, kafka, producers, readers, fanout, lookup),
     )
 }
 
 
 def main() -> None:
-    grpc_address = task_of_arguments().address
     print("ready", flush=True)
     for line, repeats in groupby(sys.stdin):
         task = Task.from_json(line)
-        logd.create_topic(replace(task, address=grpc_address))
+        with Admin(sys.argv[1]) as admin:
+            admin.create_topic(
+                task.topic, partitions=task.partitions, replication_factor=task.replicas
+            )
         with ExitStack() as stack:
             turn = _CLIENTS[task.api](task, stack)
             # Prepared records are no work for the client's garbage collector.

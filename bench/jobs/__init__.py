@@ -1,1 +1,1 @@
-"""Background jobs: logd beside Celery, arq and dramatiq."""
+"""Jobs of logd and of the job libraries, sent and run at the same time."""

@@ -1,37 +1,44 @@
-"""The sending process: python -m bench.jobs.sender LIBRARY FUNCTION
+"""The sending processes: python -m bench.jobs.sender LIBRARY FUNCTION PROCESSES
 
-Each line of its input is an order, `SECONDS BACKLOG`: send for so long, and pause while so many
-jobs are not handled. It prints a line when it is ready, and one after each order.
+Each line of its input is a number of seconds. All send for so long, and it prints their sum.
 """
 
 from __future__ import annotations
 
+import multiprocessing
 import sys
 import time
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
+from functools import cache
 from importlib import import_module
 
-from bench.jobs.apps import FOLDER
-from bench.jobs.tally import Tally, total
+_LIBRARY, _FUNCTION, _PROCESSES = sys.argv[1], sys.argv[2], int(sys.argv[3])
+# Before the fork, so that the processes need not import it again.
+_APP = import_module(f"bench.jobs.apps.{_LIBRARY}_app")
+_FORK = multiprocessing.get_context("fork")
+_ALL = _FORK.Barrier(_PROCESSES)
+
+
+@cache
+def _steps() -> Iterator[int]:
+    steps: Iterator[int] = getattr(_APP, _FUNCTION)()
+    return steps
+
+
+def _send(seconds: float) -> int:
+    # No process may take the orders of two.
+    _ALL.wait()
+    end, sent = time.monotonic() + seconds, 0
+    while not sent or time.monotonic() < end:
+        sent += next(_steps())
+    return sent
 
 
 def main() -> None:
-    library, function = sys.argv[1:]
-    steps = getattr(import_module(f"bench.jobs.apps.{library}_app"), function)()
-    sent = Tally(FOLDER, "sent")
-    sent.add(next(steps))
-    print(flush=True)
-    for line in sys.stdin:
-        seconds, backlog = map(float, line.split())
-        end, room = time.monotonic() + seconds, 0.0
-        while time.monotonic() < end:
-            if room > 0:
-                count = next(steps)
-                sent.add(count)
-                room -= count
-            elif (room := backlog + total(FOLDER, "handled") - total(FOLDER, "sent")) < backlog / 4:
-                room = 0
-                time.sleep(0.02)
-        print(flush=True)
+    with ProcessPoolExecutor(_PROCESSES, _FORK) as pool:
+        for line in sys.stdin:
+            print(sum(pool.map(_send, [float(line)] * _PROCESSES)), flush=True)
 
 
 if __name__ == "__main__":

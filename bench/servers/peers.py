@@ -1,4 +1,4 @@
-"""How each system is started: this project's nodes, Kafka, NATS, RabbitMQ and Redis.
+"""How each system is started: this project's nodes, Kafka, RabbitMQ and Redis.
 
 `durability` is `none` (the operating system writes when it likes), `sync` (synced before every
 acknowledgement) or `default` (as the system comes). Data lies in the folder of `processes`.
@@ -10,8 +10,7 @@ import os
 import subprocess
 import time
 from base64 import urlsafe_b64encode
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Mapping
 from typing import Any
 
 from logd_client import Admin
@@ -46,7 +45,6 @@ def start_logd(
     for_amqp = ports[3 * nodes :]
     peers = ", ".join(f'"{n + 1}@{HOST}:{ports[nodes + n]}"' for n in range(nodes))
     flush = {"none": "none", "sync": "batch"}.get(durability)
-    processes.settings = {"flush": flush} if flush else {}
     python = python or own()
     security = securing.prepare(processes.folder) if secured else ""
     login = securing.client_options(processes.folder) if secured else {}
@@ -127,7 +125,7 @@ def start_kafka(
     ports = free_ports(2 * nodes)
     voters = ",".join(f"{n + 1}@{HOST}:{ports[nodes + n]}" for n in range(nodes))
     cluster_id = urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
-    processes.settings = {
+    shared: dict[str, object] = {
         "offsets.topic.replication.factor": nodes,
         "transaction.state.log.replication.factor": nodes,
         "transaction.state.log.min.isr": 2 if nodes > 1 else 1,
@@ -141,7 +139,7 @@ def start_kafka(
         **(extra or {}),
     }
     if durability == "sync":
-        processes.settings["log.flush.interval.messages"] = 1
+        shared["log.flush.interval.messages"] = 1
     for number in range(nodes):
         settings = {
             "process.roles": "broker,controller",
@@ -152,7 +150,7 @@ def start_kafka(
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "PLAINTEXT",
             "log.dirs": processes.folder / f"data-{number + 1}",
-            **processes.settings,
+            **shared,
         }
         file = processes.folder / f"kafka-{number + 1}.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
@@ -173,21 +171,6 @@ def start_kafka(
     return ",".join(f"{HOST}:{port}" for port in ports[:nodes])
 
 
-def start_nats(processes: Processes, durability: str, _nodes: int) -> str:
-    (port,) = free_ports(1)
-    file = processes.folder / "nats.conf"
-    sync = "  sync_interval: always\n" if durability == "sync" else ""
-    processes.settings = {"sync_interval": "always"} if sync else {}
-    file.write_text(
-        f'listen: "{HOST}:{port}"\n'
-        f'jetstream {{\n  store_dir: "{processes.folder / "data"}"\n'
-        f"  max_file_store: 50GB\n{sync}}}\n"
-    )
-    processes.start("nats", [str(install.nats_server()), "-c", str(file)])
-    processes.wait_for_port(port)
-    return f"{HOST}:{port}"
-
-
 def start_redis(processes: Processes, durability: str, _nodes: int) -> str:
     """`none` writes the append-only file without syncs; `default` has no such file."""
     (port,) = free_ports(1)
@@ -197,43 +180,31 @@ def start_redis(processes: Processes, durability: str, _nodes: int) -> str:
     if durability != "default":
         policy = "always" if durability == "sync" else "no"
         command += ["--appendonly", "yes", "--appendfsync", policy, "--save", ""]
-        processes.settings = {"appendonly": "yes", "appendfsync": policy, "save": ""}
     libraries = next(root.glob("lib/*-linux-gnu"))
     processes.start("redis", command, {"LD_LIBRARY_PATH": str(libraries)})
     processes.wait_for_port(port)
     return f"{HOST}:{port}"
 
 
-def start_rabbitmq(processes: Processes, _durability: str, nodes: int) -> str:
-    """Addresses are HOST:STREAM:AMQP. A stream is never synced, a quorum queue always is."""
-    (names,) = free_ports(1)
-    epmd = install.debian_root() / "usr" / "lib" / "erlang" / "bin" / "epmd"
+def start_rabbitmq(processes: Processes, _durability: str, _nodes: int) -> str:
+    """One node, tuned for small messages of a fast publisher. It always syncs a quorum queue."""
+    names, amqp, between = free_ports(3)
+    folder, root = processes.folder / "rabbitmq", install.debian_root() / "usr"
+    epmd = root / "lib" / "erlang" / "bin" / "epmd"
     processes.start("epmd", [str(epmd), "-address", HOST, "-port", str(names)])
     processes.wait_for_port(names)
-    processes.settings = {
-        "ra.segment_max_entries": 32_768,
-        "rabbit.quorum_commands_soft_limit": 512,
-    }
-    return ",".join(_start_rabbitmq_node(processes, number + 1, names) for number in range(nodes))
-
-
-def _start_rabbitmq_node(processes: Processes, number: int, names: int) -> str:
-    """Later nodes join the first one. All share a home folder, and so Erlang's cookie."""
-    amqp, stream, between = free_ports(3)
-    folder, root = processes.folder / f"rabbitmq-{number}", install.debian_root() / "usr"
     folder.mkdir()
     (folder / "rabbitmq.conf").write_text(
-        f"listeners.tcp.1 = {HOST}:{amqp}\nstream.listeners.tcp.1 = {HOST}:{stream}\n"
+        f"listeners.tcp.1 = {HOST}:{amqp}\n"
         "log.console = true\nlog.console.level = warning\nlog.file = false\n"
-        + "cluster_formation.classic_config.nodes.1 = bench1@localhost\n"
-        * (number > 1)
     )
-    terms = ["{kernel,[{inet_dist_use_interface,{127,0,0,1}}]}"]
-    for name, value in processes.settings.items():
-        application, key = name.split(".")
-        terms.append(f"{{{application},[{{{key},{value}}}]}}")
+    terms = [
+        "{kernel,[{inet_dist_use_interface,{127,0,0,1}}]}",
+        "{ra,[{segment_max_entries,32768}]}",
+        "{rabbit,[{quorum_commands_soft_limit,512}]}",
+    ]
     (folder / "advanced.config").write_text(f"[{','.join(terms)}].\n")
-    (folder / "enabled_plugins").write_text("[rabbitmq_stream].\n")
+    (folder / "enabled_plugins").write_text("[].\n")
     erlang, home = root / "lib" / "erlang", next(root.glob("lib/rabbitmq/lib/rabbitmq_server-*"))
     environment = {
         "HOME": str(processes.folder),
@@ -241,7 +212,7 @@ def _start_rabbitmq_node(processes: Processes, number: int, names: int) -> str:
         "ERL_EPMD_ADDRESS": HOST,
         "ERL_EPMD_PORT": str(names),
         "RABBITMQ_HOME": str(home),
-        "RABBITMQ_NODENAME": f"bench{number}@localhost",
+        "RABBITMQ_NODENAME": "bench@localhost",
         "RABBITMQ_DIST_PORT": str(between),
         "RABBITMQ_CONFIG_FILE": str(folder / "rabbitmq.conf"),
         "RABBITMQ_ADVANCED_CONFIG_FILE": str(folder / "advanced.config"),
@@ -254,27 +225,5 @@ def _start_rabbitmq_node(processes: Processes, number: int, names: int) -> str:
         "RABBITMQ_PLUGINS_EXPAND_DIR": str(folder / "plugins"),
     }
     processes.start(folder.name, ["sh", str(home / "sbin" / "rabbitmq-server")], environment)
-    for port in (stream, amqp):
-        processes.wait_for_port(port)
-    return f"{HOST}:{stream}:{amqp}"
-
-
-#: System -> (how it starts, the parts of `bench.install` that it needs).
-SYSTEMS: dict[str, tuple[Callable[..., str], tuple[str, ...]]] = {
-    "logd": (start_logd, ()),
-    "baseline": (start_logd, ()),
-    "baseline-kafka": (partial(start_logd, kafka=True), ("clients",)),
-    "baseline-amqp": (partial(start_logd, amqp=True), ("clients",)),
-    "baseline-all": (partial(start_logd, kafka=True, amqp=True), ()),
-    "baseline-kafka-tls": (partial(start_logd, kafka=True, secured=True), ()),
-    "logd-kafka-tls": (partial(start_logd, kafka=True, secured=True), ()),
-    "logd-all": (partial(start_logd, kafka=True, amqp=True), ()),
-    "unlimited-all": (partial(start_logd, kafka=True, amqp=True), ()),
-    "logd-tls": (partial(start_logd, secured=True), ()),
-    "logd-kafka": (partial(start_logd, kafka=True), ("clients",)),
-    "logd-amqp": (partial(start_logd, amqp=True), ("clients",)),
-    "kafka": (start_kafka, ("clients", "kafka")),
-    "nats": (start_nats, ("clients", "nats")),
-    "redis": (start_redis, ("clients", "redis")),
-    "rabbitmq": (start_rabbitmq, ("clients", "rabbitmq")),
-}
+    processes.wait_for_port(amqp)
+    return f"{HOST}:{amqp}"

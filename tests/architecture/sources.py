@@ -20,7 +20,7 @@ PACKAGES = {
 }
 GENERATED = "client/logd_proto/v1/"
 
-_PRODUCTS = {"build", "dist", "client/build", "client/dist", "bench/results", "bullmq-logd/dist"}
+_PRODUCTS = {"build", "dist", "client/build", "client/dist", "bullmq-logd/dist"}
 _TEXT_SUFFIXES = {
     ".c",
     ".cfg",

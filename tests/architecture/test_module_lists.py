@@ -17,7 +17,6 @@ from tests.architecture.sources import Violation, product_files, python_files, r
 READ_FIRST_MAX = 5
 #: Package -> the words in backquotes that look like its modules, and are something else.
 OTHER_NAMES = {
-    "bench/drivers": "ready",
     "client/logd_client/_consumer": "read_to_end stop_timeout until_end with",
     "client/logd_client/_core": "_engine",
     "client/logd_client/_core/consumer": "on_error read_to_end run",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -10,7 +9,7 @@ import subprocess
 import pytest
 
 from bench.compare import checkout, rig
-from bench.compare.workloads import WORKLOADS
+from bench.compare.workloads import QUIET, WORKLOADS
 from bench.interpreters import ROOT, own
 from tests.support.needs import need_linux
 from tests.support.samples import in_proof
@@ -28,7 +27,7 @@ Producer.send_and_wait = _slowly
 def compare(folder, *words):
     need_linux("the CPU clocks of other processes")
     (folder / "data").mkdir(exist_ok=True)
-    places = ["--out", str(folder), "--data-dir", str(folder / "data")]
+    places = ["--data-dir", str(folder / "data")]
     done = subprocess.run(
         own().command("bench.compare", "--rounds=1", "--turns=1", *places, *words),
         env={**os.environ, **own().environment(), "LOGD_BENCH_CACHE": str(folder)},
@@ -40,23 +39,25 @@ def compare(folder, *words):
     return done
 
 
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("workloads", [["lone"], in_proof(list(WORKLOADS))], ids=["one", "all"])
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("workloads", [["lone"], in_proof([*WORKLOADS, QUIET])], ids=["one", "all"])
 def test_the_base_runs_its_own_cached_code(tmp_path, workloads):
     need_linux("the CPU clocks of other processes")
-    base = checkout.build(checkout.resolve("HEAD"), tmp_path / "commits")
+    base = checkout.build(checkout.resolve("HEAD"), tmp_path / "builds")
     with (base / "client/logd_client/producer.py").open("a") as source:
         source.write(SLOW_CLIENT)
     done = compare(tmp_path, "HEAD", "--only", *workloads)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert all(f"| {name} | nodes | unsure |" in done.stdout for name in workloads)
-    (calls,) = json.loads((tmp_path / "compare.json").read_text())["runs"]["lone calls"]
-    assert 1_500 < calls["base.client"] - calls["tree.client"] < 2_500
+    lines = [line.split(" | ") for line in done.stdout.splitlines() if " | unsure | " in line]
+    rows = {(name.removeprefix("| "), part): cells for name, part, *cells in lines}
+    assert {name for name, _ in rows} == set(workloads)
+    base_calls, tree_calls = (float(each.replace(" ", "")) for each in rows["lone", "client"][5:7])
+    assert 1_500 < base_calls - tree_calls < 2_500
 
     (base / "logd/__main__.py").write_text("raise SystemExit('a broken node')")
     done = compare(tmp_path, "HEAD")
     assert done.returncode == 2
-    assert "a broken node" in done.stdout
+    assert "a broken node" in done.stderr
 
 
 def test_a_dead_node_ends_a_turn(tmp_path):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import _thread
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -13,11 +14,14 @@ from pathlib import Path
 
 import pytest
 
-from bench.figures import load
+from bench import install
+from bench.workloads import WORKLOADS
 from logd.cli.benchmark.processes import bare_messages_per_second
 from tests.integration.cli.conftest import Shell
 from tests.support.needs import need_linux
 from tests.support.samples import in_proof
+
+_PROGRESS = re.compile(rb"^ *\d+ s stream$", re.MULTILINE)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +78,7 @@ def under_way(folder: Path) -> bool:
         ("logd bench consume --everyday --records 20_000_000", signal.SIGTERM),
         in_proof("logd bench e2e --records 1_000_000", signal.SIGINT),
         ("logd bench produce --records 10 --size 1", signal.SIGINT),
-        ("bench --only everyday-long --out results", signal.SIGINT),
+        ("bench --alone --only stream --data-dir .", signal.SIGINT),
     ],
 )
 def test_a_signal_ends_everything(
@@ -93,7 +97,7 @@ def test_a_signal_ends_everything(
         finally:
             for pid in processes_in(tmp_path):
                 os.kill(pid, signal.SIGKILL)
-    assert (process.returncode, errors.strip()) == (128 + number, b"")
+    assert (process.returncode, _PROGRESS.sub(b"", errors).strip()) == (128 + number, b"")
     assert not list(tmp_path.glob("logd-bench-*"))
 
 
@@ -125,39 +129,15 @@ def test_a_signal_during_the_start_of_a_child_ends_it(
                 child.kill()
 
 
-def test_our_everyday_lanes_fill_their_rounds(shell: Shell, tmp_path: Path) -> None:
-    need_linux("/proc, from which a benchmark reads its memory")
-    lanes = "logd-each logd-aio logd-bulk"
-    arguments = f"bench --only everyday:1 --lane {lanes} --set seconds=1 --out ."
-    said = python(shell, tmp_path, arguments).communicate()
-    documents = load(tmp_path)
-    assert {each["lane"]["name"] for each in documents} == set(lanes.split()), said
-    assert all(each[phase]["seconds"] >= 1 for each in documents for phase in ("send", "read"))
-    assert "| Everyday, one node, seconds=1 | 1 | **" in (tmp_path / "summary.md").read_text()
-
-
-def test_lines(shell: Shell, tmp_path: Path) -> None:
-    said, errors = python(shell, tmp_path, "bench.lines --lines 3000 --rounds 1").communicate()
-    assert b"| logd | 3,000 | " in said, errors
-
-
-def test_backlog(shell: Shell, tmp_path: Path) -> None:
-    need_linux("/proc")
-    arguments = f"bench.backlog --jobs 1000 --only delays --out {tmp_path}"
-    said, errors = python(shell, tmp_path, arguments).communicate()
-    assert b"| delays: longest wait, ms | " in said, errors
-
-
-def test_forwarding_handlers(shell: Shell, tmp_path: Path) -> None:
-    checkout = Path(__file__).parents[3]
-    arguments = f"bench.handlers --records 300 --rounds 1 --baseline {checkout}"
-    said, errors = python(shell, tmp_path, arguments).communicate()
-    assert said.count(b" | forwards | ") == said.count(b" | sends nothing | ") == 4, errors
-
-
-def test_handlers(shell: Shell, tmp_path: Path) -> None:
-    need_linux("/proc")
-    arguments = "bench.handlers --records 1500 --rounds 1 --seconds 0.05"
-    said, errors = python(shell, tmp_path, arguments).communicate()
-    assert said.count(b"| `aio.Consumer` | coroutine | 500 | ") == 2, errors
-    assert b" | 1 501 | " in said.partition(b"| all handled | ")[2], errors
+@pytest.mark.parametrize(
+    "name", ["lone", *(in_proof(each) for each in WORKLOADS if each != "lone")]
+)
+def test_a_workload_runs_on_logd(shell: Shell, tmp_path: Path, name: str) -> None:
+    need_linux("a benchmark")
+    shell.environ["LOGD_BENCH_CACHE"] = str(install.cache())
+    arguments = f"bench --alone --only {name} --rounds 1 --seconds 0.1 --data-dir ."
+    with python(shell, tmp_path, arguments) as process:
+        said, errors = process.communicate()
+    assert process.returncode == 0, errors
+    rows = re.findall(rf"^\| `{name}` \| .* \|  \| \d", said.decode(), re.MULTILINE)
+    assert len(rows) == len(WORKLOADS[name].rows), said

@@ -23,26 +23,13 @@ def test_each_of_ten_rows_has_evidence_for_logd():
     for name, row in table.items():
         assert all(row[peer] for peer in ("Kafka", "RabbitMQ", "BullMQ"))
         tests = re.findall(r'\]\((\.\./tests/\S+) "(\w+)"\)', row["logd"])
-        assert tests or "](operating/performance.md#" in row["logd"], name
+        assert tests or "](../bench/README.md" in row["logd"], name
         for path, test in tests:
             assert f"def {test}(" in (DOCS / path).read_text(), name
     assert "streams" in table["Replay"]["RabbitMQ"]
     assert "Python" in table["Languages"]["BullMQ"]
     assert "PostgreSQL" in table["Setup"]["BullMQ"]
     assert "no ZooKeeper" in table["Setup"]["Kafka"]
-
-
-def test_the_benchmarks_bear_the_throughput_out():
-    page = (DOCS.parent / "bench/RESULTS.md").read_text()
-
-    def first_figure(row):
-        return int(re.search(rf"\| {row} \| \**([\d ]+)", page)[1].replace(" ", ""))
-
-    assert first_figure(r"Everyday, one node \| \d+") * 1000 >= 200_000
-    assert first_figure(r"The highest rate, 24 partitions \| logd") > 100_000
-    assert first_figure(r"The highest rate, 1 000 partitions \| logd") >= 20_000
-    assert first_figure("logd, `send_many`, coroutine") >= 20_000
-    assert first_figure("logd, blocking `send` in a loop, function") >= 200
 
 
 def test_the_page_says_when_to_use_neither_a_queue_nor_logd():

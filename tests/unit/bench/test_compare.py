@@ -7,8 +7,9 @@ from random import Random
 
 import pytest
 
-from bench.compare import rig, tables
+from bench.compare import rig
 from bench.compare.ratios import Ratio, ratio_of
+from bench.compare.tables import Results
 from bench.compare.workloads import WORKLOADS
 
 
@@ -34,16 +35,23 @@ def test_too_little_evidence_is_not_called_the_same():
     assert {ratio_of(each).verdict for each in ([2.0], [0.8, 1.25] * 4)} == {"unsure"}
 
 
-def document_with(node_cost):
+def results_with(node_cost):
     figures = {"base.nodes": 100, "tree.nodes": node_cost, "base.client": 50, "tree.client": 50}
-    return {"runs": {"lone cpu": [figures] * 3, "lone calls": [figures | {"tree.nodes": 200}]}}
+    return Results({"lone": [figures] * 3}, {"lone": figures | {"tree.nodes": 200}})
 
 
 def test_the_report_names_the_slower_part():
     row = "| lone | nodes | slower | 100 | 115 | 1.15 | 1.15 to 1.15 | 100 | 200 | 2.00 |"
-    assert row in tables.results(document_with(115))
-    assert tables.conclusion(document_with(115)) == "Slower: lone (nodes)."
-    assert tables.conclusion(document_with(101)) == "No difference."
+    assert row in results_with(115).table()
+    assert results_with(115).conclusion() == "Slower: lone (nodes)."
+    assert results_with(101).conclusion() == "No difference."
+
+
+def test_a_longer_wait_is_slower_too():
+    results = Results({"quiet": [{"base.p95": 4_000, "tree.p95": 6_000}] * 3})
+    row = "| quiet | p95 | slower | 4 000 | 6 000 | 1.50 | 1.50 to 1.50 |  |  |  |"
+    assert row in results.table()
+    assert results.judged("slower") == ["quiet (p95)"]
 
 
 class ModelledSide:

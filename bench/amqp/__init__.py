@@ -1,1 +1,0 @@
-"""RabbitMQ's clients on logd and on a quorum queue of RabbitMQ."""

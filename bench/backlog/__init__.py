@@ -1,1 +1,0 @@
-"""What a deep backlog of jobs costs: `python -m bench.backlog`."""

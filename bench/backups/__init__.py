@@ -1,1 +1,0 @@
-"""What backups cost. See `python -m bench.backups --help`."""

@@ -1,1 +1,0 @@
-"""The console at scale: pages, searches, tails and a lost node."""

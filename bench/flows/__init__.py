@@ -1,1 +1,0 @@
-"""What idle schedules cost, and how long flows take."""

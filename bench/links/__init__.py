@@ -1,1 +1,0 @@
-"""logd's client beside confluent-kafka on slow and on distant links."""

@@ -1,1 +1,0 @@
-"""`logd mirror` beside MirrorMaker. See `python -m bench.mirror --help`."""

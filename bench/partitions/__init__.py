@@ -1,1 +1,0 @@
-"""Many small producers on many partitions, with the groups that read them."""

@@ -1,1 +1,0 @@
-"""Real clients under quotas on rates."""

@@ -1,1 +1,0 @@
-"""Share groups on logd and on Kafka, with Java's share consumer."""

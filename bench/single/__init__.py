@@ -1,1 +1,0 @@
-"""One blocking call at a time, as a web request makes it."""

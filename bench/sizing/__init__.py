@@ -1,1 +1,0 @@
-"""The measurements that docs/operating/sizing.md describes."""

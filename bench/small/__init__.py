@@ -1,1 +1,0 @@
-"""Many producers that each send a little: one record in each request."""

@@ -1,1 +1,0 @@
-"""A moderate, steady load that spreads over many partitions or queues."""

@@ -1,1 +1,0 @@
-"""The longest steps of a node at each count of docs/reference/limits.md."""

@@ -1,1 +1,0 @@
-"""Transactions and the outbox: `python -m bench.transactions`."""

@@ -1,0 +1,133 @@
+"""What `make bench` measures. Workloads with the same Kafka follow each other, to share it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from bench import clients
+from bench.bullmq.rig import bullmq
+from bench.crowd import loads
+from bench.fleet import Setup
+from bench.jobs.rig import jobs
+from bench.producers.generator import producers
+from bench.runs import Round, Running
+from bench.task import Figures
+
+#: Connects its clients to a server, for rounds of so many seconds.
+Load = Callable[[Running, float], AbstractContextManager[Round]]
+
+
+class Lane(NamedTuple):
+    """One side of a comparison."""
+
+    name: str
+    setup: Setup
+    load: Load
+
+
+class Row(NamedTuple):
+    """One figure of a load's rounds: a rate, or a wait in milliseconds."""
+
+    title: str
+    figure: str = "rate"
+
+    def speed(self, figures: Figures) -> float:
+        """Higher is better."""
+        return 1 / figures[self.figure] if self.figure.endswith("_ms") else figures[self.figure]
+
+
+@dataclass(frozen=True)
+class Workload:
+    rows: tuple[Row, ...]
+    logd: Lane
+    peer: Lane | None
+
+    @property
+    def lanes(self) -> list[Lane]:
+        return [self.logd, self.peer] if self.peer else [self.logd]
+
+
+_PEERS = {
+    "Kafka": Setup("kafka"),
+    "Kafka, synced": Setup("kafka", durability="sync"),
+    "RabbitMQ": Setup("rabbitmq"),
+    "Redis, synced": Setup("redis", durability="sync"),
+    "dramatiq on RabbitMQ": Setup("rabbitmq"),
+    "dramatiq on Redis, synced": Setup("redis", durability="sync"),
+}
+
+
+def _beside(
+    peer: str | None, load: Load, *rows: Row, theirs: Load | None = None, nodes: int = 1
+) -> Workload:
+    other = Lane(peer, _PEERS[peer]._replace(nodes=nodes), theirs or load) if peer else None
+    return Workload(rows, Lane("logd", Setup("logd", nodes), load), other)
+
+
+def _stream(what: str, driver: str, nodes: int = 1) -> Workload:
+    rows = Row(f"{what}: records written", "write"), Row(f"{what}: records read", "read")
+    ours, theirs = (partial(clients.stream, each) for each in (driver, "confluent"))
+    return _beside("Kafka", ours, *rows, theirs=theirs, nodes=nodes)
+
+
+def _producers(what: str, partitions: int, nodes: int = 1, peer: str | None = "Kafka") -> Workload:
+    row = Row(f"300 producers on {what}: requests")
+    return _beside(peer, partial(producers, partitions), row, nodes=nodes)
+
+
+def _quiet(what: str, neighbour: str) -> Workload:
+    row = Row(f"a quiet client beside {what}: p95, ms", "p95_ms")
+    return _beside("Kafka", partial(loads.quiet, neighbour), row)
+
+
+def _lone(what: str, nodes: int) -> Workload:
+    ours, theirs = (partial(clients.lone, each) for each in ("logd", "confluent"))
+    return _beside("Kafka, synced", ours, Row(what, "median_ms"), theirs=theirs, nodes=nodes)
+
+
+def _jobs(what: str, broker: str, send: str, senders: int = 1) -> Workload:
+    ours, theirs = (partial(jobs, each, send, senders) for each in ("logd", "dramatiq"))
+    return _beside(f"dramatiq on {broker}", ours, Row(what), theirs=theirs)
+
+
+WORKLOADS = {
+    "stream": _stream("a stream", "logd"),
+    "confluent": _stream("confluent-kafka on both", "confluent"),
+    "producers-few": _producers("24 partitions", 24),
+    "producers": _producers("1 000 partitions", 1_000),
+    "readers": _beside(
+        "Kafka", loads.readers, Row("100 readers of one partition: median, ms", "median_ms")
+    ),
+    "quiet-pipeline": _quiet("a producer that pipelines", "pipeline"),
+    "quiet-replay": _quiet("a replay", "replay"),
+    "quiet-crowd": _quiet("500 producers", "crowd"),
+    "stream-3": _stream("a stream on three nodes", "logd", nodes=3),
+    "producers-few-3": _producers("24 partitions of three nodes", 24, nodes=3),
+    # Three JVMs with 1 000 partitions saturate a small machine, so only a commit is a fair peer.
+    "producers-3": _producers("1 000 partitions of three nodes", 1_000, nodes=3, peer=None),
+    "lone": _lone("one record at a time: median, ms", 1),
+    "lone-3": _lone("one record at a time on three nodes: median, ms", 3),
+    "amqp": _beside(
+        "RabbitMQ",
+        clients.amqp,
+        Row("pika: messages published", "write"),
+        Row("pika: messages consumed", "read"),
+        Row("pika, one confirm at a time: median, ms", "median_ms"),
+    ),
+    "celery": _beside("RabbitMQ", partial(jobs, "celery", "each", 1), Row("Celery on both: jobs")),
+    "jobs-bulk": _jobs("jobs from `send_many`", "RabbitMQ", "bulk"),
+    "jobs-loop": _jobs("jobs from a loop of `send`", "RabbitMQ", "each"),
+    "jobs-1": _jobs("jobs from one sender", "Redis, synced", "each"),
+    "jobs-64": _jobs("jobs from 64 senders", "Redis, synced", "each", 64),
+    "jobs-results": _jobs("jobs whose 64 senders await results", "Redis, synced", "results", 64),
+    "bullmq": _beside(
+        "Redis, synced",
+        bullmq,
+        Row("BullMQ: jobs from `addBulk`, added and run", "bulk"),
+        Row("BullMQ: jobs added by a loop of `add`", "single"),
+    ),
+}
