@@ -1,1 +1,1 @@
-"""The public surface of earlier releases."""
+"""The public surface of the last release."""

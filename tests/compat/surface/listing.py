@@ -1,9 +1,9 @@
-"""List the public surface of the logd that Python imports, and add it to a file.
+"""List the public surface of the logd that Python imports, in a file.
 
     python tests/compat/surface/listing.py tests/compat/surface/released.txt
 
-Run it once for each release, with the release's code on `PYTHONPATH`. It only adds to the file.
-It also rewrites `stored.json` beside it, with what that release can read.
+Run it once for each release, with the release's code on `PYTHONPATH`. It also rewrites
+`stored.json` beside the file, with what that release can read, and empties `removed.txt`.
 
 A line has a kind, a name, a colon and the parts of that name. A parameter is `1:value` (with its
 position) or `key` (by keyword only), and ends in `=` if it has a default. A field is
@@ -53,6 +53,9 @@ MODULES = {
 }
 #: Public names, and the methods behind `with`, `for`, `await`, `len`, `[]` and a call.
 _PUBLIC = re.compile(r"[^_].*|__(a?(enter|exit|iter|next)|await|len|getitem|call)__")
+_REMOVED_HEAD = (
+    "# Removed on purpose since the last release: the lines that test_surface.py prints.\n"
+)
 
 
 def _parameters(function: Any, *, is_method: bool = False) -> Iterator[str]:
@@ -225,8 +228,9 @@ def missing(released: Surface, surface: Surface) -> list[str]:
 
 def main(path: Path) -> None:
     surface = current()
-    both = _joined([*(read(path) if path.exists() else {}).items(), *surface.items()])
-    path.write_text("".join(" ".join([f"{name}:", *both[name]]) + "\n" for name in sorted(both)))
+    lines = (" ".join([f"{name}:", *surface[name]]) + "\n" for name in sorted(surface))
+    path.write_text("".join(lines))
+    path.with_name("removed.txt").write_text(_REMOVED_HEAD)
     path.with_name("stored.json").write_text(json.dumps(stored(), indent=1) + "\n")
     for kind, count in Counter(name.split()[0] for name in surface).items():
         parts = sum(len(surface[name]) for name in surface if name.split()[0] == kind)

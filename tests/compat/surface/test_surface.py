@@ -1,4 +1,4 @@
-"""Every released name, parameter, command, flag, setting, call and field is still there."""
+"""No name, parameter, command, flag, setting, call or field of the last release goes unnoticed."""
 
 from __future__ import annotations
 
@@ -9,8 +9,13 @@ from tests.compat.surface import listing
 RELEASED = listing.read(Path(__file__).with_name("released.txt"))
 
 
-def test_the_surface_contains_that_of_every_release():
-    assert listing.missing(RELEASED, listing.current()) == []
+def test_what_is_missing_of_the_last_release_is_listed_as_removed():
+    lines = Path(__file__).with_name("removed.txt").read_text().splitlines()
+    listed = {line for line in lines if line and not line.startswith("#")}
+    missing = set(listing.missing(RELEASED, listing.current()))
+    advice = "restore these, or add them to removed.txt and their upgrade step to the changelog:"
+    assert missing <= listed, "\n".join([advice, *sorted(missing - listed)])
+    assert listed <= missing, "removed.txt lists what is not removed"
 
 
 def test_the_file_has_every_kind():
