@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from enum import StrEnum
-from typing import Annotated, Any
+from typing import Annotated, Any, NoReturn
 
 import typer
 from logd_wire.deferred import dataclass
@@ -70,9 +70,9 @@ class Invocation:
             self._said.add(message)
             self.say(message)
 
-    def warn_of_unused(self, flag: str, why: str) -> None:
-        """Name a flag that has no effect. A refusal would break the scripts that pass it."""
-        self.say_once(f"logd: {flag} has no effect {why}")
+    def refuse_unused(self, flag: str, why: str) -> NoReturn:
+        """Refuse a flag that has no effect."""
+        raise UsageProblem(f"{flag} has no effect {why}; leave it out")
 
 
 _META_KEY = "logd.cli.invocation"

@@ -399,8 +399,6 @@ class QueueService:
         led = self._partition(caller, rights.get(action, Operation.ALTER), name, partition)
         one_of("action", action, rights)
         check_count("offsets", len(offsets), CHANGED_JOBS_MAX)
-        if action == "purge" and offsets:
-            raise InvalidRequestError("purge takes no offsets", hint="use discard for single jobs")
         allowed = _UNLEASED if action == "purge" else _ENDED
         which = [JobState(one_of("state", state, allowed)) for state in dict.fromkeys(states)]
         delay_ms, priority = _checked_terms(action, delay_ms, priority)

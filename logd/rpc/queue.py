@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterable
 from dataclasses import asdict, fields
 from functools import partial
@@ -13,12 +12,11 @@ from logd_wire.errors import ShuttingDownError
 
 from logd.model.work import JobNote, JobProgress
 from logd.node.caller import Caller
-from logd.node.client_warnings import Warnings
 from logd.node.worker_link import WorkerLink
 from logd.queues.listing import JobDescription
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
-from logd.rpc.queue_fields import warn_of_unused_in_change, warn_of_unused_in_jobs
+from logd.rpc.queue_fields import refuse_unused_in_change, refuse_unused_in_jobs
 from logd.rpc.work_frames import fields_of, first_frame, later_frame
 from logd.rpc.work_lanes import WorkLanes
 from logd.runtime.pacing import Pacer
@@ -33,7 +31,6 @@ class QueueHandlers:
     def __init__(self, edge: Edge) -> None:
         self._queues = edge.services.queues
         self._pacer = partial(Pacer, edge.clock, ROWS_AT_ONCE)
-        self._warn = Warnings(logging.getLogger("logd.rpc"), edge.clock)
 
     async def _described(self, jobs: Iterable[JobDescription]) -> list[queue_pb2.JobDescription]:
         return [_job(job) async for job in self._pacer().each(jobs)]
@@ -87,11 +84,7 @@ class QueueHandlers:
         return queue_pb2.DescribeQueueResponse(**values, waiting_by_priority=waiting)
 
     async def jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:
-        response = await self._jobs(request, caller)
-        warn_of_unused_in_jobs(self._warn, request)
-        return response
-
-    async def _jobs(self, request: queue_pb2.JobsRequest, caller: Caller) -> queue_pb2.JobsResponse:
+        refuse_unused_in_jobs(request)
         where = caller, request.queue, request.partition
         if request.state == "children":
             children, cursor = await self._queues.children(
@@ -132,13 +125,7 @@ class QueueHandlers:
     async def change(
         self, request: queue_pb2.ChangeQueueRequest, caller: Caller
     ) -> queue_pb2.ChangeQueueResponse:
-        response = await self._change(request, caller)
-        warn_of_unused_in_change(self._warn, request)
-        return response
-
-    async def _change(
-        self, request: queue_pb2.ChangeQueueRequest, caller: Caller
-    ) -> queue_pb2.ChangeQueueResponse:
+        refuse_unused_in_change(request)
         where = caller, request.queue, request.partition
         if request.action == "prepare_removal":
             await self._queues.prepare_removal(*where)

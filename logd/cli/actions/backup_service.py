@@ -41,7 +41,7 @@ def serve(
     if invocation.timeout_seconds is not None:
         raise UsageProblem("--every runs until a signal stops it; leave out --timeout")
     if invocation.format is not None:
-        invocation.warn_of_unused("--format", "with --every: see `logd backup list`")
+        invocation.refuse_unused("--format", "with --every: see `logd backup list`")
     use_one_heap()
     with (
         open_admin(invocation) as admin,

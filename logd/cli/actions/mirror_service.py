@@ -32,7 +32,7 @@ def serve(invocation: Invocation, command: MirrorCommand, address: str) -> None:
     if invocation.timeout_seconds is not None:
         raise UsageProblem("a mirror runs until a signal stops it; leave out --timeout")
     if invocation.format is not None:
-        invocation.warn_of_unused("--format", "without --dry-run: see `logd mirror status`")
+        invocation.refuse_unused("--format", "without --dry-run: see `logd mirror status`")
     use_one_heap()
     if invocation.verbose < 2:
         logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")

@@ -196,7 +196,7 @@ def restore(
 
     invocation, folder = invocation_of(ctx), open_folder(target, machine_role)
     if schema is not None and database is None:
-        invocation.warn_of_unused("--schema", "without --database: no database is rewound")
+        invocation.refuse_unused("--schema", "without --database: no database is rewound")
     choice = _choice(number, at)
     if topic is not None:
         if "" in (topic, new_name):

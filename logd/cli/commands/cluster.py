@@ -440,7 +440,7 @@ def health(
     if admin not in (None, invocation.environ.get("LOGD__LISTENERS__ADMIN")) and (
         up or local != BARE
     ):
-        invocation.warn_of_unused("--admin", "here: it needs --local, without DATA_DIR and --up")
+        invocation.refuse_unused("--admin", "here: it needs --local, without DATA_DIR and --up")
 
     def ask() -> Health:
         if up or local not in (None, BARE):

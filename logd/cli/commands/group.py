@@ -139,7 +139,7 @@ def lag(
 
     invocation = invocation_of(ctx)
     if watch and fail_over is not None:
-        invocation.warn_of_unused("--fail-over", "with --watch, which runs until it is stopped")
+        invocation.refuse_unused("--fail-over", "with --watch, which runs until it is stopped")
     totals: dict[str, int | None] = {}
     with open_admin(invocation) as admin:
 

@@ -68,7 +68,7 @@ def run(
     command = MirrorCommand(invocation, topics, source, config)
     if dry_run:
         if address:
-            invocation.warn_of_unused("--admin", "with --dry-run")
+            invocation.refuse_unused("--admin", "with --dry-run")
         found = command.dry_run()
         show_dry_run(invocation, found)
         command.check_start(found)

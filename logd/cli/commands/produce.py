@@ -206,7 +206,7 @@ def produce(
     refuse_list_formats(invocation, "produce knows -F json")
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
     if empty_is_null and json_lines:
-        invocation.warn_of_unused("-Z", 'with -J: a tombstone has "payload": null')
+        invocation.refuse_unused("-Z", 'with -J: a tombstone has "payload": null')
     recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
     parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
     options = {

@@ -70,7 +70,7 @@ def open_app(invocation: Invocation) -> App:
     options = _prepare(invocation, App, {})
     for name in map(option_name, invocation.properties):
         if name in _SET_BY_FLAGS and name not in options:
-            invocation.warn_of_unused(f"-X {setting_name(name)}", "on jobs")
+            invocation.refuse_unused(f"-X {setting_name(name)}", "on jobs")
     return App(**options)
 
 

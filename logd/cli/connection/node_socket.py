@@ -71,7 +71,7 @@ def admin_for(invocation: Invocation, local: str | None, *, has_fallback: bool =
     }
     for flag, value in flags.items():
         if value and not has_fallback:
-            invocation.warn_of_unused(flag, f"with --local: acting as a super user at {path}")
+            invocation.refuse_unused(flag, f"with --local, which acts on the node at {path}")
     if invocation.verbose:
         invocation.say(f"connecting to {path} (flag --local)")
     address = "unix:" + quote(os.fsencode(path))

@@ -1,4 +1,4 @@
-"""A flag without effect is named, and the command runs."""
+"""A flag without effect is refused. One of Kafka's settings is named, and the command runs."""
 
 import pytest
 
@@ -12,7 +12,7 @@ def _topics(node):
 
 
 @pytest.mark.parametrize(
-    ("command", "flags", "warning"),
+    ("command", "flags", "words"),
     [
         ("produce t -J", "-Z", "-Z has no effect"),
         ("produce t --acks all", "-X acks=1", "-X acks overrides the value 'all'"),
@@ -26,20 +26,21 @@ def _topics(node):
         ("group lag --fail-over 5", "--watch", "--fail-over has no effect"),
     ],
 )
-def test_a_flag_without_effect_gets_one_warning(node, monkeypatch, command, flags, warning):
+def test_a_flag_without_effect_is_named(node, monkeypatch, command, flags, words):
     data = f"{node.environ['XDG_CONFIG_HOME']}/data"
     monkeypatch.setenv("LOGD__NODE__DATA_DIR", data)
     monkeypatch.setattr(group, "_again", lambda _watch, show: show())
 
-    def said(line):
+    def said(line, code):
         done = node.run(*line.format(data=data, address=node.environ["LOGD_BOOTSTRAP"]).split())
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == code, done.stderr
         return done.stderr.decode()
 
-    assert "logd: " not in said(command)
-    assert said(f"{command} {flags}").count(warning) == 1
+    assert "logd: " not in said(command, 0)
+    is_kafkas = flags.startswith(("-c", "-X acks"))
+    assert said(f"{command} {flags}", 0 if is_kafkas else 2).count(words) == 1
 
 
-def test_a_schema_without_a_database_is_named_before_a_restore(node, tmp_path):
+def test_a_schema_without_a_database_is_refused_before_a_restore(node, tmp_path):
     done = node.run("backup", "restore", str(tmp_path), "--schema", "shop")
     assert b"--schema has no effect without --database" in done.stderr

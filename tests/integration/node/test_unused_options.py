@@ -71,7 +71,7 @@ def test_topic_settings(caplog):
     check_warnings(caplog, "topic 'q': compression.type", "topic 'c': unclean")
 
 
-def test_the_fields_of_calls_about_jobs(caplog):
+def test_the_fields_of_calls_about_jobs():
     async def scenario(cluster):
         async def change(action, **fields):
             request = ChangeQueueRequest(queue="q", action=action, **fields)
@@ -80,19 +80,18 @@ def test_the_fields_of_calls_about_jobs(caplog):
         handlers = QueueHandlers(Edge(services_of(cluster), cluster.clock, None))
         await cluster.admin().create_topic("q", config={"queue": "true"})
         await rpc(cluster, ROOT, "Log/Append", topic="q", records=[{"value": b"{}"}] * 3)
-        with pytest.raises(InvalidRequestError, match="purge takes no offsets"):
+        with pytest.raises(InvalidRequestError, match=r"offsets has no effect in .*'purge'"):
             await change("purge", states=["waiting"], offsets=[0])
-        assert await change("cancel", offsets=[0]) == 1
-        assert await change("discard", offsets=[0, 1], states=["failed"]) == 1
-        for _ in range(2):
+        assert await change("cancel", offsets=[0], delay_ms=0, priority=0) == 1
+        with pytest.raises(InvalidRequestError, match=r"delay_ms has no effect in Queue\.Change"):
             await change("retry", offsets=[0], delay_ms=5)
-            page = await handlers.jobs(JobsRequest(queue="q", state="waiting", id=b"x"), ROOT)
-            assert [job.offset for job in page.jobs] == [1, 2]
+        assert await change("discard", offsets=[0, 1], states=["failed"]) == 1
+        with pytest.raises(InvalidRequestError, match=r"id has no effect in Queue\.Jobs"):
+            await handlers.jobs(JobsRequest(queue="q", state="waiting", id=b"x"), ROOT)
+        page = await handlers.jobs(JobsRequest(queue="q", state="waiting"), ROOT)
+        assert [job.offset for job in page.jobs] == [1, 2]
 
     run(scenario)
-    check_warnings(
-        caplog, "delay_ms has no effect in Queue.Change", "id has no effect in Queue.Jobs"
-    )
 
 
 def test_ever_new_subjects_fill_neither_log_nor_memory(caplog):
