@@ -4,7 +4,7 @@ import type { BackendFactory } from "bullmq";
 import { LogdBackend } from "./backend/backend";
 import { Connection } from "./jobs/connection";
 import { type LogdConnectionOptions, settingsOf } from "./options";
-import { warnOfUnused } from "./unused-options";
+import { refuseUnused } from "./unused-options";
 
 export { LogdError } from "./errors";
 export type { LogdBackend, LogdConnectionOptions };
@@ -16,7 +16,7 @@ export const createLogdBackend: BackendFactory<LogdBackend, LogdConnectionOption
   { blocking, withBlockingConnection } = {},
 ) => {
   const settings = settingsOf(opts.connection, process.env);
-  warnOfUnused(opts.connection, settings);
+  refuseUnused(opts.connection, settings);
   const connection = new Connection(settings);
   const role = withBlockingConnection ? "worker" : blocking ? "events" : "queue";
   return new LogdBackend(name, opts, connection, role);

@@ -1,33 +1,43 @@
-// Unchanged programs pass the options of Redis, so none is refused. Those that matter get a warning.
+// Unchanged programs pass the options of Redis. Those that separate or protect jobs are refused.
 
+import { Code, LogdError } from "./errors";
 import { OPTION_NAMES, type Settings } from "./options";
 
 type Options = Record<string, unknown>;
 
-const WARNINGS_MAX = 100;
-const warned = new Set<string>();
+/** Each place where a plain object, ioredis, node-redis or Valkey GLIDE keeps options of Redis. */
+function redisOptionsOf(connection: Options): Options[] {
+  const own = connection.options as Options | undefined;
+  const holders = [connection, own].flatMap((each) => [each, each?.redisOptions, each?.socket]);
+  const found = holders.filter((each): each is Options => !!each && typeof each === "object");
+  return found.flatMap((options) => {
+    if (typeof options.url !== "string" || !URL.canParse(options.url)) return [options];
+    const { protocol, password, pathname, searchParams } = new URL(options.url);
+    const inUrl = { tls: protocol === "rediss:", password, db: pathname.slice(1) };
+    return [options, inUrl, Object.fromEntries(searchParams)];
+  });
+}
 
-/** The options of a client of ioredis or of a plain object, with those that its `url` holds. */
-function redisOptionsOf(connection: Options): Options {
-  const own = (connection.options ?? connection) as Options;
-  const options = { ...own, ...(own.redisOptions as Options) };
-  if (typeof options.url !== "string" || !URL.canParse(options.url)) return options;
-  const { protocol, password, pathname } = new URL(options.url);
-  return { tls: protocol === "rediss:", password, db: pathname.slice(1), ...options };
+function* unusedOfRedis(options: Options, settings: Settings): Generator<[string, string]> {
+  if ((options.tls || options.useTLS) && !settings.tls) {
+    yield ["tls", "nothing would be encrypted: set LOGD_SSL_CAFILE, or remove it"];
+  }
+  if (options.password && !(settings.login || settings.tokenFile || settings.tls?.cert)) {
+    const login = "set LOGD_SASL_USERNAME and LOGD_SASL_PASSWORD";
+    yield ["password", `there would be no login: ${login}, or remove it`];
+  }
+  const apart = "remove it, and keep queues of one name apart with BullMQ's option prefix";
+  for (const name of ["db", "database", "databaseId"]) {
+    if (Number(options[name])) yield [name, apart];
+  }
+  if (options.keyPrefix) yield ["keyPrefix", apart];
 }
 
 function* unusedIn(connection: Options, settings: Settings): Generator<[string, string]> {
-  const { tls, password, db, keyPrefix } = redisOptionsOf(connection);
-  const shared = "queues of one name are the same queue; keep them apart with the option prefix";
-  if (tls && !settings.tls) yield ["tls", "nothing is encrypted; set LOGD_SSL_CAFILE"];
-  if (password && !(settings.login || settings.tokenFile || settings.tls?.cert)) {
-    yield ["password", "there is no login; set LOGD_SASL_USERNAME and LOGD_SASL_PASSWORD"];
-  }
+  for (const options of redisOptionsOf(connection)) yield* unusedOfRedis(options, settings);
   if (connection.oauthTokenFile && !settings.tokenFile) {
-    yield ["oauthTokenFile", "saslUsername is the login"];
+    yield ["oauthTokenFile", "saslUsername is the login: remove one of them"];
   }
-  if (Number(db)) yield ["db", shared];
-  if (keyPrefix) yield ["keyPrefix", shared];
   for (const name of Object.keys(connection)) {
     if (/^(ssl|sasl|oauth|security|bootstrap)/i.test(name) && !OPTION_NAMES.includes(name)) {
       yield [name, `its options are ${OPTION_NAMES.join(", ")}`];
@@ -35,13 +45,10 @@ function* unusedIn(connection: Options, settings: Settings): Generator<[string, 
   }
 }
 
-/** Warns once in a process for each option. */
-export function warnOfUnused(connection: unknown, settings: Settings): void {
+export function refuseUnused(connection: unknown, settings: Settings): void {
   if (!connection || typeof connection !== "object") return;
-  for (const [name, why] of unusedIn(connection as Options, settings)) {
-    const shown = JSON.stringify(name.slice(0, 64));
-    if (warned.has(shown) || warned.size >= WARNINGS_MAX) continue;
-    warned.add(shown);
-    process.emitWarning(`${shown} in connection has no effect on logd: ${why}`);
+  for (const [name, hint] of unusedIn(connection as Options, settings)) {
+    const what = `${JSON.stringify(name.slice(0, 64))} in connection has no effect on logd`;
+    throw new LogdError(Code.Config, what, hint);
   }
 }

@@ -5,23 +5,26 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createLogdBackend } from "bullmq-logd";
 
-test("options of a connection that matter and have no effect get one warning", async (t) => {
-  const { mock } = t.mock.method(process, "emitWarning", () => {});
-  const warnedOf = async (connection: object) => {
-    mock.resetCalls();
-    await createLogdBackend("unused", { connection }).close();
-    const texts = mock.calls.map((call) => `${call.arguments[0]}`);
-    assert.doesNotMatch(texts.join(), /secret/);
-    return texts.map((text) => text.split('"')[1]);
-  };
-  const url = "rediss://:secret@localhost/2";
-  assert.deepEqual(await warnedOf({ host: "localhost", port: 6379, db: 0 }), []);
+test("options of a connection that separate or protect jobs are refused", async () => {
+  const open = async (connection: object) => createLogdBackend("unused", { connection }).close();
   const secured = { securityProtocol: "SASL_SSL", saslUsername: "ann", saslPassword: "secret" };
-  assert.deepEqual(await warnedOf({ url, ...secured }), ["db"]);
-  assert.deepEqual(await warnedOf({ url }), ["tls", "password"]);
-  assert.deepEqual(await warnedOf({ url }), []);
-  assert.deepEqual(await warnedOf({ options: { keyPrefix: "a:" } }), ["keyPrefix"]);
-  assert.deepEqual(await warnedOf({ sslCaFile: "ca.pem" }), ["sslCaFile"]);
+  await open({ host: "localhost", port: 6379, db: 0, password: "", maxRetriesPerRequest: null });
+  await open({ url: "rediss://:secret@localhost/0", ...secured });
+  const refused: [string, object][] = [
+    ["db", { db: "1" }],
+    ["db", { url: "redis://localhost/2", db: 0 }],
+    ["db", { url: "redis://localhost?db=2" }],
+    ["database", { options: { database: 3 } }],
+    ["keyPrefix", { options: { redisOptions: { keyPrefix: "a:" } } }],
+    ["tls", { tls: {} }],
+    ["tls", { url: "rediss://localhost" }],
+    ["tls", { options: { socket: { tls: true } } }],
+    ["password", { url: "redis://:secret@localhost" }],
+    ["sslCaFile", { sslCaFile: "ca.pem" }],
+  ];
+  for (const [name, connection] of refused) {
+    await assert.rejects(open(connection), new RegExp(`^(?!.*secret).*"${name}" in connection`));
+  }
 });
 
 test("a token comes from a file, unless there is another login", async (t) => {

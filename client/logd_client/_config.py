@@ -435,9 +435,9 @@ def options_from(client: str, conf: Mapping[str, Any]) -> dict[str, Any]:
             raise _unknown_option(client, dotted, table)
         converted = _converted(dotted, value, table[name])
         if name in options and options[name] != converted:
-            warn_once(
-                logger,
-                f"{spellings[name]!r} has no effect, because {dotted!r} sets that option too",
+            raise ConfigError(
+                f"{spellings[name]!r} and {dotted!r} give one option different values",
+                hint="remove one of them",
             )
         options[name], spellings[name] = converted, dotted
     if options.get("enable_auto_commit") and options.get("group_id") is None:

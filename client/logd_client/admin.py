@@ -132,8 +132,7 @@ class Admin:
         """Return the descriptions of all topics, sorted by name.
 
         `brief` is quicker: it leaves out `durability`, and the settings that a topic does not set
-        itself. `partitions=False` leaves out the partitions, which is quicker still. A node of
-        0.1.0 may send all of these anyway.
+        itself. `partitions=False` leaves out the partitions, which is quicker still.
         """
         call = self._life.use().describe_topics(
             (), include_internal=include_internal, brief=brief, partitions=partitions
@@ -271,7 +270,7 @@ class Admin:
     def list_clients(self, node_id: int | None = None, *, limit: int = 100) -> ClientListing:
         """Return the `limit` busiest client connections of one node, or of all nodes.
 
-        `limit=0` returns all. A node that is down or too old for this call is listed with a
+        `limit=0` returns all. A node that is down is listed with a
         `problem`. If all nodes fail, the first one's error is raised.
         """
         call = clients_of(self._life.use(), node_id, limit)

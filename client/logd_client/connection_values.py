@@ -59,5 +59,5 @@ class ClientListing:
 
     nodes: tuple[NodeLoad, ...]
     connections: tuple[ConnectionInfo, ...]
-    #: The most bytes first, up to the same limit. Nodes of 0.4.0 and before report none.
+    #: The most bytes first, up to the same limit.
     totals: tuple[ClientTotal, ...] = ()

@@ -34,8 +34,7 @@ class GroupMemberInfo:
 
     The member may read the `assigned` partitions, must give up the `revoking` ones, and has
     `target` after the rebalance. `silent_ms` is the time since the coordinator heard from it, or
-    None if the current coordinator has not yet. `protocol` is `classic`, `consumer` or `share`, or
-    None from an older node.
+    None if the current coordinator has not yet. `protocol` is `classic`, `consumer` or `share`.
     """
 
     member_id: str

@@ -168,7 +168,7 @@ class ClusterInfo:
     node_id: int
     version: str
     nodes: tuple[NodeInfo, ...]
-    #: The details of all nodes, including unregistered voters. Empty from a node of release 0.1.
+    #: The details of all nodes, including unregistered voters.
     members: tuple[MemberInfo, ...] = ()
     #: How far the answering node has followed the metadata log, as an exclusive index.
     metadata_index: int = 0

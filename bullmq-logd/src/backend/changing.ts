@@ -107,7 +107,7 @@ export class ChangingBackend extends AddingBackend {
     ]);
     const record = { timestamp: Date.now(), value: JSON.stringify(data) ?? "{}", headers };
     await this.write(async () => {
-      await queue.prepare("prepare_controls");
+      await queue.topic.ready();
       await queue.append(job.partition, [queue.unitOf([record])]);
     });
   }
@@ -140,7 +140,6 @@ export class ChangingBackend extends AddingBackend {
     checkPriority(priority);
     const job = await this.find(jobId);
     if (!job) throw missingJob(jobId, "changePriority");
-    if (lifo) await this.queue.prepare("prepare_controls");
     // A delayed job keeps the placement that it has for when it is due.
     const note =
       job.state === "waiting" ? ({ placement: lifo ? "front" : "back" } as const) : undefined;
@@ -224,7 +223,7 @@ export class ChangingBackend extends AddingBackend {
     }
     await this.removeParentsOf(old.filter((job) => job.state !== "done"));
     await this.queue.change("discard", old);
-    // The jobs are gone even where the event is refused, by an older node or for lack of a right.
+    // The jobs are gone even where the event is refused for lack of a right.
     await this.publishEvent({ event: "cleaned", count: old.length }).catch(() => {});
     if (old.some(hasParent)) await untilAllReported(this.topic);
     return old.map((job) => job.id);

@@ -88,7 +88,7 @@ export class SchedulingBackend extends WorkingBackend {
   private async resumeStranded(): Promise<void> {
     if (this.isResuming) return;
     this.isResuming = true;
-    // The sessions report a cluster that cannot be reached, and an older node has no chains.
+    // The sessions report a cluster that cannot be reached.
     for (const chain of await this.stranded().catch(() => [])) {
       if (this.closing) break;
       await schedulers

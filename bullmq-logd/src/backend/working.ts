@@ -84,7 +84,7 @@ export class WorkingBackend extends ChangingBackend {
     await allowStalls(this.topic, this.opts.maxStalledCount ?? 1);
     const minutes = Math.min(Math.ceil(this.opts.metrics?.maxDataPoints ?? 0), MINUTES_MAX);
     if (minutes > 0) {
-      // A cluster that is too old for this still runs the jobs.
+      // A worker without the right to this still runs the jobs.
       await this.queue.changeAll("measure", { minutes }).catch((error) => {
         process.emitWarning(
           `the metrics of ${this.topic.name} have no data points: ${error.message}`,
@@ -185,7 +185,7 @@ export class WorkingBackend extends ChangingBackend {
     note.stalledCounter = (note.stalledCounter ?? 0) + 1;
     note.hasLostLock = true;
     await this.moveJobFromActiveToWait(jobId);
-    // The job has stalled even where the event is refused, by an older node or for lack of a right.
+    // The job has stalled even where the event is refused for lack of a right.
     await this.publishEvent({ event: "stalled", jobId }).catch(() => {});
   }
 
@@ -234,7 +234,6 @@ export class WorkingBackend extends ChangingBackend {
     if (token && token !== ANY_TOKEN && token !== job.token) throw lockMismatch(jobId, command);
     const { run, leases } = job;
     queue.active.delete(jobId);
-    if (message.note) await queue.permits.refusal("prepare_work");
     const committed = run.session.tell(run, message);
     const next = then.fetchNext ? leases.take(false) : undefined;
     const [isCommitted, following] = await Promise.all([committed, next]);
@@ -265,8 +264,8 @@ export class WorkingBackend extends ChangingBackend {
   /**
    * Gives the answer its rule of removal, unless the job's record has that rule.
    *
-   * Returns whether the job has to be removed by a call of its own, which works below cluster level
-   * 15 and otherwise tells the program which right it lacks.
+   * Returns whether the job has to be removed by a call of its own, which tells the program which
+   * right it lacks.
    */
   private async askForRemoval(jobId: string, message: Message, option: Removal): Promise<boolean> {
     const isDone = message.kind === "settled";
@@ -274,8 +273,7 @@ export class WorkingBackend extends ChangingBackend {
     const rule = ruleOf(option);
     if (!headers || rule === (headers.get(isDone ? KEEP_DONE : KEEP_FAILED) ?? KEEP_ALL))
       return false;
-    const refusal =
-      rule === KEEP_ALL ? undefined : await this.queue.permits.refusal("prepare_removal");
+    const refusal = rule === KEEP_ALL ? undefined : await this.queue.permits.refusal();
     message.removal = refusal ? KEEP_ALL : rule;
     if (refusal && rule !== REMOVE_SELF && !this.hasWarnedOfRemoval) {
       this.hasWarnedOfRemoval = true;

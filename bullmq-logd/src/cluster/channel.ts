@@ -141,7 +141,7 @@ export class Channel {
         if (!unquote(`${status["grpc-message"]}`).includes("Method not found")) {
           return this.broken(`a proxy has no route for ${name}`, link);
         }
-        const hint = "name a node's gRPC port, and upgrade every node";
+        const hint = "name a node's gRPC port";
         return new LogdError(Code.Unsupported, `${this.address} does not serve ${name}`, hint);
       }
       case Status.Cancelled:

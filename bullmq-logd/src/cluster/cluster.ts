@@ -8,6 +8,8 @@ import type { Calls, Metadata, TopicMetadata } from "./messages";
 /** A node that has not answered, or cannot check the token, is asked last for so long. */
 const SUSPECT_MS = 10_000;
 const ASK_MS = 2_000;
+/** Clients and nodes work together if they are at most one release apart. */
+const OLDEST_NODE = "0.6.0";
 
 /** The connections to the nodes of one cluster, and what is known of those nodes. */
 export class Cluster {
@@ -17,6 +19,7 @@ export class Cluster {
   private readonly token?: TokenFile;
   private latest?: Metadata;
   private turn = 0;
+  private knowsRelease = false;
 
   constructor(readonly settings: Settings) {
     this.token = settings.tokenFile ? new TokenFile(settings.tokenFile) : undefined;
@@ -38,10 +41,17 @@ export class Cluster {
     const channel = this.channel(this.nextAddress());
     const count = this.silences.get(channel.address)?.count ?? 0;
     const call = channel.call(name, request);
+    const hello = this.knowsRelease ? undefined : channel.call("Log.Hello", {});
     const limitMs = Math.min(waitMs * Math.min(count + 1, 5), this.settings.timeoutMs);
-    const timer = setTimeout(() => call.cancel(channel.broken(`${name} timed out`)), limitMs);
+    const timer = setTimeout(() => {
+      const error = channel.broken(`${name} timed out`);
+      call.cancel(error);
+      hello?.cancel(error);
+    }, limitMs);
     try {
-      const response = await call.result;
+      const [response, node] = await Promise.all([call.result, hello?.result]);
+      if (node) checkRelease(channel.address, node.version);
+      this.knowsRelease = true;
       this.silences.delete(channel.address);
       return response;
     } catch (error) {
@@ -96,4 +106,11 @@ export class Cluster {
     const choice = all.some(isTrusted) ? all.filter(isTrusted) : all;
     return choice[this.turn++ % choice.length] as string;
   }
+}
+
+function checkRelease(address: string, version: string): void {
+  if (version.localeCompare(OLDEST_NODE, "en", { numeric: true }) >= 0) return;
+  const what = `${address} runs logd ${version}, and bullmq-logd needs ${OLDEST_NODE} or later`;
+  const hint = `upgrade the nodes first, or install bullmq-logd ${version}`;
+  throw new LogdError(Code.Unsupported, what, hint);
 }

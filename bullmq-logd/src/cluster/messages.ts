@@ -136,6 +136,7 @@ export interface QueueEvent {
 
 /** The response of each unary call. */
 export interface Calls {
+  "Log.Hello": { version: string };
   "Log.GetMetadata": Metadata;
   "Log.InitProducerId": { producerId: number; producerEpoch: number };
   "Admin.CreateTopic": unknown;

@@ -98,7 +98,7 @@ export async function store(queue: SharedQueue, link: Link, nowMs: number): Prom
     job.headers.set("logd-schedule", key);
     records.push(job);
   }
-  await queue.prepare("prepare_controls");
+  await queue.topic.ready();
   // It stays where it is when the queue gets more partitions.
   const partition = link.replaces?.partition ?? queue.partitionOf(key);
   const [offset = 0] = await queue.append(partition, [queue.unitOf(records, true)]);

@@ -206,9 +206,6 @@ class Addition {
       batch.unit.records.push(...unit.records);
       batch.unit.bytes += unit.bytes;
     }
-    for (const queue of new Set(tops.map((top) => top.queue))) {
-      await queue.prepare("prepare_controls");
-    }
     const stored = batches.map(async ({ first: { queue, partition }, unit, starts }) => {
       const [base = 0] = await queue.append(partition, [unit]);
       const places = unit.records.map((_, at) => ({ partition, offset: base + at }));

@@ -3,7 +3,6 @@
 import type { JobState } from "bullmq";
 import type { Description } from "../cluster/messages";
 import type { Topic } from "../cluster/topic";
-import { Code, LogdError } from "../errors";
 import { type Found, foundOf, priorityOf } from "./format";
 
 const PAGE_JOBS = 1_000;
@@ -30,13 +29,8 @@ export function stateOf(job: Found | undefined): JobState | "unknown" {
   return states.find((state) => STATES[state] === job?.state) ?? "unknown";
 }
 
-export async function describe(topic: Topic, priorities = [0]): Promise<Description[]> {
-  const all = await topic.everywhere((at) => topic.call(at, "Queue.Describe", { priorities }));
-  if (all.some((counts) => counts.waitingByPriority.length !== priorities.length)) {
-    const what = `a node of ${topic.name} is too old to count jobs by priority`;
-    throw new LogdError(Code.Unsupported, what, "upgrade every node");
-  }
-  return all;
+export function describe(topic: Topic, priorities = [0]): Promise<Description[]> {
+  return topic.everywhere((at) => topic.call(at, "Queue.Describe", { priorities }));
 }
 
 /** The waiting jobs without a priority. They precede the others. */

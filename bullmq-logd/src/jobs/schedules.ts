@@ -70,7 +70,7 @@ export async function declare(
     if (value !== undefined) record.headers.set(key, `${value}`);
   }
   record.headers.set("logd-kind", "schedule");
-  await queue.prepare();
+  await queue.topic.ready();
   const before = await findSchedule(queue, name);
   // It stays where it is when the queue gets more partitions.
   const partition = before?.partition ?? queue.partitionOf(name);

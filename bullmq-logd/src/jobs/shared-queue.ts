@@ -47,8 +47,6 @@ export class SharedQueue {
   readonly meta = new Map<string, string>();
   private readonly writers: Writer[] = [];
   private discards?: { places: Place[]; done: Deferred<number> };
-  /** For each action that has succeeded, the id of the topic at that time. */
-  private readonly prepared = new Map<string, string>();
   private turn = Math.floor(Math.random() * 2 ** 20);
 
   constructor(
@@ -97,20 +95,8 @@ export class SharedQueue {
     return this.permits.admit(units, () => writer.append(units));
   }
 
-  /**
-   * Fails on a cluster that would take schedules and flows for plain jobs, or with
-   * `prepare_controls` on one that would ignore the headers and fields of level 15.
-   */
-  async prepare(action: "prepare" | "prepare_controls" = "prepare"): Promise<void> {
-    await this.topic.ready();
-    if (this.prepared.get(action) === this.topic.id) return;
-    await this.topic.call(0, "Queue.Change", { action });
-    this.prepared.set(action, this.topic.id);
-  }
-
   /** Returns how many of the jobs are changed. */
   async change(action: string, places: Noted[], fields: object = {}): Promise<number> {
-    if (places.some(({ note }) => note)) await this.permits.refusal("prepare_controls");
     const byPartition = new Map<number, Noted[]>();
     for (const place of places) {
       if (!byPartition.has(place.partition)) byPartition.set(place.partition, []);

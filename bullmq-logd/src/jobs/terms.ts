@@ -1,7 +1,6 @@
-// Deduplication and removal as headers of a job, and what the cluster and the user's rights allow.
+// Deduplication and removal as headers of a job, and what the user's rights allow.
 
 import type { JobsOptions, KeepJobs } from "bullmq";
-import type { WireRecord } from "../cluster/records";
 import type { Topic } from "../cluster/topic";
 import type { Unit } from "../cluster/writer";
 import { Code, hasCode, isRetriable, LogdError } from "../errors";
@@ -19,7 +18,7 @@ const TTL_MS_MAX = 100 * 365 * 86_400_000;
 const RULE_NUMBER_MAX = 1e14;
 /** BullMQ's default for how many jobs one end removes for their age. */
 const LIMIT = 1_000;
-/** Rights and the cluster's level change, so an answer is asked for again after this long. */
+/** Rights change, so an answer is asked for again after this long. */
 const VERDICT_MS = 60_000;
 
 export type Removal = boolean | number | KeepJobs | undefined;
@@ -71,9 +70,6 @@ function setRule(headers: Map<string, string>, name: string, option: Removal): v
   if (rule !== KEEP_ALL) headers.set(name, rule);
 }
 
-/** A change that only checks the caller's right, and raises the cluster's level. */
-type Check = "prepare_controls" | "prepare_removal" | "prepare_work";
-
 interface Verdict {
   topicId: string;
   untilMs: number;
@@ -82,43 +78,35 @@ interface Verdict {
 }
 
 /**
- * What this user may ask of one queue's leader.
+ * Whether this user may send rules that remove other jobs of one queue.
  *
  * A job carries its rules of removal, so that they hold for ends that no worker decides. A rule that
  * its producer may not send is left out, and the worker that ends the job sends it instead.
  */
 export class Permits {
-  private readonly verdicts = new Map<Check, Verdict>();
-  private readonly asking = new Map<Check, Promise<void>>();
+  private known?: Verdict;
+  private asking?: Promise<void>;
   private last: Promise<unknown> = Promise.resolve();
   private waiting = 0;
 
   constructor(private readonly topic: Topic) {}
 
-  /** Why the check fails, if it does. Notes and placements need no answer: old nodes ignore them. */
-  async refusal(check: Check): Promise<Error | undefined> {
+  /** Why the user may not, if so. */
+  async refusal(): Promise<Error | undefined> {
     try {
-      if (!this.verdict(check)) await this.ask(check);
+      if (!this.verdict()) await this.ask();
     } catch (error) {
       return error as Error;
     }
-    return this.verdicts.get(check)?.refusal;
+    return this.known?.refusal;
   }
 
   /** Calls `send` when the units have only headers that are allowed, in the order of the calls. */
   admit<T>(units: Unit[], send: () => Promise<T>): Promise<T> {
-    if (!this.waiting && !this.missingCheck(units)) return send();
+    if (!this.waiting && this.fit(units)) return send();
     this.waiting++;
     const checked = this.last.then(async () => {
-      for (let check = this.missingCheck(units); check; check = this.missingCheck(units)) {
-        await this.ask(check);
-        const { refusal } = this.verdicts.get(check) ?? {};
-        const option = units.flatMap(({ records }) => records.map(neededOption)).find(Boolean);
-        if (refusal && check === "prepare_controls" && option) {
-          refusal.message = `the option ${option} cannot be used: ${refusal.message}`;
-          throw refusal;
-        }
-      }
+      while (!this.fit(units)) await this.ask();
     });
     this.last = checked.catch(() => {});
     const counted = <V>(then: (value: V) => Promise<T>) => {
@@ -133,69 +121,50 @@ export class Permits {
     );
   }
 
-  /** The next check to make. It deletes the rules that the checks so far forbid. */
-  private missingCheck(units: Unit[]): Check | undefined {
-    for (const { records } of units) {
-      for (const record of records) {
-        const { headers } = record;
-        if (this.lacksControls(record)) return "prepare_controls";
-        const check = this.fitRule(headers, KEEP_DONE) ?? this.fitRule(headers, KEEP_FAILED);
-        if (check) return check;
-      }
-    }
-    return undefined;
+  /** Deletes the rules that the user may not send. False: the leader has to be asked first. */
+  private fit(units: Unit[]): boolean {
+    return units.every(({ records }) =>
+      records.every(
+        ({ headers }) => this.fitRule(headers, KEEP_DONE) && this.fitRule(headers, KEEP_FAILED),
+      ),
+    );
   }
 
-  private lacksControls(record: WireRecord): boolean {
-    if (!record.headers.has(DEDUPLICATION) && !record.headers.has("logd-place")) return false;
-    const verdict = this.verdict("prepare_controls");
-    return !verdict || !!(verdict.refusal && neededOption(record));
-  }
-
-  private fitRule(headers: Map<string, string>, name: string): Check | undefined {
+  private fitRule(headers: Map<string, string>, name: string): boolean {
     const rule = headers.get(name);
-    if (rule === undefined) return undefined;
-    const check = rule === REMOVE_SELF ? "prepare_controls" : "prepare_removal";
-    const verdict = this.verdict(check);
-    if (!verdict) return check;
+    if (rule === undefined || rule === REMOVE_SELF) return true;
+    const verdict = this.verdict();
+    if (!verdict) return false;
     // The right on this queue says nothing about the queue to which a child is sent on.
     const isForeign = (headers.get("logd-to") ?? this.topic.name) !== this.topic.name;
-    if (verdict.refusal || (isForeign && rule !== REMOVE_SELF)) headers.delete(name);
-    return undefined;
+    if (verdict.refusal || isForeign) headers.delete(name);
+    return true;
   }
 
   /** An old verdict stands while a new one is asked for. */
-  private verdict(check: Check): Verdict | undefined {
-    const verdict = this.verdicts.get(check);
-    if (!verdict || verdict.topicId !== this.topic.id) return undefined;
-    if (verdict.untilMs <= now()) this.ask(check).catch(() => {});
-    return verdict;
+  private verdict(): Verdict | undefined {
+    if (!this.known || this.known.topicId !== this.topic.id) return undefined;
+    if (this.known.untilMs <= now()) this.ask().catch(() => {});
+    return this.known;
   }
 
   /** Throws if the cluster gives no answer. */
-  private ask(action: Check): Promise<void> {
+  private ask(): Promise<void> {
     const note = (refusal?: Error) => {
-      this.verdicts.set(action, { topicId: this.topic.id, untilMs: now() + VERDICT_MS, refusal });
+      this.known = { topicId: this.topic.id, untilMs: now() + VERDICT_MS, refusal };
     };
-    const asked =
-      this.asking.get(action) ??
-      this.topic
-        .call(0, "Queue.Change", { action })
-        .then(
-          () => note(),
-          (error: Error) => {
-            if (isRetriable(error) || hasCode(error, Code.Timeout, Code.Closed)) throw error;
-            note(error);
-          },
-        )
-        .finally(() => this.asking.delete(action));
-    this.asking.set(action, asked);
-    return asked;
+    this.asking ??= this.topic
+      .call(0, "Queue.Change", { action: "prepare_removal" })
+      .then(
+        () => note(),
+        (error: Error) => {
+          if (isRetriable(error) || hasCode(error, Code.Timeout, Code.Closed)) throw error;
+          note(error);
+        },
+      )
+      .finally(() => {
+        this.asking = undefined;
+      });
+    return this.asking;
   }
-}
-
-/** The option of a job that a cluster below level 15 would ignore, and must therefore refuse. */
-function neededOption({ headers }: WireRecord): string | undefined {
-  if (headers.has(DEDUPLICATION)) return "deduplication";
-  return headers.get("logd-place") === "front" ? "lifo" : undefined;
 }

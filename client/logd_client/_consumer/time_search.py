@@ -6,7 +6,6 @@ import logging
 from collections.abc import Mapping
 from typing import Final
 
-from logd_proto.v1 import log_pb2
 from logd_wire.batch import INT64_MAX, INT64_MIN
 from logd_wire.errors import ConfigError
 from logd_wire.time_range import TimeRange
@@ -78,14 +77,6 @@ class TimeSearch:
                 dict(left[first : first + _PARTITIONS_PER_CALL]),
                 read_committed=engine.config.fetch.read_committed,
             )
-            found |= {tp: _part_of(found[tp], answer) for tp, answer in answers.items()}
+            found |= {tp: range(each.offset, each.end_offset) for tp, each in answers.items()}
         self._unread = {tp: range(found[tp].stop, each.stop) for tp, each in self._unread.items()}
         return found
-
-
-def _part_of(unread: range, answer: log_pb2.OffsetAnswer) -> range:
-    if answer.HasField("end_offset"):
-        return range(answer.offset, answer.end_offset)
-    # An older node says only where the first record is, so all that follows must be read.
-    first = unread.stop if answer.offset < 0 else answer.offset
-    return unread[max(first - unread.start, 0) :]

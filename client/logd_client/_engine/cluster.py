@@ -41,7 +41,7 @@ from logd_client._transport.api import Channel, Stream, Transport
 from logd_client._transport.methods import GET_METADATA, HELLO
 from logd_client._transport.security import is_socket_file
 from logd_client.values import NodeInfo
-from logd_client.version import CLIENT_SOFTWARE, PROTOCOL_VERSION
+from logd_client.version import CLIENT_SOFTWARE, OLDEST_NODE, PROTOCOL_VERSION, is_too_old
 
 logger = logging.getLogger("logd.client.cluster")
 
@@ -134,6 +134,13 @@ class NodeConnection:
                 f"the node speaks protocol {response.protocol_version_min} and newer, "
                 f"this client {PROTOCOL_VERSION}",
                 hint="upgrade logd-client",
+                broker=self.address,
+            )
+        if is_too_old(response.version):
+            raise error_for(
+                ErrorCode.UNSUPPORTED_VERSION,
+                f"the node runs logd {response.version}, and this client needs {OLDEST_NODE}",
+                hint=f"upgrade the nodes first, or install logd-client {response.version}",
                 broker=self.address,
             )
         self._candidates.heard_of(self.address)

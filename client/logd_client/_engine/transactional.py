@@ -14,12 +14,10 @@ from logd_wire.errors import (
     BootstrapError,
     ClosedError,
     ConfigError,
-    ErrorCode,
     LogdError,
     OutcomeUnknownError,
     RebalanceError,
     TimeoutError,
-    error_for,
 )
 
 from logd_client._core.producer.batch import Ack, ProducerBatch
@@ -263,7 +261,6 @@ class TransactionalEngine(ProducerEngine):
 
     async def _initialize(self) -> None:
         if not self.cluster.metadata.cluster_id or not self._coordinator.address:
-            await self._check_release()
             await self.cluster.refresh(())
         request = transaction_pb2.InitTransactionsRequest(
             transactional_id=self._machine.transactional_id,
@@ -277,16 +274,6 @@ class TransactionalEngine(ProducerEngine):
             last = EndedTransaction(_from_proto(answer.last.producer), answer.last.committed)
         with self._lock:
             self._machine.on_initialized(self._write_as(answer.producer), last)
-
-    async def _check_release(self) -> None:
-        connection = await self.cluster.any_connection()
-        if "transactions" not in (await connection.ready()).features:
-            raise error_for(
-                ErrorCode.UNSUPPORTED_VERSION,
-                "this node's release has no transactions",
-                hint="upgrade every node first",
-                broker=connection.address,
-            )
 
     async def _end(self) -> None:
         machine = self._machine

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from logd_wire.errors import ClosedError, LogdError
+from logd_wire.errors import ClosedError, ConfigError, LogdError
 
 from logd_client._engine.jobs.job_failures import Failure, JobFailures
 from logd_client._health.probe import START_RETRY_SECONDS, probes
@@ -60,11 +60,13 @@ class Runner:
     ) -> None:
         check_guarded(starts_worker=True)
         self._handlers = {queue.name: queue._handlers for queue in queues}
-        has_pool = connection.environment.has_threads and any(
-            each.has_processes for each in self._handlers.values()
-        )
-        if size.has_process_options and not has_pool:
-            logger.warning("the options for processes have no effect: no task has process=True")
+        has_processes = any(each.has_processes for each in self._handlers.values())
+        if size.has_process_options and not has_processes:
+            raise ConfigError(
+                "the worker has options for processes, and none of its tasks has process=True",
+                hint="leave out processes, max_jobs and max_memory, or give a task process=True",
+            )
+        has_pool = has_processes and connection.environment.has_threads
         concurrency = size.concurrency
         if has_pool and all(each.has_only_processes for each in self._handlers.values()):
             concurrency = size.processes

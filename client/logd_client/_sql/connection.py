@@ -20,6 +20,7 @@ from logd_client._core import conflicts
 from logd_client._sql import errors
 from logd_client._sql.link import Link, Parameters, Result, driver_of, sqlite_begin
 from logd_client._sql.modes import Mode
+from logd_client._sql.schemas import refuse_schema_on_sqlite
 from logd_client._sql.sources import Source, is_proactor_loop
 from logd_client._warnings import warn_once
 
@@ -101,18 +102,13 @@ class PooledConnection(Link):
 
     async def _prepare_sqlite(self) -> None:
         """With `autocommit=False` a transaction is always open, and an idle one keeps its locks."""
+        refuse_schema_on_sqlite(self._source.schema)
         native = self.native
         if await self.call(getattr, native, "autocommit", None) is False:
             await self.call(setattr, native, "autocommit", True)
         if native.in_transaction:
             await self.run("COMMIT")
         self._is_query_only = (1,) in (await self.run("PRAGMA query_only")).rows
-        if self._source.schema is not None:
-            warn_once(
-                errors.logger,
-                f"schema {self._source.schema!r} has no effect on database {self._source.where}: "
-                "all users of one SQLite file share its offsets, keys and outboxes",
-            )
 
     async def _look_for_pooler(self) -> None:
         """A pooler makes up the process id that a client gets at its login."""

@@ -11,7 +11,7 @@ from logd_wire.errors import ConfigError
 from logd_client._config import integer, number
 from logd_client._sql.cursor import BaseCursor
 from logd_client._sql.pool import Pool
-from logd_client._sql.schemas import named_schema
+from logd_client._sql.schemas import named_schema, refuse_schema_on_sqlite
 from logd_client._sql.sources import source_of
 
 C = TypeVar("C", bound=BaseCursor)
@@ -45,6 +45,8 @@ class BaseDatabase(Generic[C]):
             raise ConfigError(f"create_tables is {create_tables!r:.80}", hint="True or False")
         source = source_of(url, seconds)
         source = source._replace(schema=named_schema(schema), creates_tables=create_tables)
+        if source.path is not None:
+            refuse_schema_on_sqlite(source.schema)
         self._pool = Pool(source, mode, size, seconds)
 
     @contextlib.asynccontextmanager

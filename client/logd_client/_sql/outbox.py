@@ -12,13 +12,11 @@ from logd_client._config import integer
 from logd_client._producing import BaseProducer
 from logd_client._sql import rows
 from logd_client._sql.database import BaseDatabase, checked_database
-from logd_client._sql.errors import logger
 from logd_client._sql.joining import join
 from logd_client._sql.relay import STOP_TIMEOUT_S, Relay
 from logd_client._sql.store import FailedRow, Store
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Stoppable
-from logd_client._warnings import warn_once
 
 
 class BaseOutbox(ABC):
@@ -52,10 +50,9 @@ class BaseOutbox(ABC):
             )
         for option in ("key_serializer", "value_serializer"):
             if producer._options.get(option) is not None:
-                warn_once(
-                    logger,
-                    f"the relay of outbox {self.name!r} does not use the producer's {option}; "
-                    "to encode or encrypt records, pass bytes to outbox.add",
+                raise ConfigError(
+                    f"the relay of outbox {self.name!r} would not use the producer's {option}",
+                    hint="give it a producer without one, and pass encoded bytes to outbox.add",
                 )
         relay = Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby)
         run = Stoppable(self.close, timeout_s=STOP_TIMEOUT_S, abort_s=0)

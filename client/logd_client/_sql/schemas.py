@@ -30,6 +30,15 @@ def named_schema(given: object = None) -> str | None:
     )
 
 
+def refuse_schema_on_sqlite(schema: str | None) -> None:
+    """All users of one file share its offsets, keys and outboxes, whatever schema they name."""
+    if schema is not None:
+        raise ConfigError(
+            f"SQLite has no schema {schema!r} that could keep logd's tables apart",
+            hint=f"use a file of its own, and leave out {HOW_TO_NAME}",
+        )
+
+
 def quoted(schema: str) -> str:
     return '"' + schema.replace('"', '""') + '"'
 

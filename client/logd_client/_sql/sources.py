@@ -15,9 +15,6 @@ from typing import Any, Final, NamedTuple
 from logd_wire.errors import ConfigError
 from logd_wire.installing import install_command
 
-from logd_client._sql.errors import logger
-from logd_client._warnings import warn_once
-
 _URL: Final = re.compile(r"(sqlite|postgres|postgresql)(?:\+(\w+))?://(.*)", re.DOTALL)
 _FORMS: Final = "write postgresql://user:password@host:5432/name, or sqlite:///path/to/file.db"
 #: With these a server that is cut off is noticed within about 30 s.
@@ -73,14 +70,12 @@ def source_of(target: object, timeout_s: float) -> Source:
     scheme, driver, rest = url.groups()
     if scheme != "sqlite":
         return _postgres(rest)
-    source = _sqlite(rest, timeout_s)
     if driver not in (None, "pysqlite", "aiosqlite"):
-        warn_once(
-            logger,
-            f"the driver {driver!r} of the URL is not used: sqlite3 opens {source.where} "
-            "as a plain, unencrypted file",
+        raise ConfigError(
+            f"logd cannot use the driver {driver!r:.40}: it would write a plain, unencrypted file",
+            hint="write sqlite:///PATH if that is what you want",
         )
-    return source
+    return _sqlite(rest, timeout_s)
 
 
 def _sqlite(rest: str, timeout_s: float) -> Source:

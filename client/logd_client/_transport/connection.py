@@ -326,7 +326,7 @@ class Connection(Wire):
             self.close("ping timeout")
 
     def _has_ping_advanced(self) -> bool:
-        """Whether bytes ahead of the ping have left. Proxies and older nodes send no receipts."""
+        """Whether bytes ahead of the ping have left. Proxies send no receipts."""
         before = self._acknowledged
         self._acknowledged, _ = upload_progress(self._socket)
         return before < min(self._acknowledged, self._before_ping)

@@ -9,7 +9,6 @@ from typing import Final
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import common_pb2
 from logd_wire.errors import (
-    ErrorCode,
     LogdError,
     NetworkError,
     TimeoutError,
@@ -19,20 +18,7 @@ from logd_wire.words import printable
 
 from logd_client._errors import from_proto
 
-#: Services and single calls that an earlier release lacks, and what they are about.
-_LATER_SERVICES: Final = {
-    "/logd.v1.Access": "users and rights",
-    "/logd.v1.Transaction": "transactions",
-    "/logd.v1.Admin/ListClients": "list of clients",
-    "/logd.v1.Admin/Declare": "call that declares queues and exchanges",
-    "/logd.v1.Admin/RouteMessage": "call that routes a message",
-    "/logd.v1.Admin/PublishMessage": "call that publishes a message",
-    "/logd.v1.Admin/AskRegistry": "schema registry",
-    "/logd.v1.Backup/CreateMirror": "mirrored topics",
-    "/logd.v1.Backup/AlterMirror": "mirrored topics",
-    "/logd.v1.Backup/LeaseMirrors": "mirrored topics",
-}
-#: How grpcio, and so an earlier release, words UNIMPLEMENTED. Proxies use that code for "no route".
+#: How another server of gRPC words UNIMPLEMENTED. Proxies use that code for "no route".
 _NO_SUCH_METHOD: Final = "Method not found"
 #: RESOURCE_EXHAUSTED for the size of a call. Proxies use that code for rate limits.
 _TOO_LARGE: Final = "larger than max|metadata"
@@ -54,14 +40,6 @@ def translate(status: Status, address: str, method: str) -> LogdError:
         return TimeoutError(f"no answer to {method} in time", broker=address)
     if status.http_status or (status.code is Code.UNIMPLEMENTED and _NO_SUCH_METHOD not in details):
         return _proxy_error(status, address, method)
-    subject = _LATER_SERVICES.get(method) or _LATER_SERVICES.get(method.rpartition("/")[0])
-    if status.code is Code.UNIMPLEMENTED and subject is not None:
-        return LogdError(
-            f"this node's release has no {subject}",
-            hint="upgrade every node first",
-            broker=address,
-            code=ErrorCode.UNSUPPORTED_VERSION,
-        )
     if status.code is Code.UNIMPLEMENTED:
         return NetworkError(
             f"what answers there does not know {method}",

@@ -182,9 +182,7 @@ class Backend(BaseTaskBackend):
         except (ImproperlyConfigured, ConfigError) as problem:
             yield checks.Error(str(problem), id="logd.E001")
         else:
-            for unused, hint in self._unused_settings():
-                text = f"TASKS[{self.alias!r}]{unused} has no effect on tasks."
-                yield checks.Warning(text, hint=hint, id="logd.W002")
+            yield from self._unused_settings()
         if not apps.is_installed("logd_client.django"):
             yield checks.Warning(
                 "manage.py has no command logd_worker.",
@@ -192,13 +190,19 @@ class Backend(BaseTaskBackend):
                 id="logd.W001",
             )
 
-    def _unused_settings(self) -> Iterator[tuple[str, str]]:
+    def _unused_settings(self) -> Iterator[Any]:
+        where = f"TASKS[{self.alias!r}]"
+        # Other backends have such keys, so they are not refused.
         for key in getattr(settings, "TASKS", {}).get(self.alias, ()):
             if key not in ("BACKEND", "QUEUES", "OPTIONS"):
-                yield f"[{key!r}]", "The backend reads only QUEUES and OPTIONS."
+                text = f"{where}[{key!r}] has no effect on tasks."
+                hint = "The backend reads only QUEUES and OPTIONS."
+                yield checks.Warning(text, hint=hint, id="logd.W002")
         for name in self.options.get("queues", ()):
             if self.queues and name not in ("*", *self.queues):
-                yield f"['OPTIONS']['queues'][{name!r}]", "Correct the name, or add it to QUEUES."
+                text = f"{where}['OPTIONS']['queues'][{name!r}] has no effect on tasks."
+                hint = "Correct the name, or add it to QUEUES."
+                yield checks.Error(text, hint=hint, id="logd.E002")
 
 
 class _Reader(QueueAdmin):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import builtins
-import logging
 import os
 import ssl
 import time
@@ -16,8 +15,6 @@ from urllib.parse import unquote, urlsplit
 from logd_wire.errors import ConfigError, NetworkError, TimeoutError, TlsError
 from logd_wire.pem import https_context
 from logd_wire.text import NotText
-
-_logger = logging.getLogger("logd_client.schemas")
 
 _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _ANSWER_BYTES_MAX: Final = 64 << 20
@@ -56,7 +53,10 @@ class HttpTransport:
         self._timeout_s = timeout_s
         self._tls = _context(ca_file) if any(each.secure for each in self._servers) else None
         if ca_file and self._tls is None:
-            _logger.warning("SchemaRegistry ignores ca_file: an http:// URL is not encrypted")
+            raise ConfigError(
+                "the registry has a CA file, but an http:// URL is not encrypted",
+                hint="use https://, or leave the file out",
+            )
 
     def __call__(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
         deadline = time.monotonic() + self._timeout_s

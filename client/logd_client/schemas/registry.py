@@ -62,14 +62,14 @@ class SchemaRegistry:
             if not request_timeout_ms > 0:
                 raise ConfigError(f"request_timeout_ms is {request_timeout_ms}, not above 0")
             if username is None and password is not None:
-                _logger.warning("SchemaRegistry ignores a password without a username")
+                raise ConfigError("the registry has a password and no username", hint="give both")
             login = None if username is None else (username, password or "")
             self._send = HttpTransport(source, login, ca_file, request_timeout_ms / 1000)
         elif hasattr(source, "_life"):
             if username or password or ca_file:
-                _logger.warning(
-                    "SchemaRegistry ignores username, password and ca_file: "
-                    "it uses the connection and the login of its Admin"
+                raise ConfigError(
+                    "SchemaRegistry uses the connection and the login of its Admin",
+                    hint="leave out username, password and ca_file, or pass the registry's URL",
                 )
             self._send = _through(source)
         else:

@@ -10,7 +10,6 @@ from tests.support.bullmq import PATIENCE_S, PROGRAMS, run, running
 from tests.support.certificates import Authority
 from tests.support.nodes import RealNode
 from tests.support.proxy import Proxy
-from tests.support.releases import install_release
 from tests.unit.client.test_http2 import GRPC, HEADERS, headers
 from tests.unit.client.test_http2_channel import peer
 
@@ -66,13 +65,3 @@ def test_a_slow_and_distant_link_carries_large_jobs(tmp_path):
         node.set("LOGD__LISTENERS__ADVERTISED", link.address)
         with node:
             assert run(TRAFFIC, "2", LOGD_BOOTSTRAP=link.address) == "whole\n"
-
-
-@pytest.mark.long
-def test_a_release_that_knows_no_mark_serves_the_package_through_grpcio(tmp_path):
-    release = install_release("222c18d", tmp_path)
-    plain = RealNode(tmp_path / "plain")
-    for node, variables in ((plain, {"LOGD_BOOTSTRAP": plain.address}), secured(tmp_path)):
-        node.installation = release
-        with node:
-            assert run(TRAFFIC, "10", **variables) == "whole\n"

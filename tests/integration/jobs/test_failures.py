@@ -5,11 +5,10 @@ import timeit
 from types import SimpleNamespace
 
 import pytest
-from logd_client import ConfigError, Fail, JobNotFoundError, LogdError
+from logd_client import ConfigError, Fail, JobNotFoundError
 from logd_client._core.jobs.job_conditions import condition_of
 from logd_client._jobs.failures import _conditions
 
-from logd.node import queues as queue_service
 from tests.integration.jobs.scenes import in_memory
 
 ERRORS = ["E: a", "E: a\nb", " E: a", "=E", "E: a" + "x" * 300, "E: a\0", "F: a", "E: a "]
@@ -97,16 +96,12 @@ async def test_large_jobs_end_a_count_and_a_page_early(cluster, monkeypatch):
 
 
 @in_memory
-async def test_a_job_that_is_retried_after_its_selection_is_not_discarded(cluster, monkeypatch):
+async def test_a_job_that_is_retried_after_its_selection_is_not_discarded(cluster):
     queue = await failed_queue(cluster, ["E", "E"])
     first, second = await queue.failed()
     await first.retry()
     assert await (await queue._calls()).discard_failed(0, [first.offset, second.offset]) == 1
     assert (await queue.get(first.id)).state == "waiting"
-    await (await queue.get(first.id)).cancel()
-    monkeypatch.delitem(queue_service._RIGHTS, "discard_failed")
-    with pytest.raises(LogdError, match="too old for discarding"):
-        await queue.discard_failed()
 
 
 @pytest.mark.parametrize("partitions", [1, 4])

@@ -10,17 +10,14 @@ from logd_client import (
     App,
     AuthError,
     ConfigError,
-    ErrorCode,
     Fail,
     InvalidRecordError,
     Job,
     JobFailedError,
-    LogdError,
     RecordTooLargeError,
 )
-from logd_client._transport.methods import PRODUCE, QUEUE_EVENTS
+from logd_client._transport.methods import PRODUCE
 
-from logd.node import queues as queue_service
 from tests.integration.jobs.scenes import in_memory, leader_of, now, results
 
 
@@ -246,29 +243,3 @@ async def test_take_and_on_failed_see_the_children(cluster):
         message = await anext(messages)
         message.ack()
     assert [each.result for each in message.children] == [7]
-
-
-@in_memory
-async def test_a_node_that_lacks_the_changes_gets_no_flow_and_no_schedule(cluster, monkeypatch):
-    for action in ("prepare", "cancel"):
-        monkeypatch.delitem(queue_service._RIGHTS_AT_LEVEL, action)
-    tasks = Tasks(cluster.app())
-    added = await tasks.part.send(1)
-    flow = tasks.gather.after(tasks.part.job(1))
-    for call in (flow.send, lambda: tasks.gather.schedule("s", every=1), added.cancel):
-        with pytest.raises(LogdError, match=r"too old.*upgrade") as raised:
-            await call()
-        assert raised.value.code is ErrorCode.UNSUPPORTED_VERSION
-    assert await tasks.added() == [0, 1]
-
-
-@in_memory
-async def test_a_node_that_lacks_events_and_held_jobs_is_called_too_old(cluster, monkeypatch):
-    monkeypatch.setattr(queue_service, "_UNLEASED", queue_service._UNLEASED[:-1])
-    for methods, _ in cluster.network._listeners.values():
-        methods.unary.pop(QUEUE_EVENTS, None)
-    queue = cluster.app().queue("q")
-    with pytest.raises(LogdError, match="too old for events"):
-        await anext(queue.events())
-    with pytest.raises(LogdError, match="too old for schedules, flows"):
-        await queue.purge("waiting", "held")

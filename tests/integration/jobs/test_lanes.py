@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 from logd_client._engine.jobs import work_streams
-from logd_client._transport import methods
 from logd_client._transport.methods import QUEUE_WORK_MANY
 from logd_proto.v1 import queue_pb2 as pb
 from logd_wire.errors import ErrorCode, InvalidRequestError
@@ -51,13 +50,6 @@ async def test_a_worker_opens_another_stream_only_when_one_is_full(cluster, monk
         with calls_in("/rpc/work_lanes") as calls:
             await asyncio.sleep(5)
     assert calls["WorkLanes._take"] == 3
-
-
-@in_memory
-async def test_a_node_without_the_call_gets_a_stream_for_each_session(cluster, monkeypatch):
-    monkeypatch.setattr(work_streams, "QUEUE_WORK_MANY", "/logd.v1.Queue/Unknown")
-    monkeypatch.setitem(methods.RESPONSES, "/logd.v1.Queue/Unknown", pb.WorkManyResponse)
-    assert (await run_one_job_each(cluster, 3))["QueueHandlers.work"]
 
 
 @in_memory

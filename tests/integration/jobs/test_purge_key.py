@@ -60,19 +60,6 @@ async def test_a_long_purge_takes_several_calls_and_leaves_newer_jobs(cluster, m
 
 
 @in_memory()
-async def test_an_older_leader_refuses(cluster, monkeypatch):
-    async def as_before(service, caller, name, partition, key, *, states, cursor):
-        return await service.change(caller, name, partition, "purge_key", states=states)
-
-    monkeypatch.setattr(QueueService, "purge_key", as_before)
-    queue = cluster.app().queue("q")
-    await queue.add("t", key="other")
-    with pytest.raises(LogdError, match="too old for purging by key"):
-        await queue.purge(key="mega")
-    assert await keys_in(queue) == [b"other"]
-
-
-@in_memory()
 async def test_a_slow_change_of_many_jobs_is_sent_once(cluster, monkeypatch):
     queue, change, actions = cluster.app().queue("q"), QueueService.change, []
     await queue.add_many(queue.job("t") for _ in range(3))

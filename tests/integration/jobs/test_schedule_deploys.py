@@ -8,8 +8,6 @@ from itertools import pairwise
 import pytest
 from logd_client import ConfigError, Job
 from logd_client._engine.jobs.app import AppEngine
-from logd_client._engine.jobs.queue_admin import QueueCalls
-from logd_wire.errors import ErrorCode, LogdError
 
 from tests.integration.jobs.scenes import in_memory
 
@@ -203,20 +201,6 @@ async def test_a_move_that_breaks_off_is_undone_and_loses_no_tick(cluster, monke
         assert (found.next is None) == dies
         await asyncio.sleep(30)
     check_each_second_once(ticks, 32)
-
-
-@in_memory
-async def test_a_schedule_moves_in_a_cluster_that_cannot_reach_level_15(cluster, monkeypatch):
-    async def prepare(calls, partition, *, controls=False, prepare=QueueCalls.prepare):
-        if controls:
-            raise LogdError("too old", code=ErrorCode.UNSUPPORTED_VERSION, retriable=False)
-        await prepare(calls, partition)
-
-    monkeypatch.setattr(QueueCalls, "prepare", prepare)
-    for tasks in ({"a/t": SECOND}, {"a/t": {}, "b/t": SECOND}):
-        async with cluster.worker(release(cluster, [], tasks)):
-            pass
-    assert await stored(cluster, "a", "b") == ["b/t"]
 
 
 def part_of_shop(cluster, module, where):

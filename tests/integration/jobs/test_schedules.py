@@ -168,19 +168,16 @@ async def test_the_clear_lines_of_other_schedulers_tick_as_they_do_there(cluster
 
 
 @in_memory(limit_s=DAY)
-@pytest.mark.founded_at(6)
-async def test_a_phase_shifts_an_interval_and_only_then_needs_level_15(cluster):
+async def test_a_phase_shifts_an_interval(cluster):
     app, ticks = cluster.app(), []
     task = ticking(app, ticks, every=HOUR, phase=0, overlap="allow", limit=1)
     async with cluster.worker(app):
-        assert cluster.processes[1].node.broker.image.level == 12
         await task.schedule("quarter", every=HOUR, phase=timedelta(minutes=15))
         await task.schedule("weekly", every=7 * DAY, phase=datetime(2020, 1, 6, 9, tzinfo=BERLIN))
         await sleep_until(cluster, utc(1, 1, 1, 30))
     assert ticks == [utc(1, 1, 0, 15), utc(1, 1, 1), utc(1, 1, 1, 15)]
     quarter, _, weekly = await task.queue.schedules()
     assert (quarter.phase, weekly.next) == (900, utc(1, 5, 8))
-    assert cluster.processes[1].node.broker.image.level == 15
 
 
 @in_memory(nodes=3)

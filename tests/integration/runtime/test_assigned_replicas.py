@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from logd_wire.errors import ConfigError, InvalidRequestError, LogdError
+from logd_wire.errors import ConfigError, InvalidRequestError
 
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_assignment
-from logd.node.topics import TopicService
 from logd.testing import run
 from tests.support.replicated_topic import NODES, until
 
@@ -74,18 +73,3 @@ def test_the_command_line_writes_assignments_as_kafka_s_does():
     for text in ("", "1:", "1,,2", "a", "-1"):
         with pytest.raises(UsageProblem, match="as in 1:2,2:3"):
             parse_assignment(text)
-
-
-def test_a_node_that_does_not_read_the_assignment_refuses_the_request(monkeypatch):
-    create = TopicService.create
-
-    def as_before(*arguments, assignment, **options):
-        return create(*arguments, **options)
-
-    async def scenario(cluster):
-        with pytest.raises(LogdError, match="older release"):
-            await cluster.admin().create_topic("t", replica_assignment=[[1]])
-        assert not await cluster.admin().list_topics()
-
-    monkeypatch.setattr(TopicService, "create", as_before)
-    run(scenario)

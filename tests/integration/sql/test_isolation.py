@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import psycopg
 import pytest
-from logd_client import App, ConfigError, on_error
+from logd_client import App, ConfigError, Producer, on_error
 from logd_client._core.job_policy import Policy
 from logd_client._sql import positions
 from logd_client._sql.modes import finish
@@ -242,10 +242,10 @@ def test_a_joined_snapshot_may_be_older_than_the_tables(url):
         assert Outbox(db).pending() == 1
 
 
-def test_a_relay_warns_of_a_serializer_that_it_does_not_use(db, address, topic, caplog):
-    with relaying(Outbox(db, topic), address, value_serializer=bytes) as relay:
-        until(lambda: relay.done() or "value_serializer" in caplog.text)
-    assert "pass bytes to outbox.add" in caplog.text
+def test_a_relay_refuses_a_serializer_that_it_would_not_use(db, address, topic):
+    producer = Producer(address, value_serializer=bytes)
+    with producer, pytest.raises(ConfigError, match="value_serializer"):
+        Outbox(db, topic).relay(producer)
 
 
 async def test_windows_loop_gets_a_blocking_connection_that_can_be_cancelled(db, url, monkeypatch):

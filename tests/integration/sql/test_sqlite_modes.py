@@ -7,6 +7,7 @@ import sys
 import aiosqlite
 import pytest
 import sqlalchemy
+from logd_client import ConfigError
 from logd_client._core import conflicts
 from logd_client.aio import sql as aio
 from logd_client.sql import Database, DatabaseUnavailableError, Outbox
@@ -105,8 +106,16 @@ def test_sqlalchemy_has_no_transaction_over_a_connection_with_autocommit(path):
         Outbox(Database(url)).add(connection, "t", "never committed")
 
 
-def test_a_schema_and_a_driver_without_effect_warn_once(path, caplog):
-    for _ in range(2):
-        with Database(f"sqlite+pysqlcipher:///{path}", schema="tenant") as db:
-            effects(db)
-    assert caplog.text.count("unencrypted") == caplog.text.count("'tenant' has no effect") == 1
+@pytest.mark.parametrize("driver", ["pysqlcipher", "sqlcipher", "apsw"])
+def test_a_driver_that_logd_would_not_use_is_refused(tmp_path, driver):
+    with pytest.raises(ConfigError, match="unencrypted"):
+        Database(f"sqlite+{driver}:///{tmp_path}/secret.db")
+    assert not (tmp_path / "secret.db").exists()
+
+
+def test_a_schema_is_refused(path):
+    with pytest.raises(ConfigError, match="no schema 'tenant'"):
+        Database(f"sqlite:///{path}", schema="tenant")
+    db = Database(lambda: sqlite3.connect(path), schema="tenant")
+    with db, pytest.raises(ConfigError, match="no schema 'tenant'"):
+        effects(db)

@@ -6,11 +6,9 @@ import pytest
 from logd_client import (
     ClosedError,
     ConfigError,
-    ErrorCode,
     FencedError,
     InvalidRecordError,
     InvalidRequestError,
-    LogdError,
     OutcomeUnknownError,
     Producer,
     RebalanceError,
@@ -18,7 +16,6 @@ from logd_client import (
     TransactionAbortedError,
     TransactionStateError,
 )
-from logd_client._engine.cluster import NodeConnection
 
 from tests.integration.transactions.client_scenes import (
     IN,
@@ -260,24 +257,6 @@ async def test_a_timeout_above_the_nodes_limit_is_refused_at_once(cluster):
     producer = await writer(cluster, transaction_timeout_ms=10**9)
     with pytest.raises(InvalidRequestError):
         await asyncio.wait_for(write(producer, 1), 5)
-
-
-def test_a_node_of_an_earlier_release_is_named(monkeypatch):
-    ready = NodeConnection.ready
-
-    async def without_the_feature(self):
-        hello = await ready(self)
-        hello.ClearField("features")
-        return hello
-
-    @in_memory
-    async def scenario(cluster):
-        with pytest.raises(LogdError, match=r"has no transactions \[memory.*upgrade") as refused:
-            await write(await writer(cluster), 1)
-        assert refused.value.code is ErrorCode.UNSUPPORTED_VERSION
-
-    monkeypatch.setattr(NodeConnection, "ready", without_the_feature)
-    scenario()
 
 
 @pytest.mark.parametrize(

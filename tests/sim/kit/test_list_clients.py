@@ -5,10 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from logd_wire.errors import ConfigError, InvalidRequestError, LogdError, NetworkError
+from logd_wire.errors import ConfigError, InvalidRequestError, NetworkError
 
 from logd.node.metered_scheduler import Usage
-from logd.rpc.errors import no_such_method
 from logd.testing import run
 
 SHARES = {1: (0.1, 0.0, 0.5), 2: (0.2, 0.6), 3: (0.3,)}
@@ -47,19 +46,13 @@ def test_the_loudest_of_all_nodes_come_first():
     run(scenario, nodes=3)
 
 
-def test_a_node_that_is_down_or_older_is_left_out_with_its_reason():
-    def unknown():
-        raise no_such_method()
-
+def test_a_node_that_is_down_is_left_out_with_its_reason():
     async def scenario(cluster):
         admin = admin_of(cluster)
-        cluster.processes[2].node.scheduler.usage = unknown
         await cluster.crash(3)
-        well, older, down = (await admin.list_clients()).nodes
-        assert (well.connections, older.connections, down.connections) == (3, None, None)
-        assert "older release" in older.problem and "does not answer" in down.problem
-        with pytest.raises(LogdError, match="node 2 runs an older release"):
-            await admin.list_clients(2)
+        well, _, down = (await admin.list_clients()).nodes
+        assert (well.connections, down.connections) == (3, None)
+        assert "does not answer" in down.problem
         with pytest.raises(NetworkError, match="node 3 does not answer"):
             await admin.list_clients(3)
 

@@ -197,16 +197,20 @@ def test_a_url_is_refused_with_the_address_to_write(url: str) -> None:
         Admin(url)
 
 
-def test_entries_without_effect_get_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+def test_two_spellings_of_an_option_must_agree() -> None:
+    assert options_from("Consumer", {"group.id": "g", "group_id": "g"}) == {"group_id": "g"}
+    with pytest.raises(ConfigError, match=r"'sasl\.password' and 'sasl_plain_password'") as refused:
+        options_from("Admin", {"sasl.password": "first", "sasl_plain_password": "second"})
+    assert not any(secret in str(refused.value) for secret in ("first", "second"))
+
+
+def test_automatic_commits_without_a_group_warn_once(caplog: pytest.LogCaptureFixture) -> None:
     warn_once.cache_clear()
-    options_from("Consumer", {"group.id": "g", "group_id": "g", "enable.auto.commit": True})
+    options_from("Consumer", {"group.id": "g", "enable.auto.commit": True})
     for _ in range(2):
-        both = {"sasl.password": "old", "sasl_plain_password": "new"}
-        assert options_from("Admin", both) == {"sasl_plain_password": "new"}
         options_from("Consumer", {"enable.auto.commit": "true"})
     assert caplog.messages == [
-        "'sasl.password' has no effect, because 'sasl_plain_password' sets that option too",
-        "'enable.auto.commit' has no effect without 'group.id': no offset is stored",
+        "'enable.auto.commit' has no effect without 'group.id': no offset is stored"
     ]
 
 

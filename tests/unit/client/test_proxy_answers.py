@@ -3,13 +3,12 @@
 import pytest
 from logd_client._transport import methods
 from logd_client._transport.errors import translate
-from logd_wire.errors import ErrorCode, NetworkError
+from logd_wire.errors import NetworkError
 from logd_wire.http2.status import Code, Status
 
 from tests.unit.client.test_http2 import GOAWAY, GRPC, HEADERS, frame, headers
 from tests.unit.client.test_http2_channel import answer, ask, peer
 
-LATER_METHOD = "/logd.v1.Admin/ListClients"
 ANSWERS = {
     "INTERNAL .HTTP status 400": {":status": "400"},
     "UNAUTHENTICATED .HTTP status 401": {":status": "401"},
@@ -29,7 +28,7 @@ async def test_a_proxys_answer_is_named_and_retriable(words):
         return kind == HEADERS and headers(stream, ANSWERS[words], last=True)
 
     async with peer(reply) as channel:
-        for method in (methods.HELLO, methods.GROUP_HEARTBEAT, LATER_METHOD):
+        for method in (methods.HELLO, methods.GROUP_HEARTBEAT, methods.LIST_CLIENTS):
             with pytest.raises(NetworkError, match=words) as caught:
                 await ask(channel, method=method)
             assert caught.value.retriable
@@ -41,7 +40,6 @@ async def test_a_proxys_answer_is_named_and_retriable(words):
 def test_a_missing_method_and_a_large_message_are_final():
     missing = Status(Code.UNIMPLEMENTED, "Method not found!")
     large = Status(Code.RESOURCE_EXHAUSTED, "Received message larger than max (9 vs. 8)")
-    assert translate(missing, "n:1", LATER_METHOD).code is ErrorCode.UNSUPPORTED_VERSION
     assert not any(translate(each, "n:1", methods.HELLO).retriable for each in (missing, large))
 
 

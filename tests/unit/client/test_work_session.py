@@ -176,16 +176,6 @@ def test_unconfirmed_reports_are_sent_again_ahead_of_later_ones():
     assert session.frame(1000).progress == {1: [(b"1", False), (b"two", True)]}
 
 
-def test_an_older_leader_gets_no_log_lines_and_owes_no_confirmation():
-    session, (run,) = holding(1)
-    session.takes_lines = False
-    for _ in range(3):
-        session.report(run, b"line", is_log=True)
-        assert session.frame(1000).progress == {}
-    session.answer(run, b"")
-    assert session.frame(1000).settled == {1: b""}
-
-
 def test_an_answer_and_the_leave_wait_for_reports_that_fit_no_frame():
     session, runs = holding(1, 2, 3)
     for run in runs:

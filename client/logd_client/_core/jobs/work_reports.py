@@ -30,27 +30,26 @@ class Reports:
         reports = self.by_job.setdefault(offset, [])
         reports.append(report)
         if len(reports) > 2 * (PROGRESS_KEPT + LINES_KEPT):
-            reports[:] = _latest(reports, LINES_KEPT)
+            reports[:] = _latest(reports)
 
     def put_back(self, earlier: dict[int, list[Report]]) -> None:
         """Send these again, ahead of the others."""
         for offset, reports in earlier.items():
-            self.by_job[offset] = _latest(reports + self.by_job.get(offset, []), LINES_KEPT)
+            self.by_job[offset] = _latest(reports + self.by_job.get(offset, []))
 
-    def take(self, *, with_lines: bool) -> tuple[dict[int, list[Report]], int]:
+    def take(self) -> tuple[dict[int, list[Report]], int]:
         """The reports of the first jobs, for one frame, and about their size."""
         taken, size = {}, 0
         for offset in list(self.by_job):
-            if reports := _latest(self.by_job.pop(offset), LINES_KEPT if with_lines else 0):
-                taken[offset] = reports
-                size += sum(_REPORT_BYTES + len(each.value) for each in reports)
+            reports = taken[offset] = _latest(self.by_job.pop(offset))
+            size += sum(_REPORT_BYTES + len(each.value) for each in reports)
             if size >= FRAME_BYTES:
                 break
         return taken, size
 
 
-def _latest(reports: list[Report], lines: int) -> list[Report]:
-    room, kept = {False: PROGRESS_KEPT, True: lines}, []
+def _latest(reports: list[Report]) -> list[Report]:
+    room, kept = {False: PROGRESS_KEPT, True: LINES_KEPT}, []
     for each in reversed(reports):
         if room[each.is_log]:
             room[each.is_log] -= 1

@@ -206,8 +206,6 @@ class WorkSession:
         self.trusted_until_ms = -math.inf
         #: Whether the queue limits its rate or concurrency.
         self.limited = False
-        #: Whether the leader can tell log lines from progress. Otherwise they are dropped.
-        self.takes_lines = True
         self.connected = False
         #: The leader has confirmed the attach of the latest stream.
         self.attached = False
@@ -468,7 +466,7 @@ class WorkSession:
         """Move progress and answers into `frame`, as far as they fit, and state the window."""
         size, later = 0, {}
         if unsent := self._progress.by_job:
-            frame.progress, size = self._progress.take(with_lines=self.takes_lines)
+            frame.progress, size = self._progress.take()
             # The leader ignores reports that follow their job's answer. So the answer of a job
             # waits for a later frame if some of its reports did not fit into this one.
             later = {at: self._answers.pop(at) for at in unsent if at in self._answers}

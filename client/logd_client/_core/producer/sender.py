@@ -4,8 +4,8 @@ Order and exactly-once within a partition rest on these rules:
 
 * Batches get consecutive sequences when first sent and are always sent oldest first; at most
   `window` are in flight. The window is 1 until the leader has acknowledged something recently,
-  because an older node without state for a producer id accepts any sequence; then it is
-  PRODUCER_WINDOW_BATCHES.
+  because a leader without state for a producer id accepts any sequence that is repeated, even
+  ahead of an older batch; then it is PRODUCER_WINDOW_BATCHES.
 * A batch whose fate is unknown keeps its producer id and sequence, so that the leader recognises
   it if it comes again.
 * OUT_OF_ORDER_SEQUENCE has two meanings. If an older batch is unresolved, that one's failure is

@@ -128,7 +128,7 @@ class AccessAdmin:
             if me.mode != "enforced" or await self.check(me.principal, "WRITE", "TOPIC", topic):
                 return
         except LogdError:
-            # An earlier release has no rights, and a node that is away proves nothing.
+            # A node that is away proves nothing.
             return
         raise forbidden(me.principal.removeprefix("User:"), "WRITE", topic)
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from logd_proto.v1 import admin_pb2
-from logd_wire.errors import AuthError, ErrorCode, LogdError, NetworkError, TimeoutError
+from logd_wire.errors import AuthError, LogdError, NetworkError, TimeoutError
 
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._transport import methods
@@ -76,13 +76,7 @@ async def _ask(cluster: Cluster, node_id: int, limit: int, *, is_local: bool) ->
             broker=error.broker,
         )
     except LogdError as error:
-        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-            return error
-        return LogdError(
-            f"node {node_id} runs an older release, which does not list its clients",
-            hint="upgrade it",
-            code=error.code,
-        )
+        return error
     return answer
 
 

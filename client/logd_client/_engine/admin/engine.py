@@ -29,7 +29,6 @@ from logd_client._engine.admin.topic_requests import (
     Assignment,
     assign_all,
     assign_last,
-    explained,
     texts,
 )
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, ClusterConfig, ForgettingCluster
@@ -113,10 +112,9 @@ class AdminEngine:
             assign_all(request, assignment)
         settled_by = ErrorCode.TOPIC_ALREADY_EXISTS if exist_ok else None
         try:
-            with explained(request):
-                response = await self.calls.change_once(
-                    methods.CREATE_TOPIC, request, settled_by=settled_by
-                )
+            response = await self.calls.change_once(
+                methods.CREATE_TOPIC, request, settled_by=settled_by
+            )
         except TopicExistsError:
             if not exist_ok:
                 raise
@@ -147,8 +145,7 @@ class AdminEngine:
         )
         if assignment is not None:
             assign_last(request, assignment)
-        with explained(request):
-            return await key_settings.alter(self.calls, self.cluster, request)
+        return await key_settings.alter(self.calls, self.cluster, request)
 
     async def describe_topics(
         self,

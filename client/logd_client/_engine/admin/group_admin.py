@@ -110,7 +110,7 @@ class GroupAdmin:
             for each in listed
             if each.HasField("lag")
         }
-        # An earlier release tells no lag in its list, and no node more than fits into one answer.
+        # A node lists no more lag than fits into one answer.
         rest = sorted({each.group_id for each in listed}.difference(found))
         for first in range(0, len(rest), _LAGS_AT_ONCE):
             some = rest[first : first + _LAGS_AT_ONCE]

@@ -89,8 +89,8 @@ async def _knows_keys(cluster: Cluster, leader: int, queue: str, partition: int)
 async def _warn_of_backlog(cluster: Cluster, queue: TopicInfo) -> None:
     if (backlog := await _backlog_of(cluster, queue)) != 0:
         logger.warning(
-            "queue %s applies %s to its backlog (%s) except for jobs that were sent without a key,"
-            " without a task's name, or to an older node; let those finish, or add them again",
+            "queue %s applies %s to its backlog (%s) except for jobs that were sent without a key"
+            " or without a task's name; let those finish, or add them again",
             queue.name,
             " and ".join(_switched_on(queue.config)),
             backlog or "number unknown",

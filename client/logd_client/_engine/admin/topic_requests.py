@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from typing import TypeAlias
 
 from logd_proto.v1 import admin_pb2
-from logd_wire.errors import ConfigError, ErrorCode, InvalidRequestError, LogdError
+from logd_wire.errors import ConfigError
 
 from logd_client.values import ConfigValue
 
@@ -51,24 +50,8 @@ def assign_last(request: admin_pb2.AlterTopicRequest, assignment: Assignment) ->
     _assign(request, assignment, request.partitions - len(assignment))
 
 
-@contextmanager
-def explained(request: _Request) -> Iterator[None]:
-    """Say why a node that does not know assignments refuses the request."""
-    try:
-        yield
-    except InvalidRequestError as error:
-        if request.assignment and "cannot have -1 partitions" in error.message:
-            raise LogdError(
-                "the node runs an older release that does not have replica assignments",
-                hint="upgrade it, or leave the assignment out and reassign the partitions",
-                broker=error.broker,
-                code=ErrorCode.UNSUPPORTED_VERSION,
-            ) from None
-        raise
-
-
 def _assign(request: _Request, assignment: Assignment, first: int) -> None:
-    # An older node would ignore the assignment. It refuses this number.
+    # admin.proto asks for this number beside an assignment.
     request.partitions = -1
     for number, nodes in enumerate(assignment, first):
         request.assignment.add(partition=number, replicas=nodes)

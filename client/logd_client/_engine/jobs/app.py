@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from logd_proto.v1 import queue_pb2
-from logd_wire import BatchBuilder, Compression, job_headers, partition_for_key
+from logd_wire import BatchBuilder, Compression, partition_for_key
 from logd_wire.errors import (
     ClosedError,
     ConfigError,
@@ -49,10 +49,6 @@ from logd_client._transport.api import Transport
 DELETED_S: Final = 0.25
 #: A batch and a full buffer get so long to fail by themselves, because they know the cause.
 _SLACK_S: Final = 0.25
-#: A node before cluster level 15 would ignore them.
-_SCHEDULE_CONTROLS: Final = frozenset(
-    {job_headers.PHASE, job_headers.OVERLAP, job_headers.RETIRED, job_headers.RESUME}
-)
 _RESEND: Final = "a job with an id is safe to send again"
 
 
@@ -132,10 +128,6 @@ class AppEngine:
         self._topic_ids: dict[str, bytes] = {}
         #: By queue, until its first worker has warned of them.
         self._undeclared_limits: dict[str, dict[str, str]] = {}
-        #: The ids of the topics whose cluster is known to take schedules and flows.
-        self._prepared: set[bytes] = set()
-        #: The same for deduplication, which an old node would ignore.
-        self._deduplicating: set[bytes] = set()
         self._results: dict[tuple[bytes, int], JobResults] = {}
         self._workers: dict[Worker, asyncio.Task[None]] = {}
         self._closed = False
@@ -147,9 +139,8 @@ class AppEngine:
         for name, task in list(self._declared.items()):
             if name not in used and task.done():
                 del self._declared[name]
-                self._prepared.discard(self._topic_ids.pop(name, b""))
+                self._topic_ids.pop(name, None)
         ids = set(self._topic_ids.values())
-        self._deduplicating &= ids
         self._results = {at: it for at, it in self._results.items() if at[0] in ids or it.is_in_use}
 
     async def declare(self, queue: Declaration) -> bytes:
@@ -201,8 +192,6 @@ class AppEngine:
         topic = self.producer.accumulator.topics.get(queue.name)
         if topic is None or job.envelope.children or not self.is_in_force(queue):
             return None
-        if job.envelope.deduplication_id and not self._deduplicates(queue):
-            return None
         (envelope, value), stamp = job, self.clock.wall_ms()
         target = queue_for(topic, envelope.key, _partition_of(envelope, topic))
         batch = loan.send(topic, target, LoneRecord(stamp, envelope.key, value, envelope.headers))
@@ -216,23 +205,11 @@ class AppEngine:
             return None
         if not (accumulator.has_room() and self.is_in_force(queue)):
             return None
-        if job.envelope.deduplication_id and not self._deduplicates(queue):
-            return None
         try:
             return _append(topic, job, self.clock.wall_ms())
         except RecordTooLargeError:
             # The queue's limit may have risen.
             return None
-
-    def _deduplicates(self, queue: Declaration) -> bool:
-        return self._topic_ids.get(queue.name) in self._deduplicating
-
-    async def _prepare_deduplication(self, queue: Declaration, envelope: Envelope) -> None:
-        if (topic_id := await self.declare(queue)) not in self._deduplicating:
-            count = len(await self.producer.partitions_for(queue.name))
-            partition = partition_for_key(envelope.chooser() or b"", count)
-            await self.calls(queue.name).prepare(partition, controls=True)
-            self._deduplicating.add(topic_id)
 
     async def add(self, queue: Declaration, job: NewJob) -> JobReceipt:
         """Add one job, and wait for its outcome."""
@@ -253,8 +230,6 @@ class AppEngine:
 
     async def _append(self, queue: Declaration, jobs: Sequence[EncodedJob], bulk: Bulk) -> None:
         await self._declare_anew_if_deleted(queue)
-        if first := next((envelope for envelope, _ in jobs if envelope.deduplication_id), None):
-            await self._prepare_deduplication(queue, first)
         topic = await self.producer.topic(queue.name)
         add, stamp, receipts = topic.add, self.clock.wall_ms(), bulk.receipts
         last = None
@@ -323,10 +298,7 @@ class AppEngine:
     async def _append_atomic(
         self, queue: Declaration, partition: int, builder: BatchBuilder, bulk: Bulk
     ) -> ProducerBatch:
-        """For the records of schedules and flows, which an old node would take for plain jobs."""
-        if (topic_id := await self.declare(queue)) not in self._prepared:
-            await self.calls(queue.name).prepare(partition)
-            self._prepared.add(topic_id)
+        """For the records of a schedule or a flow, which stay in one batch."""
         await self.producer.wait_room()
         bulk.check()
         topic = await self.producer.topic(queue.name)
@@ -343,13 +315,9 @@ class AppEngine:
         builder.append(stamp, envelope.key, value, envelope.headers)
         async with self._in_time(queue, bulk := Bulk()):
             await self._declare_anew_if_deleted(queue)
-            if envelope.deduplication_id:
-                await self._prepare_deduplication(queue, envelope)
             count = len(await self.producer.partitions_for(queue.name))
             holders = await calls.partitions_with_schedule(name) if count > 1 else []
             partition = holders[0] if holders else partition_for_key(name, count)
-            if not _SCHEDULE_CONTROLS.isdisjoint(dict(envelope.headers)):
-                await calls.prepare(partition, controls=True)
             batch = await self._append_atomic(queue, partition, builder, bulk)
             bulk.receipts.append(JobReceipt(batch, 0, stamp))
             await self._wait(queue, batch)

@@ -10,7 +10,7 @@ from typing import Final
 
 from logd_proto.v1 import queue_pb2
 from logd_wire import WireRecord
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import LogdError
 
 from logd_client._core.jobs.work_session import Run, WorkSession
 from logd_client._engine.cluster import ASK_TIMEOUT_MS
@@ -26,8 +26,6 @@ _PAGE_JOBS: Final = 20
 #: The pause between two rounds over the partitions, and what each partition adds to it.
 _ROUND_S: Final = 1.0
 _PARTITION_S: Final = 0.02
-#: The pause after a node of a release without such reports has refused.
-_REFUSED_S: Final = 30.0
 
 Failure = tuple[Run, queue_pb2.JobDescription]
 
@@ -76,8 +74,6 @@ class JobFailures:
             answer = await connection.call(QUEUE_JOBS, request, timeout_ms=ASK_TIMEOUT_MS)
         except LogdError as error:
             logger.debug("%s[%d]: no report of dead letters: %s", self._queue, partition, error)
-            if isinstance(error, InvalidRequestError):
-                self._pause_s = max(self._pause_s, _REFUSED_S)
             return []
         session = WorkSession(0, 0, self._queue, partition)
         failures = [(_run_of(session, job), job) for job in answer.jobs]

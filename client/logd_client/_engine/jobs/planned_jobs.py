@@ -24,7 +24,6 @@ from logd_client._core.producer.sequences import SEQUENCE_MASK
 from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.envelope import NewJob
 from logd_client._engine.jobs.flows import Flow
-from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration, declare
 from logd_client._engine.ports import Clock, Rng
 from logd_client._errors import from_proto
@@ -82,13 +81,9 @@ class JobSender:
         if first[0].children:
             flow = Flow(first, self._rng)
             partition = flow.partition(await self._partition_counts(flow))
-            await QueueCalls(self._cluster, self._clock, self._rng, topic.name).prepare(partition)
             chosen = {partition: [number]}
         else:
             chosen = _by_partition(jobs, len(topic.partitions))
-        if any(jobs[row][0].deduplication_id for rows in chosen.values() for row in rows):
-            calls = QueueCalls(self._cluster, self._clock, self._rng, topic.name)
-            await calls.prepare(next(iter(chosen)), controls=True)
         plan = []
         for partition, rows in chosen.items():
             place = (topic.topic_id.hex(), partition)

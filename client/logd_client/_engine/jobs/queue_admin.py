@@ -11,10 +11,8 @@ from typing import Any, Final, TypeVar, get_args
 from logd_proto.v1 import queue_pb2
 from logd_wire import job_headers
 from logd_wire.errors import (
-    AuthError,
     ConfigError,
     ErrorCode,
-    InvalidRequestError,
     LogdError,
     NotLeaderError,
     TimeoutError,
@@ -46,12 +44,6 @@ _STATES: Final = get_args(JobState)
 _PARTITIONS_AT_ONCE: Final = 16
 _POSITION: Final = re.compile(r"([0-9]{1,9})-([0-9]{1,18})")
 _PAGE_MAX: Final = 1_000
-_DISCARD_FAILED: Final = "discard_failed"
-_PURGE_KEY: Final = "purge_key"
-_STAGED: Final = "staged"
-#: The changes and states that a node before cluster level 12 does not know.
-_PREPARING: Final = ("prepare", "prepare_controls")
-_NEWER: Final = ("cancel", "reschedule", "unschedule", *_PREPARING, "held", "scheduled", "children")
 
 
 class QueueCalls:
@@ -173,7 +165,7 @@ class QueueCalls:
 
     async def staged(self, partition: int, root: int) -> list[JobInfo]:
         """The children that were sent with a flow's root; `waiting` until their queue has them."""
-        pages = await self._pages(partition, state=_STAGED, offset=root)
+        pages = await self._pages(partition, state="staged", offset=root)
         return [_job_info(self._name, partition, job) for page in pages for job in page.jobs]
 
     async def _pages(self, partition: int, **selection: Any) -> list[Any]:
@@ -218,10 +210,6 @@ class QueueCalls:
     async def release(self, dedup_id: bytes) -> bool:
         changes = await self.everywhere(lambda part: self._change(part, "release", name=dedup_id))
         return any(count for count, _ in changes)
-
-    async def prepare(self, partition: int, *, controls: bool = False) -> None:
-        """Make sure that the cluster knows schedules and flows, or the headers of level 15."""
-        await self._change(partition, "prepare_controls" if controls else "prepare")
 
     async def cancel(self, partition: int, offset: int, topic_id: bytes | None = None) -> bool:
         """False if the job had ended. `topic_id`: the topic that `offset` belongs to."""
@@ -284,7 +272,7 @@ class QueueCalls:
 
     async def discard_failed(self, partition: int, offsets: Sequence[int]) -> int:
         """Discard those jobs that are still failed; returns how many they were."""
-        count, resent = await self._change_jobs(partition, _DISCARD_FAILED, offsets)
+        count, resent = await self._change_jobs(partition, "discard_failed", offsets)
         return len(offsets) if resent and not count else count
 
     async def _state_of(self, job: JobInfo) -> str:
@@ -301,9 +289,8 @@ class QueueCalls:
         return sum(await self.everywhere(lambda part: self._purge_key(part, states, key)))
 
     async def _purge_key(self, partition: int, states: Sequence[str], key: bytes) -> int:
-        """It is an action of its own, because an old node would ignore a key in `purge`."""
         request = queue_pb2.ChangeQueueRequest(
-            queue=self._name, partition=partition, action=_PURGE_KEY, states=states, key=key
+            queue=self._name, partition=partition, action="purge_key", states=states, key=key
         )
         count = 0
         while True:
@@ -377,8 +364,6 @@ class QueueCalls:
                 return await connection.call(method, request, timeout_ms=timeout_ms), resent
             except LogdError as error:
                 resent |= is_sent and error.code is not ErrorCode.OVERLOADED
-                if _is_too_old(request, error):
-                    raise _too_old(request, error) from None
                 if isinstance(error, TimeoutError):
                     # The leader is frozen, or reads a long history.
                     attempt_ms *= 2
@@ -410,43 +395,6 @@ async def all_of(calls: Iterable[Awaitable[T]]) -> list[T]:
             raise result
         results.append(result)
     return results
-
-
-def _is_too_old(request: Any, error: LogdError) -> bool:
-    """An old node does not know the word, and checks an unknown change against the right ALTER."""
-    if isinstance(request, queue_pb2.EventsRequest):
-        return error.code is ErrorCode.UNSUPPORTED_VERSION
-    if "held" in getattr(request, "states", ()):
-        return error.message.startswith("state is 'held'")
-    field = "action" if isinstance(request, queue_pb2.ChangeQueueRequest) else "state"
-    word = getattr(request, field, "")
-    if isinstance(error, AuthError):
-        return (
-            word in (*_PREPARING, _DISCARD_FAILED, _PURGE_KEY) and "may not ALTER" in error.message
-        )
-    is_unknown = error.message.startswith(f"{field} is {word!r}")
-    is_newer = word in _NEWER or word in (_DISCARD_FAILED, _PURGE_KEY, _STAGED)
-    return is_newer and is_unknown and isinstance(error, InvalidRequestError)
-
-
-def _too_old(request: Any, error: LogdError) -> LogdError:
-    is_events = isinstance(request, queue_pb2.EventsRequest)
-    what = "events" if is_events else "schedules, flows, cancel and reschedule"
-    if getattr(request, "action", "") == _DISCARD_FAILED:
-        what = "discarding by condition"
-    elif getattr(request, "action", "") == _PURGE_KEY:
-        what = "purging by key"
-    elif getattr(request, "state", "") == _STAGED:
-        what = "listing or cancelling a whole flow"
-    elif getattr(request, "action", "") == "prepare_controls":
-        what = "these options of jobs or schedules"
-    return LogdError(
-        f"the node is too old for {what}",
-        hint="upgrade every node of the cluster",
-        broker=error.broker,
-        code=ErrorCode.UNSUPPORTED_VERSION,
-        retriable=False,
-    )
 
 
 def _child(child: Any) -> Child:

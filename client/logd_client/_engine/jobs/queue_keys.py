@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 
-from logd_wire.errors import ConfigError, ErrorCode, LogdError
+from logd_wire.errors import ConfigError
 
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client.queue_values import KeyCount
@@ -14,14 +14,7 @@ from logd_client.queue_values import KeyCount
 async def busiest_keys_of(calls: QueueCalls, limit: int) -> list[KeyCount]:
     """Merges the first `limit` of each partition, since a key's jobs are normally all in one."""
     waiting: Counter[bytes] = Counter()
-    for partition, answer in enumerate(await calls.everywhere(partial(calls.describe, keys=limit))):
-        if not answer.HasField("keys"):
-            raise LogdError(
-                f"the leader of {calls.name}[{partition}] runs a release that does not list keys",
-                hint="upgrade logd on all nodes",
-                code=ErrorCode.UNSUPPORTED_VERSION,
-                retriable=False,
-            )
+    for answer in await calls.everywhere(partial(calls.describe, keys=limit)):
         if not answer.keys.counted:
             raise ConfigError(
                 f"queue {calls.name} does not count its jobs by key",

@@ -11,7 +11,6 @@ from logd_proto.v1 import queue_pb2
 from logd_wire.errors import (
     AuthError,
     ConfigError,
-    InvalidConfigError,
     InvalidRequestError,
     LogdError,
     UnknownTopicError,
@@ -43,16 +42,6 @@ class Declaration(NamedTuple):
 
 async def declare(admin: AdminEngine, queue: Declaration) -> TopicInfo:
     """Create or alter the queue only where that is needed, and return its topic as it was found."""
-    try:
-        return await _create_or_alter(admin, queue)
-    except InvalidConfigError as error:
-        # The client has checked the names, so the node's guess at a misspelling would mislead.
-        if error.message.startswith("unknown topic setting"):
-            error.hint = "the node is too old for this option; upgrade logd on all nodes"
-        raise
-
-
-async def _create_or_alter(admin: AdminEngine, queue: Declaration) -> TopicInfo:
     try:
         (topic,) = await admin.describe_topics([queue.name])
     except UnknownTopicError:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
-from logd_wire.errors import ErrorCode, LogdError
-
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client.queue_values import WorkerInfo
 
@@ -39,13 +37,6 @@ async def workers_of(calls: QueueCalls) -> list[WorkerInfo]:
 async def _sessions(calls: QueueCalls, partition: int) -> list[tuple[Any, list[str]]]:
     """The sessions of one partition, each with the ids of its jobs."""
     answer = await calls.describe(partition, workers=True)
-    if answer.sessions and not answer.workers:
-        raise LogdError(
-            f"the leader of {calls.name}[{partition}] runs a release that does not list workers",
-            hint="upgrade logd on all nodes",
-            code=ErrorCode.UNSUPPORTED_VERSION,
-            retriable=False,
-        )
     ids: dict[int, str] = {}
     if answer.leased:
         jobs, _ = await calls.jobs(partition, state="leased", limit=_IDS_MAX)

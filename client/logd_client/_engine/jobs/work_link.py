@@ -17,7 +17,6 @@ from logd_client._core.backoff import METADATA_BACKOFF, Backoff
 from logd_client._core.jobs.work_session import SILENT_MS, Frame, Run, WorkSession
 from logd_client._core.metadata import Leader
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
-from logd_client._engine.conversation import Conversation
 from logd_client._engine.jobs.work_streams import Lane, LaneCallbacks, WorkStreams
 from logd_client._engine.ports import Rng
 from logd_client._transport.methods import QUEUE_RENEW
@@ -53,7 +52,7 @@ class WorkLink:
         #: Streams that have broken since a leader last confirmed an attach.
         self.failures = 0
         self._owner = owner
-        self._stream: Lane | Conversation | None = None
+        self._stream: Lane | None = None
         self._leader: Leader | None = None
         self._retry_ms = self._renew_ms = 0.0
         self._renewal: asyncio.Task[None] | None = None
@@ -66,12 +65,12 @@ class WorkLink:
             assert self._leader is not None
             has_moved = leader is not None and leader.address != self._leader.address
             # A leader ends the session soon after a break, so mere silence is given its full time.
-            stream = self._stream
+            stream, conversation = self._stream, self._stream.stream.conversation
             silent_ms = session.silent_ms(now_ms)
-            if silent_ms and session.needs_renewal(now_ms) and _conversation(stream).is_moving():
+            if silent_ms and session.needs_renewal(now_ms) and conversation.is_moving():
                 self._begin_renewal(self._leader.address, now_ms)
             if silent_ms >= session.timeout_ms:
-                _conversation(stream).cancel()
+                conversation.cancel()
             elif has_moved:
                 stream.cancel()
             elif session.has_frame(now_ms):
@@ -119,9 +118,6 @@ class WorkLink:
         self._stream = self._owner.streams.open(leader.address, callbacks)
 
     def _due(self, *, only_ping: bool = False) -> queue_pb2.WorkRequest | None:
-        self.session.takes_lines = (
-            isinstance(self._stream, Lane) and self._stream.stream.takes_lines
-        )
         frame = self.session.frame(self._owner.now_ms(), only_ping=only_ping)
         if frame is None:
             return None
@@ -139,13 +135,10 @@ class WorkLink:
             self.failures = 0
         self._owner.received(self, runs, batch)
 
-    def _ended(self, error: LogdError | None) -> None:
+    def _ended(self, error: LogdError) -> None:
         session, owner = self.session, self._owner
         self._stream = None
         session.disconnect()
-        if error is None:
-            owner.attend_by(self, owner.now_ms())
-            return
         self.failures += 1
         if not owner.cluster.apply_hint(session.queue, self.topic_id, session.partition, error):
             backoff = METADATA_BACKOFF if self.failures < _QUICK_TRIES else Backoff()
@@ -158,10 +151,6 @@ class WorkLink:
         if self._renewal is not None:
             self._renewal.cancel()
             await asyncio.wait([self._renewal])
-
-
-def _conversation(stream: Lane | Conversation) -> Conversation:
-    return stream.stream.conversation if isinstance(stream, Lane) else stream
 
 
 def request_of(

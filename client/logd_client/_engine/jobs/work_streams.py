@@ -6,25 +6,25 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from logd_proto.v1 import log_pb2, queue_pb2
-from logd_wire.errors import ErrorCode, LogdError, NetworkError
+from logd_proto.v1 import queue_pb2
+from logd_wire.errors import LogdError, NetworkError
 from logd_wire.limits import MIB, WORK_LANES_MAX
 
 from logd_client._engine.cluster import Cluster, NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._errors import from_proto
-from logd_client._transport.methods import QUEUE_WORK, QUEUE_WORK_MANY
+from logd_client._transport.methods import QUEUE_WORK_MANY
 
 #: Only pings follow the frame that takes a message beyond this size.
 _MESSAGE_BYTES: Final = MIB
 
 
 class LaneCallbacks(NamedTuple):
-    """The callbacks of one session, as in `Conversation`. `ended` gets None for "open again"."""
+    """The callbacks of one session, as in `Conversation`."""
 
     due: Callable[[], queue_pb2.WorkRequest | None]
     heard: Callable[[queue_pb2.WorkResponse], None]
-    ended: Callable[[LogdError | None], None]
+    ended: Callable[[LogdError], None]
     #: As `due`, for a ping without answers.
     ping: Callable[[], queue_pb2.WorkRequest | None]
 
@@ -63,19 +63,6 @@ class SharedStream:
         self.conversation = Conversation(
             connection, QUEUE_WORK_MANY, "work", due=self._due, heard=self._heard, ended=self._ended
         )
-        #: A write to a stream that the node refuses would hide the refusal behind its own error.
-        self._may_write = False
-        self.takes_lines = False
-        self._hello = asyncio.create_task(connection.ready(), name="logd-client work hello")
-        self._hello.add_done_callback(self._greeted)
-
-    def _greeted(self, hello: asyncio.Task[log_pb2.HelloResponse]) -> None:
-        if hello.cancelled() or hello.exception():
-            # The conversation waits for the same answer, and ends with its error.
-            return
-        self._may_write = "work-many" in hello.result().features
-        self.takes_lines = "job-logs" in hello.result().features
-        self.conversation.news()
 
     @property
     def has_room(self) -> bool:
@@ -99,7 +86,7 @@ class SharedStream:
             self.conversation.news()
             self._end_lane(lane, NetworkError("the work stream was closed", broker=self.address))
 
-    def _end_lane(self, lane: Lane, error: LogdError | None) -> None:
+    def _end_lane(self, lane: Lane, error: LogdError) -> None:
         del self._lanes[lane.number]
         self._due_lanes.pop(lane, None)
         if not self._lanes:
@@ -107,7 +94,7 @@ class SharedStream:
         lane.callbacks.ended(error)
 
     def _due(self) -> queue_pb2.WorkManyRequest | None:
-        if not (self._may_write and (self._due_lanes or self._closed)):
+        if not (self._due_lanes or self._closed):
             return None
         message, size = queue_pb2.WorkManyRequest(closed=self._closed), 0
         self._closed = []
@@ -141,11 +128,9 @@ class SharedStream:
         self._owner.on_heard()
 
     def _ended(self, error: LogdError) -> None:
-        self._hello.cancel()
-        is_unknown = error.code is ErrorCode.UNSUPPORTED_VERSION
-        self._owner.ended(self, is_unknown=is_unknown)
+        self._owner.ended(self)
         for lane in list(self._lanes.values()):
-            self._end_lane(lane, None if is_unknown else error)
+            self._end_lane(lane, error)
 
 
 class WorkStreams:
@@ -155,38 +140,16 @@ class WorkStreams:
         self._cluster = cluster
         self.on_heard = on_heard
         self._shared: list[SharedStream] = []
-        #: Addresses of nodes without `WorkMany`, where each session has a `Work` stream.
-        self._unshared: set[str] = set()
 
-    def open(self, address: str, callbacks: LaneCallbacks) -> Lane | Conversation:
-        connection = self._cluster.connection(address)
-        if address in self._unshared:
-            return self._open_alone(connection, callbacks)
+    def open(self, address: str, callbacks: LaneCallbacks) -> Lane:
         stream = next((s for s in self._shared if s.address == address and s.has_room), None)
         if stream is None:
-            stream = SharedStream(self, connection)
+            stream = SharedStream(self, self._cluster.connection(address))
             self._shared.append(stream)
         return stream.open_lane(callbacks)
 
-    def _open_alone(self, connection: NodeConnection, callbacks: LaneCallbacks) -> Conversation:
-        def heard(response: queue_pb2.WorkResponse) -> None:
-            callbacks.heard(response)
-            self.on_heard()
-
-        def ended(error: LogdError) -> None:
-            if isinstance(error, NetworkError):
-                # The node may come back with another release.
-                self._unshared.discard(connection.address)
-            callbacks.ended(error)
-
-        return Conversation(
-            connection, QUEUE_WORK, "work", due=callbacks.due, heard=heard, ended=ended
-        )
-
-    def ended(self, stream: SharedStream, *, is_unknown: bool) -> None:
+    def ended(self, stream: SharedStream) -> None:
         self._shared.remove(stream)
-        if is_unknown:
-            self._unshared.add(stream.address)
 
     async def close(self) -> None:
         for stream in list(self._shared):

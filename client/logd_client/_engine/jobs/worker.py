@@ -57,7 +57,7 @@ class Worker:
     # Without slots, more than 30 attributes slow every access and call.
     __slots__ = (
         "__weakref__", "_aborted", "_agenda", "_answers", "_call_soon", "_done", "_exact",
-        "_give_up_ms", "_handlers", "_has_arrivals", "_has_warned_of_lines", "_is_pressing",
+        "_give_up_ms", "_handlers", "_has_arrivals", "_is_pressing",
         "_linger", "_linked", "_links", "_look_up", "_number", "_queues", "_refusal", "_reports",
         "_timer", "_timer_ms", "_touched", "_unanswered", "_wanted", "_windows", "_woken",
         "children", "cluster", "ended", "errors", "is_the_parents", "lost", "name", "news",
@@ -114,7 +114,6 @@ class Worker:
         self._linger = Linger()
         self._answers: deque[tuple[Run, RunResult]] = deque()
         self._reports: deque[tuple[Run, bytes, bool]] = deque()
-        self._has_warned_of_lines = False
         self._unanswered = self._number = 0
         self._woken = self._aborted = self._wanted = self._has_arrivals = False
         self._timer: asyncio.TimerHandle | None = None
@@ -333,9 +332,6 @@ class Worker:
             run, value, is_log = self._reports.popleft()
             run.session.report(run, value, is_log)
             self._touched[run.session] = None
-            if is_log and not (run.session.takes_lines or self._has_warned_of_lines):
-                self._has_warned_of_lines = True
-                logger.warning("%s: its leader is too old for job.log()", run.session.queue)
         for session, some in answers.items():
             self._pass_answers(session, some, now_ms)
 

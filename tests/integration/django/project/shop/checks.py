@@ -212,5 +212,6 @@ class Backend(SimpleTestCase):
             (override_settings(TASKS=misplaced), "database"),
         ]:
             with unused:
-                [warning] = tasks.default_task_backend.check()
-            assert f"[{name!r}] has no effect" in warning.msg
+                [found] = tasks.default_task_backend.check()
+            assert f"[{name!r}] has no effect" in found.msg
+            assert found.is_serious() == (name == "emials")
