@@ -28,8 +28,8 @@ together, and clients must still connect to read and delete. `exclude` can be re
 
 The port also answers during start and stop, so a long recovery does not look like a dead process.
 It only reads, except that an administrator can close an AMQP connection.
-Keep it on the loopback interface, or [secure it](security.md), unless the
-network is trusted. Health replies contain no topic, path or client data. Metrics name topics and
+Beyond loopback it needs [TLS, and a login for all but health](security.md#on-the-admin-port).
+Health replies contain no topic, path or client data. Metrics name topics and
 groups.
 
 If `listeners.admin` is not set and the default port is taken, the node uses a free port and logs

@@ -718,7 +718,10 @@ class Admin:
         return self._life.run(self._life.use().access.acls(), "list_acls")
 
     def create_acls(self, acls: Iterable[Acl]) -> None:
-        """Add up to 400 rules, all or none. Those that exist are ignored."""
+        """Add up to 400 rules, all or none. Those that exist are ignored.
+
+        The security mode "open" applies no rules, and refuses them with InvalidRequestError.
+        """
         self._life.run(self._life.use().access.change_acls(list(acls), ()), "create_acls")
 
     def delete_acls(self, acls: Iterable[Acl]) -> None:

@@ -12,7 +12,7 @@ from logd.amqp.connection import AmqpConnection
 from logd.amqp.edge import AmqpEdge
 from logd.model.node_config import LimitsSection
 from logd.model.node_status import ListenerStatus
-from logd.node.logins.origin import Origin
+from logd.node.logins.origin import ON_LOOPBACK, LoginPolicy, Origin
 from logd.node.scheduler import Scheduler
 from logd.node.services import Services
 from logd.node.tcp_listener import TcpListener
@@ -38,8 +38,7 @@ class AmqpServer:
         scheduler: Scheduler | None = None,
         name: str = "amqp",
         tls: Callable[[], SSLContext] | None = None,
-        closed: bool = False,
-        insecure: bool = False,
+        policy: LoginPolicy = ON_LOOPBACK,
     ) -> None:
         self._edge = AmqpEdge(services, clock, limits)
         self._has_tls = tls is not None
@@ -56,8 +55,7 @@ class AmqpServer:
             limits=services.connections,
             stall=services.cluster.stall,
             tls=tls,
-            closed=closed,
-            insecure=insecure,
+            policy=policy,
         )
 
     @property

@@ -10,12 +10,13 @@ from typing import Final
 from logd_wire.words import counted
 
 from logd.http.watch import NodeWatch
-from logd.metadata import ClusterImage, MetadataSettings
+from logd.metadata import AccessImage, ClusterImage, MetadataSettings
 from logd.model.access import Mode
 from logd.model.addresses import host_of, is_loopback
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
-from logd.model.security_settings import exposed_listeners, how_to_secure, schema_registry_url
+from logd.model.security_settings import LISTENER_NAMES, how_to_secure, schema_registry_url
+from logd.node.logins.origin import LoginPolicy
 from logd.node.node import Node
 from logd.observe import Reason
 
@@ -55,8 +56,6 @@ def announce_to_clients(config: NodeConfig, *, taken: Mapping[str, str]) -> None
     ):
         if listen:
             _announce(listen, f"{who} from outside", dict(advertised)[config.node.id])
-    for name in ("grpc", "outside"):
-        warn_of_exposure(config, name, getattr(at, name))
     if secured := [name for name in config.tls.listeners if getattr(at, name, "")]:
         _logger.info("listeners with TLS: %s", ", ".join(secured))
 
@@ -81,7 +80,6 @@ def announce_to_peers(config: NodeConfig) -> None:
     _logger.info("listening on %s for other nodes, which are told %s", listen, advertised)
     if is_loopback(listen):
         return
-    warn_of_exposure(config, "peer", listen)
     if is_loopback(advertised) or host_of(advertised) in {"0.0.0.0", "::"}:
         _logger.warning(
             "nodes on other machines are told to connect to %s and cannot: set"
@@ -90,33 +88,23 @@ def announce_to_peers(config: NodeConfig) -> None:
         )
 
 
-def warn_of_exposure(config: NodeConfig, name: str, listen: str) -> None:
-    """Warn if others can reach `listeners.NAME` in plaintext, unless that is intended."""
-    if config.security.insecure or name not in exposed_listeners(config.listeners, config.tls):
+def warn_of_open_mode(config: NodeConfig, access: AccessImage) -> None:
+    """Say what a cluster that is not secured yet means for its closed listeners and its rules."""
+    if access.mode is not Mode.OPEN:
         return
-    if name != "admin" and host_of(listen) in {"0.0.0.0", "::"}:
-        # The listener binds a dual-stack socket for either wildcard.
-        listen += " (every IPv4 and IPv6 address of this machine)"
-    _logger.warning(
-        "listening on %s without encryption or authentication: %s; see docs/reference/security.md."
-        " On a trusted network, security.insecure silences this",
-        listen,
-        how_to_secure(name, config.tls),
-    )
-
-
-def warn_of_open_mode(config: NodeConfig, mode: Mode) -> None:
-    """Warn if others are served without a login. TLS alone does not prevent that."""
-    listens = (config.listeners.grpc, config.listeners.outside, config.listeners.admin)
-    reachable = [each for each in listens if each and not is_loopback(each)]
-    is_closed = mode is Mode.ENFORCED or config.security.admin_password_file
-    if reachable and not is_closed and not config.security.insecure:
+    for_clients = (name for name in LISTENER_NAMES if name != "peer")
+    if closed := [name for name in for_clients if LoginPolicy.of(config, name).closed]:
+        first = "" if access.users else "`logd user add admin --super --local DATA_DIR`, then "
         _logger.warning(
-            "the cluster is open to whoever can connect to %s (mode %s): run `logd user add admin"
-            " --super --local DATA_DIR`, then `logd security enforce`;"
-            " see docs/reference/security.md",
-            ", ".join(reachable),
-            mode,
+            "listeners beyond loopback (%s) require a login, and in mode open every login may do"
+            " everything: run %s`logd security enforce`; see docs/operating/securing.md",
+            ", ".join(closed),
+            first,
+        )
+    if access.rules:
+        _logger.warning(
+            "mode open does not apply the cluster's %s: see `logd security status`",
+            counted(len(access.rules), "access rule"),
         )
 
 

@@ -88,7 +88,7 @@ async def running_on(
             # The others are needed to start, and to end what is under way.
             async with peer_listener(config, node, tls):
                 await node.start()
-                warn_of_open_mode(config, node.services.security.mode)
+                warn_of_open_mode(config, node.broker.image.access)
                 tasks = [
                     asyncio.create_task(warn_of_open_peer_port(node)),
                     asyncio.create_task(warn_of_refused_writes(node, watch)),

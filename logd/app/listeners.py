@@ -13,7 +13,7 @@ from logd_wire.errors import ConfigError
 from logd_wire.installing import install_command
 
 from logd.amqp.server import AmqpServer
-from logd.app.announcements import announce_to_clients, announce_to_peers, warn_of_exposure
+from logd.app.announcements import announce_to_clients, announce_to_peers
 from logd.app.socket_file import free_socket_file
 from logd.app.tls import NodeTls
 from logd.http.endpoints import ADMIN_LIMITS, Endpoints
@@ -26,7 +26,7 @@ from logd.model.node_config import NodeConfig
 from logd.model.open_files import FileShares, share_open_files
 from logd.node.admission import CallLimits
 from logd.node.catching_up import SlowedConnection, catch_up
-from logd.node.logins.origin import always_needs_login
+from logd.node.logins.origin import LoginPolicy
 from logd.node.node import Node
 from logd.node.sockets import Reserved, choosing
 from logd.rpc.edge import Edge, ThreadOffload
@@ -128,7 +128,11 @@ class _ClientServers:
             calls_per_connection_max=self._limits.streams_per_connection,
             sockets_max=self._sockets_max(setting),
         )
-        identity = ClientIdentity(node.services.logins, tls=setting in node.config.tls.listeners)
+        identity = ClientIdentity(
+            node.services.logins,
+            LoginPolicy.of(node.config, setting),
+            tls=setting in node.config.tls.listeners,
+        )
         server = RpcServer(
             build_methods(edge),
             services=SERVICES,
@@ -165,8 +169,7 @@ class _ClientServers:
             self._limits,
             scheduler=node.scheduler,
             name=setting,
-            closed=always_needs_login(node.config, setting),
-            insecure=node.config.security.insecure,
+            policy=LoginPolicy.of(node.config, setting),
             tls=self._tls.contexts(setting),
         )
         self.kafka.append(server)
@@ -180,8 +183,7 @@ class _ClientServers:
             node.ports.clock,
             self._limits,
             scheduler=node.scheduler,
-            closed=always_needs_login(node.config, "amqp"),
-            insecure=node.config.security.insecure,
+            policy=LoginPolicy.of(node.config, "amqp"),
             tls=self._tls.contexts("amqp"),
         )
         self.amqp.append(server)
@@ -198,7 +200,6 @@ class _ClientServers:
             node.ports.clock,
             node.meters.requests,
             node.config,
-            closed=always_needs_login(node.config, setting),
         )
         limits = limits_within(file_shares(node.config).sockets)
         limits = replace(limits, head_bytes_max=node.config.oidc.login_bytes_max)
@@ -280,7 +281,6 @@ async def admin_listener(
     why = f" ({listeners.admin} is taken; listeners.admin chooses another)" if taken else ""
     scheme = "https" if "admin" in config.tls.listeners else "http"
     _logger.info("health and metrics at %s://%s%s", scheme, address, why)
-    warn_of_exposure(config, "admin", address)
     try:
         yield replace(config, listeners=replace(listeners, admin=address))
     finally:

@@ -54,7 +54,9 @@ def _main(kind: str, *arguments: str) -> None:
     protocol = "SSL" if authorities else "PLAINTEXT"
     ca = "".join(authorities) or None
     with listener:
-        serve(create_app(bootstrap, security_protocol=protocol, ssl_cafile=ca), listener.dup())
+        # It listens on loopback, and answers to no other name.
+        app = create_app(bootstrap, insecure=True, security_protocol=protocol, ssl_cafile=ca)
+        serve(app, listener.dup())
 
 
 if __name__ == "__main__":

@@ -47,7 +47,8 @@ def create_app(
     read_only: bool = False,
     hosts: Iterable[str] = (),
     prefix: str = "",
-    require_login: bool = False,
+    insecure: bool = False,
+    require_login: bool | None = None,
     ssl_cafile: str | os.PathLike[str] | None = None,
     security_protocol: str | None = None,
     sign_on: SignOn | None = None,
@@ -56,12 +57,23 @@ def create_app(
 
     `hosts` are the names under which it answers, beside those of loopback. `prefix` is the path
     that it is served under, if neither `root_path` nor a proxy's X-Forwarded-Prefix says so.
-    `require_login` asks for a login even if the cluster does not. `ssl_cafile` and
-    `security_protocol` are the client's. No login or certificate is taken from the environment.
-    `sign_on` offers single sign-on beside passwords.
+    `ssl_cafile` and `security_protocol` are the client's. No login or certificate is taken from
+    the environment. `sign_on` offers single sign-on beside passwords.
+
+    Every visitor logs in as a user of the cluster, and beyond loopback over HTTPS. `insecure`
+    lifts both, so that an open cluster is open to every visitor. With `require_login` beside it,
+    it only allows logins without HTTPS.
 
     Raises ConfigError.
     """
+    if not isinstance(insecure, bool):
+        raise ConfigError(f"insecure is of type {type(insecure).__name__}", hint="give a bool")
+    require_login = not insecure if require_login is None else require_login
+    if not (require_login or insecure):
+        raise ConfigError(
+            "require_login=False would give every visitor the whole of an open cluster",
+            hint="leave it out, or pass insecure=True if your application protects the console",
+        )
     servers = bootstrap_servers or _default_servers()
     bootstrap = servers if isinstance(servers, str) else ",".join(servers)
     if any(each.strip().startswith("unix:") for each in bootstrap.split(",")):
@@ -74,8 +86,8 @@ def create_app(
     names = frozenset(map(_host_name, [hosts] if isinstance(hosts, str) else hosts))
     prefix = f"/{prefix.strip('/')}".rstrip("/")
     flow = None if sign_on is None else _code_flow(sign_on)
-    site = Site(sessions, guard.LOOPBACK_HOSTS | names, prefix, read_only, require_login, flow)
-    return Console(site)
+    names |= guard.LOOPBACK_HOSTS
+    return Console(Site(sessions, names, prefix, read_only, require_login, insecure, flow))
 
 
 def _code_flow(sign_on: SignOn) -> CodeFlow:

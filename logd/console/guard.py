@@ -14,6 +14,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from logd.console.problems import Problem
+from logd.model.addresses import is_loopback
 
 LOOPBACK_HOSTS: Final = frozenset({"localhost", "127.0.0.1", "[::1]"})
 FORM_BYTES_MAX: Final = 4 * 2**20
@@ -70,6 +71,16 @@ def check_origin(request: Request) -> None:
             "nginx does with `proxy_set_header Host $http_host`, and keep its Origin. Name that "
             "host with `logd console --allow-host NAME`.",
         )
+
+
+def is_private(request: Request) -> bool:
+    """Whether the browser uses HTTPS or loopback. Origin tells it where a proxy has ended TLS."""
+    headers = request.headers
+    return (
+        request.scope.get("scheme") == "https"
+        or headers.get("origin", "").startswith("https://")
+        or is_loopback(f"{host_and_port(headers['host'])[0]}:0")
+    )
 
 
 def token_of(cookie: str) -> str:

@@ -17,6 +17,10 @@ if TYPE_CHECKING:
 
 #: Anybody can begin a sign-in, and its destination is kept in memory.
 _DESTINATION_LENGTH_MAX: Final = 2_048
+_NEEDS_HTTPS: Final = (
+    "A login from another machine needs HTTPS. On a trusted network, "
+    "`logd console --insecure` or `create_app(insecure=True)` allows HTTP."
+)
 
 
 async def admit(request: PageRequest) -> None:
@@ -74,6 +78,8 @@ async def _log_in(request: PageRequest) -> Response:
     user, password = request.form.get("username", ""), request.form.get("password", "")
     if not user or not password:
         return _form(request, "Give a user name and a password.", 400)
+    if not (request.site.insecure or guard.is_private(request.http)):
+        return _form(request, _NEEDS_HTTPS, 403)
     try:
         with request.site.logins.take():
             cookie = await sessions.log_in(user, password)

@@ -48,6 +48,8 @@ class Site:
     prefix: str
     read_only: bool
     require_login: bool
+    #: Passwords are taken without HTTPS too.
+    insecure: bool
     code_flow: CodeFlow | None = None
     slots: Slots = field(
         default_factory=lambda: Slots(64, "searches, tails, downloads and live pages")

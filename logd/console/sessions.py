@@ -66,10 +66,9 @@ class Sessions:
         try:
             principal = (await fresh.identity()).principal
             user = principal.removeprefix(USER_PREFIX)
-            if "oauth_token" in login and principal == ANONYMOUS:
-                raise AuthenticationError("the cluster did not check the token")
-            if login.get("sasl_plain_username", user) != user:
-                raise AuthenticationError("the cluster did not check the password")
+            if principal == ANONYMOUS or login.get("sasl_plain_username", user) != user:
+                secret = "token" if "oauth_token" in login else "password"
+                raise AuthenticationError(f"the cluster did not check the {secret}")
         except BaseException:
             await fresh.close()
             raise

@@ -14,13 +14,17 @@ from logd_wire.errors import InvalidRequestError
 from logd.definitions.document import Document, Entry
 from logd.definitions.plan import Plan
 from logd.model import vhost_access as model
-from logd.model.access import ANY_USER, USER_PREFIX, USERS_MAX, check_user_name
+from logd.model.access import ANY_USER, USER_PREFIX, USERS_MAX, Mode, check_user_name
 from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.password_hashes import ALGORITHMS, SALT_BYTES, algorithm_of, fits_hash, hash_of
 
 _HASHING: Final = "rabbit_password_hashing_"
 #: The empty pattern would allow the empty routing key.
 _NO_KEY: Final = r"[^\s\S]"
+_NOT_APPLIED: Final = (
+    "the security mode is open, which applies no permissions; "
+    "run `logd security report` or `enforce`, and import again"
+)
 _USER_FIELDS: Final = ("name", "password", "password_hash", "hashing_algorithm", "tags", "limits")
 _VHOST_FIELDS: Final = (*model.VirtualHost._fields, "metadata", "limits")
 
@@ -104,6 +108,7 @@ class _Users:
             for name, user in self._present.items()
         }
         self._omitted: set[str] = set()
+        self._mode = Mode(admin.whoami().mode)
 
     def add(self, entry: Entry) -> None:
         name, tags = entry.get("name", str), tags_of(entry)
@@ -167,6 +172,9 @@ class _Users:
         with entry.checking():
             new.check(name)
             model.check_permissions_size(name, list(held.values()))
+        if self._mode is Mode.OPEN and old != new:
+            self._plan.omit(entry, _NOT_APPLIED)
+            return
         make = partial(self._admin.define_user, name, permissions=[VhostPermission(*new)])
         _compare(self._plan, entry, old, new, make)
 

@@ -1,8 +1,8 @@
-"""Who may read what on the admin port of a cluster in mode `enforced`.
+"""Who may read what on the admin port, where it is closed or the mode is `enforced`.
 
 On loopback, nobody logs in, and the Host header keeps web pages out (DNS rebinding). Beyond
-loopback, `/metrics` needs a login, and the probes answer anybody without details. `/api` needs a
-login in both places.
+loopback, `/metrics` needs a login, and the probes answer anybody without details, because load
+balancers and kubelets cannot log in. `/api` needs a login in both places.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from logd.http.watch import NodeWatch
 from logd.model.access import ANONYMOUS, Mode, Operation
 from logd.model.addresses import is_loopback
 from logd.node.caller import Caller
-from logd.node.logins.origin import Origin
+from logd.node.logins.origin import LoginPolicy, Origin
 
 _NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 #: No public name server can point these at loopback. Docker's name for its host is `.internal`.
@@ -38,11 +38,12 @@ class Guard:
     def __init__(self, watch: NodeWatch) -> None:
         self._watch = watch
         self._on_loopback = is_loopback(watch.config.listeners.admin)
+        self._policy = LoginPolicy.of(watch.config, "admin")
 
     @property
     def _enforces(self) -> bool:
         config = self._watch.config
-        if config.security.admin_password_file:
+        if self._policy.closed or config.security.admin_password_file:
             return True
         if (services := self._watch.services) is not None:
             return services.logins.mode is Mode.ENFORCED
@@ -65,7 +66,8 @@ class Guard:
             starting = text_response(503, "the node is starting, and cannot check logins yet")
             return starting if self._enforces else None
         try:
-            login = await services.logins.with_header(request.origin, request.authorization)
+            origin = self._policy.applied_to(request.origin)
+            login = await services.logins.with_header(origin, request.authorization)
             services.security.require(login.caller, Operation.DESCRIBE)
         except AuthenticationError as error:
             return text_response(401, str(error), CHALLENGE)

@@ -15,7 +15,7 @@ from logd.management.api import answer
 from logd.management.calls import Call, RefusalError
 from logd.model.addresses import is_loopback
 from logd.node.incidents import presentable
-from logd.node.logins.origin import always_needs_login
+from logd.node.logins.origin import LoginPolicy
 
 _STATUSES: Final = {
     ErrorCode.INVALID_REQUEST: 400,
@@ -47,8 +47,7 @@ async def respond(watch: NodeWatch, request: Request) -> Response:
 async def _call(watch: NodeWatch, request: Request) -> Call:
     if (services := watch.services) is None:
         raise RefusalError(503, "the node is starting; try again, or ask another node")
-    private = request.origin.private or watch.config.security.insecure
-    origin = request.origin._replace(private=private)
+    origin = LoginPolicy.of(watch.config, "admin").applied_to(request.origin)
     caller = (await services.logins.with_header(origin, request.authorization)).caller
     if is_loopback(watch.config.listeners.admin) and may_be_rebound(request, origin, caller):
         raise RefusalError(403, FOREIGN_HOST)
@@ -58,7 +57,7 @@ async def _call(watch: NodeWatch, request: Request) -> Call:
         watch.reasons,
         caller,
         dict(parse_qsl(request.query)),
-        is_exposed=always_needs_login(watch.config, "admin"),
+        is_exposed=origin.closed,
         from_web_page=request.from_web_page,
         reason=request.reason,
     )

@@ -13,6 +13,7 @@ from logd.http.messages import Request, Response
 from logd.model.addresses import is_loopback
 from logd.model.node_config import NodeConfig
 from logd.node.incidents import presentable
+from logd.node.logins.origin import LoginPolicy
 from logd.node.services import Services
 from logd.observe import RequestMeters
 from logd.registry.answers import RegistryResponse, refusal
@@ -43,7 +44,7 @@ def limits_within(sockets_max: int) -> HttpLimits:
 
 
 class RegistryEndpoints:
-    """The handler of the registry's port. `closed`: it requires a login in every mode."""
+    """The handler of the registry's port."""
 
     def __init__(
         self,
@@ -51,15 +52,12 @@ class RegistryEndpoints:
         clock: Clock,
         meters: RequestMeters,
         config: NodeConfig,
-        *,
-        closed: bool,
     ) -> None:
         self._api = RegistryApi(services)
         self._logins = services.logins
         self._clock = clock
         self._meters = meters
-        self._closed = closed
-        self._insecure = config.security.insecure
+        self._policy = LoginPolicy.of(config, "schema_registry")
         self._on_loopback = is_loopback(config.listeners.schema_registry)
 
     async def __call__(self, request: Request) -> Response:
@@ -81,8 +79,7 @@ class RegistryEndpoints:
     async def _answer(self, request: Request) -> RegistryResponse:
         if request.from_web_page:
             return refusal(403, "web pages may not call the registry; send no Origin header")
-        private = request.origin.private or self._insecure
-        origin = request.origin._replace(private=private, closed=self._closed)
+        origin = self._policy.applied_to(request.origin)
         caller = (await self._logins.with_header(origin, request.authorization)).caller
         if self._on_loopback and may_be_rebound(request, origin, caller):
             return refusal(403, FOREIGN_HOST)

@@ -10,10 +10,12 @@ from logd_wire.errors import InvalidRequestError, LogdError
 from logd.kafka.codec import Fields
 from logd.kafka.commands import refusal_of
 from logd.kafka.edge import Api, KafkaCall
+from logd.kafka.errors import Code
 from logd.model.access import (
     ANY_NAME,
     RULES_MAX,
     RULES_PER_CHANGE_MAX,
+    Mode,
     Operation,
     Pattern,
     Permission,
@@ -94,14 +96,17 @@ async def delete_acls(call: KafkaCall, request: Fields) -> Fields:
 async def _change(call: KafkaCall, rules: Sequence[Rule], *, adds: bool) -> dict[Rule, Fields]:
     """The result for each rule. The first refusal stands for all that follow."""
     results = dict.fromkeys(rules, _DONE)
-    distinct = list(results)
+    distinct, security = list(results), call.edge.services.security
     for at in range(0, len(distinct), RULES_PER_CHANGE_MAX):
         part = distinct[at : at + RULES_PER_CHANGE_MAX]
         added, removed = (part, []) if adds else ([], part)
         try:
-            await call.edge.services.security.change_acls(call.caller, added, removed)
+            await security.change_acls(call.caller, added, removed)
         except LogdError as error:
-            return results | dict.fromkeys(distinct[at:], refusal_of(error))
+            refusal = refusal_of(error)
+            if adds and security.mode is Mode.OPEN and isinstance(error, InvalidRequestError):
+                refusal |= {"error_code": Code.SECURITY_DISABLED}
+            return results | dict.fromkeys(distinct[at:], refusal)
     return results
 
 

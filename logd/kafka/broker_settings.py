@@ -13,7 +13,7 @@ from logd.model.announced_versions import KAFKA_VERSION
 from logd.model.names import GROUP_TOPIC, TRANSACTION_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.topic_config import MIN_ISR
-from logd.node.logins.origin import Origin, always_needs_login
+from logd.node.logins.origin import LoginPolicy
 from logd.node.logins.sasl import mechanisms_of
 
 _FIXED: Final = (
@@ -106,7 +106,7 @@ def _listeners(call: KafkaCall, config: NodeConfig) -> Iterator[ConfigInForce]:
 
 def _security_protocol(call: KafkaCall, config: NodeConfig, setting: str) -> str:
     transport = "SSL" if setting in config.tls.listeners else "PLAINTEXT"
-    origin = Origin("", closed=always_needs_login(config, setting))
+    origin = LoginPolicy.of(config, setting).origin("")
     needs_login = call.edge.services.logins.is_required(origin)
     needs_sasl = needs_login and setting not in config.tls.client_certificates
     return f"SASL_{transport}" if needs_sasl else transport

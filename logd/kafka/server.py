@@ -16,7 +16,7 @@ from logd.kafka.connection import ConnectionPhase, KafkaConnection, Shared
 from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.stream import RUN_BYTES, ReadAhead
 from logd.model.node_config import LimitsSection
-from logd.node.logins.origin import Origin
+from logd.node.logins.origin import ON_LOOPBACK, LoginPolicy, Origin
 from logd.node.scheduler import Scheduler, Share
 from logd.node.tcp_listener import (
     CONTENDED_TIMEOUT_MS,
@@ -49,8 +49,7 @@ class KafkaServer:
         scheduler: Scheduler | None = None,
         name: str = "kafka",
         tls: Callable[[], SSLContext] | None = None,
-        closed: bool = False,
-        insecure: bool = False,
+        policy: LoginPolicy = ON_LOOPBACK,
     ) -> None:
         self._edge = edge
         self._listener: TcpListener[KafkaConnection] = TcpListener(
@@ -66,8 +65,7 @@ class KafkaServer:
             limits=edge.services.connections,
             stall=edge.services.cluster.stall,
             tls=tls,
-            closed=closed,
-            insecure=insecure,
+            policy=policy,
         )
         buffer = memoryview(bytearray(RUN_BYTES))
         read_ahead = ReadAhead(limits.produce_bytes_per_connection, limits.produce_bytes // 2)

@@ -35,6 +35,7 @@ from logd.model.access import (
     Rule,
     Secret,
     User,
+    check_rules_apply,
 )
 from logd.model.ids import ID_BYTES, TopicId
 from logd.model.vhost_access import VHOSTS_MAX, VhostPermission, VirtualHost
@@ -215,6 +216,8 @@ def _new_user(access: AccessImage, command: SetUser | DefineUser) -> User:
 
 
 def _define_user(access: AccessImage, command: DefineUser) -> UserSet:
+    if command.permissions:
+        check_rules_apply(access.mode)
     old = access.users.get(command.name) or _new_user(access, command)
     revoked = {each.key for each in command.revoked}
     kept = (each for each in old.permissions if each.key not in revoked)
@@ -263,6 +266,8 @@ def _protect_super_users(
 
 
 def _change_acls(access: AccessImage, command: ChangeAcls) -> AclsChanged:
+    if command.added:
+        check_rules_apply(access.mode)
     if len(command.added) + len(command.removed) > RULES_PER_CHANGE_MAX:
         raise InvalidRequestError(
             f"one request changes at most {RULES_PER_CHANGE_MAX} rules", hint="send several"

@@ -263,6 +263,16 @@ def resource_text(resource: Resource, name: str) -> str:
     return "the cluster" if resource is Resource.CLUSTER else f"{resource.lower()} {name}"
 
 
+def check_rules_apply(mode: Mode) -> None:
+    """Raise InvalidRequestError for a new rule or permission that nothing would look at."""
+    if mode is Mode.OPEN:
+        raise InvalidRequestError(
+            "the security mode is open, which applies no rules or permissions",
+            hint="run `logd security report` to prepare them while everybody is still served, "
+            "or `logd security enforce`",
+        )
+
+
 def _check_principal(principal: str) -> None:
     if principal.startswith(GROUP_PREFIX) and principal != GROUP_PREFIX + ANY_NAME:
         check_printable("a group", principal.removeprefix(GROUP_PREFIX))

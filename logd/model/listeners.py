@@ -20,7 +20,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.grpc",
         Kind.ADDRESS,
         "127.0.0.1:7171",
-        "Address for clients. Beyond loopback, secure it with TLS and logins.",
+        "Address for clients. Beyond loopback, every listener needs TLS and authentication, or "
+        "`security.insecure`.",
     ),
     Setting(
         "listeners.advertised",
@@ -46,9 +47,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.kafka",
         Kind.ADDRESS,
         "",
-        "Address for Kafka clients; empty: none. Beyond loopback it needs TLS or "
-        "`security.insecure`. The "
-        f"default of `logd serve --dev` is `{DEV_KAFKA_ADDRESS}`, or a free port if that is taken.",
+        "Address for Kafka clients; empty: none. The default of `logd serve --dev` is "
+        f"`{DEV_KAFKA_ADDRESS}`, or a free port if that is taken.",
     ),
     Setting(
         "listeners.kafka_advertised",
@@ -74,16 +74,15 @@ LISTENER_SETTINGS: Final = (
         "listeners.amqp",
         Kind.ADDRESS,
         "",
-        "Address for RabbitMQ's clients (AMQP 0-9-1); empty: none. Beyond loopback it needs TLS or "
-        f"`security.insecure`. The default of `logd serve --dev` is `{DEV_AMQP_ADDRESS}`, or a "
-        "free port if that is taken.",
+        "Address for RabbitMQ's clients (AMQP 0-9-1); empty: none. The default of "
+        f"`logd serve --dev` is `{DEV_AMQP_ADDRESS}`, or a free port if that is taken.",
     ),
     Setting(
         "listeners.schema_registry",
         Kind.ADDRESS,
         "",
-        "Address for the schema registry's REST API; empty: none. It needs the extra `schemas`, "
-        "and beyond loopback TLS or `security.insecure`. With that extra, the default of "
+        "Address for the schema registry's REST API; empty: none. It needs the extra `schemas`. "
+        "With that extra, the default of "
         f"`logd serve --dev` is `{DEV_SCHEMA_REGISTRY_ADDRESS}`, or a free port if that is taken.",
     ),
     Setting(
@@ -104,7 +103,7 @@ LISTENER_SETTINGS: Final = (
         "listeners.admin",
         Kind.ADDRESS,
         "127.0.0.1:7180",
-        "Address for health and metrics over HTTP, for trusted networks; empty: none. If it "
+        "Address for health and metrics over HTTP; empty: none. If it "
         "is not set and the default port is taken, the node uses a free port and logs it.",
     ),
     Setting(

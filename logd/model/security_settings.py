@@ -23,8 +23,6 @@ LISTENER_NAMES: Final = (
     "amqp",
     "schema_registry",
 )
-#: Configurations of releases without TLS have these, and must keep working.
-_MAY_BE_EXPOSED: Final = ("grpc", "outside", "peer", "admin")
 _PEER_NAME: Final = r"(?i)[a-z0-9_*.-]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*"
 
 SECURITY_SETTINGS: Final = (
@@ -93,8 +91,8 @@ SECURITY_SETTINGS: Final = (
         "security.insecure",
         Kind.BOOLEAN,
         "false",
-        "Allow the listeners for Kafka, AMQP and the schema registry beyond loopback without TLS "
-        "and logins, and silence the warnings about other listeners.",
+        "Let every listener serve beyond loopback without TLS and without a login, on a network "
+        "that you trust. Mode `enforced` still requires logins.",
     ),
     Setting(
         "security.admin_password_file",
@@ -221,12 +219,23 @@ def how_to_secure(listener: str, tls: TlsSection) -> str:
     return "set tls.cert, tls.key and tls.ca, which `logd tls init` makes"
 
 
+def is_guarded(address: str, *, insecure: bool) -> bool:
+    """Whether a port at `address` needs TLS and authentication. Every port follows this rule."""
+    return bool(address) and not (insecure or is_loopback(address))
+
+
 def check_exposure(at: ListenersSection, tls: TlsSection, security: SecuritySection) -> None:
-    """Raise InvalidConfigError for an exposed listener that may not start so."""
-    for name in exposed_listeners(at, tls):
-        if name not in _MAY_BE_EXPOSED and not security.insecure:
-            raise InvalidConfigError(
-                f"listeners.{name} is {getattr(at, name)}, beyond loopback, and has no TLS",
-                hint=f"{how_to_secure(name, tls)}; or, on a trusted network, set security.insecure:"
-                " LOGD__SECURITY__INSECURE=true",
-            )
+    """Raise InvalidConfigError for guarded listeners without TLS."""
+    plain = [
+        name
+        for name in LISTENER_NAMES
+        if name not in tls.listeners and is_guarded(getattr(at, name), insecure=security.insecure)
+    ]
+    if plain:
+        first, *others = plain
+        also = f", and neither has {', '.join(f'listeners.{it}' for it in others)}" * bool(others)
+        raise InvalidConfigError(
+            f"listeners.{first} is {getattr(at, first)}, beyond loopback, and has no TLS{also}",
+            hint=f"{how_to_secure(', '.join(plain), tls)}; or, on a trusted network, set"
+            " security.insecure: LOGD__SECURITY__INSECURE=true",
+        )

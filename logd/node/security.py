@@ -21,6 +21,7 @@ from logd.model.access import (
     Denial,
     Mode,
     Operation,
+    Permission,
     Resource,
     Rule,
     Secret,
@@ -241,6 +242,12 @@ class SecurityService:
     ) -> int:
         """Returns how many rules changed."""
         self._access.check_cluster(caller, Operation.ALTER)
+        for rule in added:
+            if rule.permission is Permission.DENY and self._is_super_user(rule.principal):
+                raise InvalidRequestError(
+                    f"{rule.principal} is a super user, to whom no rule applies: {rule}",
+                    hint="give that application a user who is none",
+                )
         command = ChangeAcls(tuple(added), tuple(removed), self._id(request_id))
         changes = (("added", added), ("removed", removed))
         what = listed(f"{verb} rule {rule}" for verb, rules in changes for rule in rules)

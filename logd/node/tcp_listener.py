@@ -23,7 +23,7 @@ from logd.node.accepting import Acceptor
 from logd.node.caller import Caller
 from logd.node.client_warnings import Warnings
 from logd.node.connections import Connections, Slot
-from logd.node.logins.origin import Origin, certificate_names, peer_name
+from logd.node.logins.origin import LoginPolicy, Origin, certificate_names, peer_name
 from logd.node.scheduler import Scheduler, Share
 from logd.node.tls_transport import connect_accepted
 from logd.runtime.cluster.stall import Stall
@@ -65,10 +65,7 @@ class TcpListener(Generic[C]):
     stall: Stall
     #: Returns the context for a new connection, so that certificates can be renewed.
     tls: Callable[[], SSLContext] | None
-    #: A login is required in every mode.
-    closed: bool
-    #: Logins from other machines need no TLS.
-    insecure: bool
+    policy: LoginPolicy
     #: By their tasks. A connection leaves the table when its task ends.
     connections: dict[asyncio.Task[None], C] = field(default_factory=dict, init=False)
     _acceptors: list[Acceptor] = field(default_factory=list, init=False)
@@ -141,8 +138,7 @@ class TcpListener(Generic[C]):
             slot.release()
             accepted.close()
             return
-        private = self.insecure or self.tls is not None
-        origin = Origin(peer_name(host, port), private=private, closed=self.closed)
+        origin = self.policy.origin(peer_name(host, port), self.tls is not None)
         share = self.scheduler.share(origin.peer, self.name)
         share.count_for = slot.log_in
         connection = self.new_connection(origin, share)

@@ -156,7 +156,7 @@ _NODE: Final = (
     ),
     _gauge(
         "logd_security_open",
-        "1 while the node serves callers without a login; `logd security enforce` ends that.",
+        "1 while logins and rights are not enforced; `logd security enforce` ends that.",
     ),
 )
 

@@ -23,6 +23,8 @@ def _advice(found: SecurityInfo) -> list[str]:
             f"{first}`logd security enforce --local DATA_DIR` on a node; with clients in service, "
             "`logd security report` comes first"
         )
+        if found.rules:
+            lines.append("its rules are not applied in this mode")
     if found.mode == "report":
         lines.append(
             "nobody is refused yet: when `logd security denied` stays empty, "

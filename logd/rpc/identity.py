@@ -6,7 +6,7 @@ from collections.abc import Awaitable
 from typing import TypeVar
 
 from logd.node.caller import Caller
-from logd.node.logins.origin import Origin
+from logd.node.logins.origin import LoginPolicy
 from logd.node.logins.service import Login, LoginService
 from logd.rpc.api import ServerCall
 from logd.rpc.token_calls import TokenCalls
@@ -45,23 +45,26 @@ class LocalIdentity(Identity):
 class ClientIdentity(Identity):
     """For a client port. Each call logs in, because a proxy puts many users on one connection."""
 
-    def __init__(self, logins: LoginService, *, tls: bool) -> None:
+    def __init__(self, logins: LoginService, policy: LoginPolicy, *, tls: bool) -> None:
         self._logins = logins
+        self._policy = policy
         self._tls = tls
         self._token_calls = TokenCalls(logins)
 
     def reads_probe(self, call: ServerCall) -> bool:
-        return not self._logins.is_required(Origin(call.peer))
+        return not self._logins.is_required(self._policy.origin(call.peer))
 
     async def log_in(self, call: ServerCall) -> Login:
         if (header := call.authorization()) is not None:
-            login = await self._logins.with_header(Origin(call.peer, self._tls), header)
+            login = await self._logins.with_header(
+                self._policy.origin(call.peer, self._tls), header
+            )
             if login.caller.token is not None:
                 self._token_calls.renew(login.caller, login.caller.token)
             return login
         certificate = call.certificate() if self._tls else None
         names = None if certificate is None else certificate.names
-        return self._logins.without_password(Origin(call.peer, self._tls, names))
+        return self._logins.without_password(self._policy.origin(call.peer, self._tls, names))
 
     def until_expiry(
         self, work: Awaitable[T], call: ServerCall, caller: Caller, grace_s: float = 0

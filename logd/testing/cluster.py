@@ -61,6 +61,8 @@ T = TypeVar("T")
 
 #: The address of the only node; it exists only inside of the cluster's own network.
 ADDRESS = "memory:7171"
+#: No machine can reach a simulated network, though its addresses are not those of loopback.
+IN_MEMORY = {"security.insecure": "true"}
 #: The node that is meant where none is named.
 FIRST = 1
 #: A scenario that takes longer than this in virtual time hangs.
@@ -116,7 +118,7 @@ class MemoryCluster:
     def _make(
         self, node_id: int, settings: Mapping[str, str], files: MemoryFiles | None = None
     ) -> SimProcess:
-        flags = {"node.id": str(node_id), **self._settings, **settings}
+        flags = {"node.id": str(node_id), **IN_MEMORY, **self._settings, **settings}
         config, entries = load_node_config(flags=flags)
         self._made += 1
         name = "process" if self._made == 1 else f"process/{self._made}"
@@ -329,6 +331,7 @@ def address_of(node_id: int) -> str:
 def addresses_of(node_id: int) -> dict[str, str]:
     """The listeners of a node of several, as settings."""
     return {
+        **IN_MEMORY,
         "listeners.grpc": address_of(node_id),
         "listeners.peer": f"memory-{node_id}:7172",
     }

@@ -61,10 +61,10 @@ class Operator:
         del self.shell.environ["LOGD_BOOTSTRAP"]
         self.do("profile set prod " + " ".join(map("=".join, admin.items())))
         self.do("profile use prod")
+        self.do("security report")
         shop, billing = self.add_user("shop"), self.add_user("billing")
         self.do(f"acl allow shop --producer {TOPIC}")
         self.do(f"acl allow billing --consumer {TOPIC} --group {GROUP}")
-        self.do("security report")
         wait_for("the old clients are listed", lambda: "ANONYMOUS" in self.do("security denied"))
         assert b"may lock clients out" in self.shell.run("security", "enforce").stderr
         self.load.reconnect(producer=shop, consumer=billing, admin=admin)

@@ -10,7 +10,7 @@ from logd.node.logins.origin import Origin
 from logd.testing import run
 from tests.support.amqp_edge import RawClient as AmqpClient
 from tests.support.kafka import RawClient
-from tests.support.logins import EXPOSED, basic, node_at, set_mode, set_user, who
+from tests.support.logins import EXPOSED_ADMIN, basic, node_at, set_mode, set_user, who
 
 SETTING = "security.admin_password_file"
 
@@ -20,7 +20,7 @@ async def test_every_port_requires_a_login_after_a_restart_with_the_setting(tmp_
     async with node_at(tmp_path, enforced=False) as node:
         await set_user(node)
         await set_mode(node, mode)
-    settings = {SETTING: "unread", "listeners.amqp": "127.0.0.1:0", "listeners.admin": EXPOSED}
+    settings = {SETTING: "unread", "listeners.amqp": "127.0.0.1:0", **EXPOSED_ADMIN}
     async with node_at(tmp_path, settings, enforced=False) as node:
         at = node.config.listeners
         async with grpc.aio.insecure_channel(at.grpc) as channel:

@@ -14,7 +14,7 @@ from logd.http.watch import NodeWatch
 from logd.model.access import CLUSTER_NAME, Operation, Resource, Rule
 from logd.node.audit import NO_LOGIN
 from tests.support.certificates import Authority
-from tests.support.logins import EXPOSED, LOCAL, basic, denials, node_at, set_mode
+from tests.support.logins import EXPOSED, EXPOSED_ADMIN, LOCAL, basic, denials, node_at, set_mode
 
 
 async def status(node, path, tls=None, **headers):
@@ -46,7 +46,7 @@ async def test_on_loopback_mode_enforced_refuses_a_foreign_host(tmp_path):
 
 
 async def test_beyond_loopback_metrics_need_a_right_and_probes_do_not(tmp_path):
-    async with node_at(tmp_path, {"listeners.admin": EXPOSED}) as node:
+    async with node_at(tmp_path, EXPOSED_ADMIN) as node:
         await set_mode(node, "report")
         assert await status(node, "/metrics") == 200
         assert denials(node) == [("User:ANONYMOUS", NO_LOGIN)]

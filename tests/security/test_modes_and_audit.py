@@ -111,8 +111,8 @@ def test_changes_and_refusals_are_logged_with_who_did_them(caplog):
     with caplog.at_level(logging.INFO, "logd.audit"):
         run(scenario)
     assert [each.message for each in caplog.records if each.name == "logd.audit"] == [
-        "Node:1 at local added rule ALLOW User:ann READ topic t*",
         "Node:1 at local set the mode to enforced by force",
+        "Node:1 at local added rule ALLOW User:ann READ topic t*",
         "Node:1 at local set user bob (new password)",
         "User:bob at host:2 set user bob (new password)",
         "refused User:bob at host:2: ALTER CLUSTER kafka-cluster (count 1)",

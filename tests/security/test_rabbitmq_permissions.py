@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from operator import methodcaller as call
 
 import pytest
-from logd_client import Acl, Admin, AuthError, VhostPermission, VirtualHost
+from logd_client import Acl, Admin, AuthError, InvalidRequestError, VhostPermission, VirtualHost
 from pika.exceptions import ChannelClosedByBroker
 
 from logd.definitions import access
@@ -230,11 +230,17 @@ def test_an_open_node_refuses_a_misspelt_host_only_to_imported_users():
         assert [answer(node.amqp, name, vhost=vhost) for name, vhost in logins] == [530, 200, 200]
 
 
-def test_an_import_says_when_permissions_limit_nobody(tmp_path):
+def test_an_open_cluster_takes_no_permissions(tmp_path):
     (file := tmp_path / "rabbitmq.json").write_text(json.dumps(DEFINITIONS), encoding="utf-8")
-    with serve() as node:
+    with serve() as node, Admin(node.grpc) as admin:
         shell = Shell(clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc})
+        assert b"applies no permissions" in shell.out("definitions", "import", str(file), "-Fjson")
+        with pytest.raises(InvalidRequestError, match="mode is open"):
+            admin.define_user("all", permissions=[VhostPermission("shop")])
+        assert admin.describe_user("all").permissions == ()
+        admin.set_security_mode("report")
         assert b"limit nobody" in shell.run("definitions", "import", str(file)).stderr
+        assert admin.describe_user("all").permissions
 
 
 def test_commands_show_and_remove_permissions(node, admin, tmp_path):

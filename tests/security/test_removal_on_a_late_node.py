@@ -12,13 +12,14 @@ RULE = Acl("User:ann", "WRITE", "TOPIC", "orders")
 
 def test_an_empty_change_brings_a_node_up_to_date():
     async def scenario(cluster):
+        await cluster.admin().set_security_mode("report")
         await cluster.admin().delete_acls([])
         leader = cluster.leader()
         late = cluster.admin(node=(follower := leader % 3 + 1))
         cluster.isolate(follower)
         await cluster.admin(node=leader).create_acls([RULE])
-        cluster.heal()
         assert await late.list_acls() == []
+        cluster.heal()
         await late.delete_acls([])
         assert await late.list_acls() == [RULE]
 
@@ -29,6 +30,7 @@ def test_an_empty_change_brings_a_node_up_to_date():
 def test_a_command_reads_after_its_node_has_caught_up(monkeypatch, line, left):
     def arrive_with_the_first_change(self, rules):
         monkeypatch.setattr(Admin, "delete_acls", delete_acls)
+        self.set_security_mode("report")
         self.create_acls([RULE])
         self.define_user("ann", permissions=[VhostPermission("/")])
         self.delete_acls(rules)

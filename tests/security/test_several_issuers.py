@@ -18,7 +18,7 @@ from tests.security.test_tokens_on_every_port import (
     produce,
 )
 from tests.support.issuer import Issuer
-from tests.support.logins import EXPOSED, LOCAL, basic, node_at, set_user, who
+from tests.support.logins import EXPOSED_ADMIN, LOCAL, basic, node_at, set_user, who
 
 HERE = Origin("ipv4:192.0.2.1:1", True)
 
@@ -31,7 +31,7 @@ async def with_issuers(directory):
         keys = json.dumps({"keys": [corp.keys[0].jwk()]})
         (file := directory / "corp.json").write_text(keys, encoding="utf-16")
         settings = {f"listeners.{name}": "127.0.0.1:0" for name in ("amqp", "schema_registry")}
-        settings |= {"listeners.admin": EXPOSED, **main.settings(super_users="root")}
+        settings |= {**EXPOSED_ADMIN, **main.settings(super_users="root")}
         settings |= k8s.settings("k8s", super_users='["backup"]', clock_skew_ms=0)
         settings |= corp.settings("corp", jwks_file=file)
         node = await held.enter_async_context(node_at(directory / "data", settings))

@@ -22,6 +22,7 @@ from logd.model.security_settings import exposed_listeners
 from logd.tls.store import CertificateStore
 from tests.support.certificates import Authority, served
 from tests.support.kafka import RawClient, batch, fetching, frame, kafka_node, producing
+from tests.support.logins import EXPOSED
 from tests.support.loops import until
 from tests.support.needs import IS_LINUX
 from tests.support.nodes import RealNode, free_port
@@ -169,14 +170,12 @@ async def test_sighup_renews_every_listener_of_a_node_without_the_extra(tmp_path
         assert node.stop() == 0
 
 
-async def test_without_tls_only_a_kafka_listener_beyond_loopback_ends_the_start(tmp_path):
-    settings = {f"LOGD__LISTENERS__{name}": "0.0.0.0:0" for name in ("GRPC", "ADMIN", "KAFKA")}
-    node = RealNode(tmp_path / "data", settings=settings)
+def test_without_tls_a_listener_beyond_loopback_ends_the_start(tmp_path):
+    node = RealNode(tmp_path / "data", settings={"LOGD__LISTENERS__ADMIN": EXPOSED})
     node.launch()
     assert node.wait(30) == 2
-    node.set("LOGD__LISTENERS__KAFKA", "")
+    node.set("LOGD__SECURITY__INSECURE", "true")
     with node.traced("env", "--default-signal=HUP"):
-        await until(lambda: node.log_tail().count("or authentication: set tls.cert") == 2)
         os.kill(node.pid, signal.SIGHUP)
         assert node.wait(30) == -signal.SIGHUP
 

@@ -23,7 +23,7 @@ from logd.native import IS_COMPILED
 from logd.node.node import Node
 from tests.support import amqp_edge, kafka
 from tests.support.issuer import Issuer, Key
-from tests.support.logins import EXPOSED, LOCAL, basic, node_at, set_user, who
+from tests.support.logins import EXPOSED_ADMIN, LOCAL, basic, node_at, set_user, who
 from tests.support.rpc_server import CHANNEL_OPTIONS, LOG, ClientStream
 
 MANY_GROUPS = ["shop", *(f"{number:036}" for number in range(199))]
@@ -104,7 +104,7 @@ async def ports_at(directory):
     async with AsyncExitStack() as held:
         issuer = held.enter_context(Issuer())
         settings = {f"listeners.{name}": "127.0.0.1:0" for name in ("amqp", "schema_registry")}
-        settings |= {"listeners.admin": EXPOSED, **issuer.settings()}
+        settings |= {**EXPOSED_ADMIN, **issuer.settings()}
         node = await held.enter_async_context(node_at(directory, settings))
         await node.services.security.change_acls(LOCAL, RULES)
         await node.broker.topics.create_topic("t", partitions=1)

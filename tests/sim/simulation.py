@@ -137,6 +137,7 @@ class Simulation:
         config, entries = load_node_config(
             flags={
                 "listeners.grpc": ADDRESS,
+                "security.insecure": "true",
                 "disk.free_bytes_min": str(plan.free_bytes_min),
                 "disk.journal_bytes": plan.journal_bytes,
                 "retention.check.interval.ms": "1000",

@@ -147,7 +147,7 @@ class Visitor:
 @asynccontextmanager
 async def console_at(address, **options):
     """A visitor of a new console of the cluster at `address`."""
-    app = create_app(address, **options)
+    app = create_app(address, **{"insecure": True} | options)
     visitor = Visitor(app)
     visitor.address = address
     try:

@@ -20,6 +20,7 @@ from tests.support.rpc_server import call
 LOCAL = Caller("unix:", "Node:1")
 #: 127.0.0.1 in a spelling that the node takes for an address that others can reach.
 EXPOSED = "0x7f000001:0"
+EXPOSED_ADMIN = {"listeners.admin": EXPOSED, "security.insecure": "true"}
 
 
 async def set_user(node, name="ann", password="right", *, keep_old_ms=0, iterations=4096, **flags):

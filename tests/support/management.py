@@ -32,7 +32,9 @@ class Api:
     ):
         self.node = cluster.processes[node].node
         config = replace(
-            self.node.config, listeners=replace(self.node.config.listeners, admin=listens)
+            self.node.config,
+            listeners=replace(self.node.config.listeners, admin=listens),
+            security=replace(self.node.config.security, insecure=False),
         )
         watch = NodeWatch(config, self.node.ports, SyncTimes(), version="")
         watch.serves(self.node, ())

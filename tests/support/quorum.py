@@ -46,6 +46,8 @@ class RealCluster:
             for number in range(1, count + 1)
         }
         listed = ",".join(f"{number}@{address}" for number, address in peers.items())
+        if switch is not None:
+            settings = {"LOGD__SECURITY__INSECURE": "true", **(settings or {})}
         self.nodes = {
             number: real_node(
                 folder,

@@ -50,6 +50,8 @@ async def secure(cluster, *rights, mode=Mode.ENFORCED, node=1):
     security = services_of(cluster, node).security
     wanted = [rule(each) if isinstance(each, str) else each for each in rights]
     others = [each for each in security.rules(ROOT) if each not in wanted]
+    if wanted and security.mode is Mode.OPEN:
+        await security.set_mode(ROOT, Mode.REPORT if mode is Mode.OPEN else mode, force=True)
     await security.change_acls(ROOT, wanted, others)
     if security.mode is not mode:
         await security.set_mode(ROOT, mode, force=True)

@@ -707,7 +707,10 @@ class Admin:
         return await self._life.arun(self._life.use().access.acls())
 
     async def create_acls(self, acls: Iterable[Acl]) -> None:
-        """Add up to 400 rules, all or none. Those that exist are ignored."""
+        """Add up to 400 rules, all or none. Those that exist are ignored.
+
+        The security mode "open" applies no rules, and refuses them with InvalidRequestError.
+        """
         await self._life.arun(self._life.use().access.change_acls(list(acls), ()))
 
     async def delete_acls(self, acls: Iterable[Acl]) -> None:

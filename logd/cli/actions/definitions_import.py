@@ -49,11 +49,8 @@ def import_file(
             expiring = expiry_warning(image, document)
         except (BadDefinitions, NotText) as error:
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
-        if document.entries("users") and (mode := admin.describe_security().mode) != "enforced":
-            invocation.say(
-                f"the security mode is {mode}, so the file's permissions limit nobody "
-                "(see `logd security --help`)"
-            )
+        if document.entries("users") and admin.describe_security().mode == "report":
+            invocation.say("the file's permissions limit nobody until `logd security enforce`")
         notes = [_NOT_KEPT] if plan.omitted and image.level < ORIGINALS_LEVEL else []
         is_refused = strict and not passes_strict(document, plan)
         is_applied = not (dry_run or is_refused)

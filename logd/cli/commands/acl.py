@@ -122,7 +122,10 @@ def add(
         principal = principal_of(admin, user)
         rules = [replace(rule, principal=principal) for rule in rules]
         admin.create_acls(rules)
+        mode = admin.whoami().mode
     emit_rules(invocation, rules)
+    if not allows and mode == "report":
+        invocation.say("mode report only counts what is denied: `logd security enforce` refuses it")
     if name not in known and not user.startswith("Group:"):
         invocation.say(
             f"there is no user {name}: the rules apply to a certificate or token of that name, "

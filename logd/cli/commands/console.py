@@ -18,8 +18,9 @@ if TYPE_CHECKING:
 HELP = """Serve the web console, and print its address. Ctrl-C or SIGTERM stops it.
 
 The console has no rights of its own. On a secured cluster each visitor logs in, and no login or
-certificate of a profile or the environment is used. To listen on a non-loopback address, it needs
-TLS and a cluster that enforces logins, or --insecure. Use GET /healthz for health checks.
+certificate of a profile or the environment is used. To serve other machines, by --host or through
+a proxy, it needs TLS and a cluster that enforces logins, or --insecure. Use GET /healthz for health
+checks.
 
 \b
 Examples:
@@ -62,7 +63,7 @@ def console(
         str | None, typer.Option("--tls-key", metavar="FILE", help="Private key for HTTPS, PEM.")
     ] = None,
     insecure: Annotated[
-        bool, typer.Option("--insecure", help="Listen beyond loopback without TLS or logins.")
+        bool, typer.Option("--insecure", help="Serve other machines without TLS or logins.")
     ] = False,
     oidc_issuer: Annotated[
         str | None,
@@ -95,13 +96,20 @@ def console(
     from logd.cli.local.console_socket import listen
     from logd.cli.terminal.log_format import log_to_stderr
     from logd.console.app import create_app
+    from logd.console.guard import host_and_port
     from logd.console.server import serve
-    from logd.model.addresses import is_loopback
+    from logd.model.security_settings import is_guarded
 
     invocation = invocation_of(ctx)
     host = host.strip("[]")
-    guarded = not (insecure or is_loopback(f"{host}:0"))
-    _check_flags(host, tls_cert, tls_key, guarded=guarded)
+    # A proxy or a tunnel brings other machines to loopback, under a name of its own.
+    named = [("--host", host), *(("--allow-host", each) for each in allow_host or ())]
+    guarded = {
+        flag: name
+        for flag, name in named
+        if is_guarded(f"{host_and_port(name)[0] or name}:0", insecure=insecure)
+    }
+    _check_flags(host, tls_cert, tls_key, guarded="--host" in guarded)
     cluster = _cluster_options(invocation)
     hosts = [*(allow_host or ()), *([] if host in _WILDCARDS else [host])]
     app = create_app(
@@ -109,13 +117,13 @@ def console(
         read_only=read_only,
         hosts=hosts,
         prefix=prefix,
-        require_login=guarded,
+        insecure=not guarded,
         sign_on=_sign_on(
             oidc_issuer, oidc_client_id, oidc_client_secret_file, oidc_scope, oidc_audience, oidc_ca
         ),
     )
     if guarded:
-        _check_logins(host, cluster)
+        _check_logins(" ".join(next(iter(guarded.items()))), cluster)
     try:
         listener = listen(host, port)
     except OSError as error:
@@ -187,7 +195,7 @@ def _cluster_options(invocation: Invocation) -> dict[str, Any]:
     }
 
 
-def _check_logins(host: str, cluster: dict[str, Any]) -> None:
+def _check_logins(flag: str, cluster: dict[str, Any]) -> None:
     """Refuse a cluster that is known to be open. One that does not answer may yet start."""
     from logd_client import Admin
 
@@ -200,6 +208,6 @@ def _check_logins(host: str, cluster: dict[str, Any]) -> None:
         return
     if mode != "enforced":
         raise UsageProblem(
-            f"--host {host}: beyond loopback the console needs logins, and the cluster's mode is "
+            f"{flag}: beyond loopback the console needs logins, and the cluster's mode is "
             f"{mode} (run `logd security enforce`, or on a trusted network give --insecure)"
         )

@@ -51,7 +51,7 @@ def status(ctx: typer.Context, local: Local = None) -> None:
 
 REPORT_HELP = """Switch to mode report: let everybody in, and count who would be refused.
 
-Use it to test your rules before `logd security enforce`, or to undo that command.
+Use it to add and test rules before `logd security enforce`, or to undo that command.
 
 \b
 Examples:
@@ -113,7 +113,7 @@ def enforce(
     _set_mode(invocation_of(ctx), local, "enforced", force=force)
 
 
-OPEN_HELP = """Stop checking logins and rights. Users and rules are kept.
+OPEN_HELP = """Stop checking logins and rights. Users and rules are kept, and new rules are refused.
 
 \b
 Examples:

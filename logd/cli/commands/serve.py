@@ -39,7 +39,7 @@ Examples:
   logd serve --dev                         a folder in /tmp; Kafka at port 9092, AMQP at 5672
   logd serve --dev --data-dir ./data       the same, and the data stays
   logd serve --config logd.toml
-  LOGD__LISTENERS__GRPC=0.0.0.0:7171 logd serve --data-dir /var/lib/logd
+  LOGD__LISTENERS__GRPC=127.0.0.1:17171 logd serve --data-dir /var/lib/logd
   logd serve --config logd.toml --print-config
 """
 

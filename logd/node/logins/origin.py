@@ -10,6 +10,7 @@ from urllib.parse import unquote
 
 from logd.model.addresses import host_of, is_loopback
 from logd.model.node_config import NodeConfig
+from logd.model.security_settings import is_guarded
 
 #: OpenSSL's short names, where they differ from the long ones that `ssl` gives.
 _SHORT_NAMES: Final = {
@@ -66,9 +67,30 @@ class Origin(NamedTuple):
         return unquote(self.peer).partition(":")[2]
 
 
-def always_needs_login(config: NodeConfig, setting: str) -> bool:
-    """Whether the listener behind `listeners.SETTING` is `closed`."""
-    return not (config.security.insecure or is_loopback(getattr(config.listeners, setting)))
+class LoginPolicy(NamedTuple):
+    """What a listener asks of its callers."""
+
+    #: A login is required in every mode.
+    closed: bool = False
+    #: Logins from other machines need no TLS.
+    insecure: bool = False
+
+    @classmethod
+    def of(cls, config: NodeConfig, setting: str) -> LoginPolicy:
+        """The policy of the listener behind `listeners.SETTING`."""
+        insecure = config.security.insecure
+        return cls(is_guarded(getattr(config.listeners, setting), insecure=insecure), insecure)
+
+    def origin(
+        self, peer: str, tls: bool = False, certificate: CertificateNames | None = None
+    ) -> Origin:
+        return Origin(peer, tls or self.insecure, certificate, self.closed)
+
+    def applied_to(self, origin: Origin) -> Origin:
+        return self.origin(origin.peer, origin.private, origin.certificate)
+
+
+ON_LOOPBACK: Final = LoginPolicy()
 
 
 def peer_name(host: str, port: int) -> str:

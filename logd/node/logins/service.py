@@ -171,7 +171,7 @@ class LoginService:
             broker, enforced = self._broker, Mode.ENFORCED
             return Login(Caller(origin.peer), lambda: broker.image.access.mode is not enforced)
         name = getattr(origin.certificate, self._broker.config.tls.principal)
-        if failure := self._obstacle(origin, name) or self._certificate_failure(name):
+        if failure := self._obstacle(_vouched(origin), name) or self._certificate_failure(name):
             return self._failed(origin, failure)
         return self._succeeded(origin, name)
 
@@ -230,7 +230,7 @@ class LoginService:
     async def _bearer(self, origin: Origin, token: bytes) -> Caller | _Failure:
         if self.tokens is None:
             return _Failure("", "this node takes no tokens", "it needs oidc.issuer")
-        if failure := self._obstacle(origin, ""):
+        if failure := self._obstacle(_vouched(origin), ""):
             return failure
         try:
             claims = await self.tokens.verify(token.strip())
@@ -410,6 +410,11 @@ class LoginService:
         salt = hmac.digest(secret, f"{mechanism} {name}".encode(), "sha256")[:SALT_BYTES]
         no_key = Secret(bytes(mechanism.key_bytes))
         return Credential(mechanism, Secret(salt), ITERATIONS, no_key, no_key)
+
+
+def _vouched(origin: Origin) -> Origin:
+    """A certificate or a token needs no user, so a closed listener takes it before there is one."""
+    return origin._replace(closed=False)
 
 
 def _failure_in_words(keys: IssuerKeys) -> str:

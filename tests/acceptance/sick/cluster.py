@@ -28,8 +28,6 @@ class SickCluster(RealCluster):
     beside_the_fault = ()
 
     def __init__(self, folder, switch=None, settings=None):
-        if switch is not None:
-            settings = {"LOGD__SECURITY__INSECURE": "true", **(settings or {})}
         super().__init__(folder, switch=switch, settings=settings)
         self.switch = switch
         for node in self.nodes.values():

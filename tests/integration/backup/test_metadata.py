@@ -88,6 +88,7 @@ def test_a_restore_continues_from_an_interruption_before_any_call(backups):
 def test_imported_users_and_virtual_hosts_are_restored(backups):
     async def scenario(old):
         security, permissions = services_of(old).security, (VhostPermission("shop", read="^a"),)
+        await security.set_mode(ROOT, Mode.REPORT)
         await security.set_vhost(ROOT, VirtualHost("empty", "text", ("a",), "quorum"))
         for name in ("ann", "bob"):
             change = DefineUser(name, True, bytes(36), True, ("monitoring",), permissions)

@@ -106,6 +106,7 @@ async def hostile_data(site):
         await asyncio.to_thread(_add_exchanges, site.amqp)
         await admin.create_user(MARKUP, "a password")
         await admin.set_quota(client_id=MARKUP, produce_rate=2**30)
+        await admin.set_security_mode("report")
         await admin.create_acls([Acl(f"User:{MARKUP}", "READ", "GROUP", PRINTABLE)])
         working = await _add_jobs(app)
         member = aio.Consumer(

@@ -87,6 +87,7 @@ def test_logd_console_serves_https_read_only_and_stops_with_a_page_open(node, tm
     trust = ssl.create_default_context(cafile=tmp_path / "tls" / "ca.pem")
     login = {"LOGD_SASL_USERNAME": "ann", "LOGD_SASL_PASSWORD": "right"}
     flags = ("--port", "0", "--read-only", "--allow-host", "logd.test", "--prefix", "/logd", *tls)
+    flags += ("--insecure",)
     with (
         node.start("console", *flags, environ=login) as process,
         httpx.Client(verify=trust, timeout=60, trust_env=False) as http,
@@ -124,6 +125,7 @@ EXPOSED = "--host=0x7f000001"
         ([EXPOSED], "beyond loopback the console needs TLS and logins"),
         ([EXPOSED, "--tls-cert=a", "--tls-key=b"], "the cluster's mode is open"),
         (["--tls-cert=a"], "--tls-cert and --tls-key go together"),
+        (["--allow-host=logd.test"], "--allow-host logd.test: beyond loopback the console needs"),
         (["--host="], "--host is empty"),
         (["--allow-host=http://a/"], "is not a host name"),
         (["-b", "unix:/nowhere"], "would give every visitor the node's rights"),

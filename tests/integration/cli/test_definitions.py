@@ -385,6 +385,8 @@ def test_strict_accepts_an_export_of_logd_unless_it_is_edited(shell, host, tmp_p
     found = exported(shell, "--vhost", host)
     with serve() as node:
         other = Shell(clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.grpc})
+        assert run_import(other, found, "--strict").returncode == 1
+        other.out("security", "report")
         assert imported(other, found, "--strict")["not_carried_over"]
         assert exported(other, "--vhost", host) == found
     found["policies"][0]["definition"]["max-lenght"] = 1

@@ -93,13 +93,13 @@ def test_looking_at_the_level_is_never_a_denial(shell, data_dir):
     command = f"user add admin --super --password-file - --local '{data_dir}'"
     assert notices(shell, command) == [level_notice(6, 9)]
     assert notices(shell, "user add ann --password-file -") == []
-    shell.out("acl", "allow", "ann", "--operation", "all", "--topic", "*")
     shell.environ |= {
         "LOGD_SECURITY_PROTOCOL": "SASL_PLAINTEXT",
         "LOGD_SASL_USERNAME": "admin",
         "LOGD_SASL_PASSWORD": "the password",
     }
     shell.out("security", "report")
+    shell.out("acl", "allow", "ann", "--operation", "all", "--topic", "*")
     assert notices(shell, "queue create jobs -X sasl.username=ann") == []
     assert b"User:ann" not in shell.out("security", "denied", "-F", "json")
     shell.out("acl", "allow", "ann", "--operation", "describe", "--cluster")

@@ -117,6 +117,7 @@ async def test_the_page_needs_a_known_node_and_its_right(console):
         assert (await console.get("/cluster/clients", node=node)).status_code == 400
     for name in ("ann", "bob"):
         await set_user(console.node, name, "a long password")
+    await set_mode(console.node, "report")
     await console.admin.create_acls([Acl("User:ann", "DESCRIBE", "CLUSTER")])
     await set_mode(console.node, "enforced")
     for name, status in (("ann", 200), ("bob", 403)):

@@ -219,6 +219,7 @@ async def test_nobody_is_asked_about_a_change_that_would_be_refused(console):
         await producer.send("t", b"v", key=b"k", partition=0)
     await set_user(console.node)
     rights = [Acl("User:ann", "READ", "TOPIC", "t"), Acl("User:ann", "DESCRIBE", "GROUP", "g")]
+    await set_mode(console.node, "report")
     await console.admin.create_acls(rights)
     await set_mode(console.node, "enforced")
     await console.login("ann", "right")
@@ -239,6 +240,7 @@ async def test_nobody_is_asked_about_a_change_that_would_be_refused(console):
 async def test_a_script_without_a_login_gets_no_empty_result(console):
     await fill(console, [b"x"])
     await set_user(console.node)
+    await set_mode(console.node, "report")
     await console.admin.create_acls([Acl("User:ann", "READ", "TOPIC", "t")])
     await set_mode(console.node, "enforced")
     for path in ("/download", "/records/0/0/value", "?search=x", "/tail"):

@@ -143,6 +143,7 @@ async def test_a_visitor_without_the_right_is_refused_before_the_question(consol
     await console.admin.alter_group_offsets("g", {TopicPartition("t", 0): 0}, dry_run=False)
     await set_user(console.node)
     rules = ["READ topic q", "READ topic t", "DESCRIBE_CONFIGS topic t", "DESCRIBE group g"]
+    await set_mode(console.node, "report")
     await console.node.services.security.change_acls(ROOT, list(map(rule, rules)), [])
     await set_mode(console.node, "enforced")
     form = {"before": "end", "to": "end", "setting": "retention.ms", "value": "1", "partitions": 2}

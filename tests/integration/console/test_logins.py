@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 from logd_client.aio import Admin
-from logd_wire.errors import AuthenticationError
+from logd_wire.errors import AuthenticationError, ConfigError
 
-from logd.console import routes, sessions
+from logd.console import create_app, routes, sessions
 from logd.console.web import Response, Update, get, post
 from tests.integration.console.test_guard import paths
 from tests.support.console import Visitor, console_at
@@ -176,9 +176,27 @@ async def test_an_open_page_ends_when_the_cluster_begins_to_enforce(console, ser
         assert (await anext(events))["op"] == "reload"
 
 
-async def test_require_login_holds_on_an_open_cluster(console, services):
+@pytest.mark.parametrize("options", [{"insecure": False}, {"require_login": True}])
+async def test_a_login_is_required_on_an_open_cluster(console, services, options):
     await set_user(console.node)
-    async with console_at(console.address, require_login=True, read_only=True) as visitor:
+    async with console_at(console.address, read_only=True, **options) as visitor:
         assert (await visitor.get("/who")).url.path == "/login"
-        assert (await log_in(visitor, "nobody", "any")).status_code == 401
+        for stranger in ("nobody", "ANONYMOUS"):
+            assert (await log_in(visitor, stranger, "any")).status_code == 401
+        assert (await log_in(visitor)).text == "User:ann"
+
+
+@pytest.mark.parametrize("options", [{"require_login": False}, {"insecure": "false"}])
+def test_only_insecure_lifts_the_login(options):
+    with pytest.raises(ConfigError, match="insecure"):
+        create_app(**options)
+
+
+async def test_a_password_from_another_machine_needs_https(console, services):
+    await set_user(console.node)
+    async with console_at(console.address, insecure=False, hosts=["shop.test"]) as visitor:
+        visitor.http.base_url = "http://shop.test"
+        refused = await log_in(visitor)
+        assert refused.status_code == 403 and "needs HTTPS" in refused.text
+        visitor.http.headers["origin"] = "https://shop.test"
         assert (await log_in(visitor)).text == "User:ann"

@@ -9,6 +9,7 @@ import pytest
 from starlette.responses import PlainTextResponse
 
 from tests.support.console import Visitor, tags_of
+from tests.support.logins import set_user
 
 PAGE = (Path(__file__).parents[3] / "docs/operating/console.md").read_text()
 FASTAPI, DJANGO = re.findall(r"(?ms)^```python\n(.*?)^```", PAGE)
@@ -25,6 +26,15 @@ async def test_every_url_stays_under_the_prefix(console, monkeypatch, code, name
     visitor = Visitor(names[name], "https://shop.example.com")
     try:
         assert (await visitor.get("/topics")).status_code == 404
+        form = await visitor.get("/logd/topics/logd")
+        assert form.url.path == "/logd/login"
+        token = next(each["value"] for each in tags_of(form, "input") if each["name"] == "token")
+        fields = {"token": token, "confirm": "yes"}
+        assert (await visitor.http.post("/logd/topics/logd/delete", data=fields)).status_code == 403
+        await set_user(console.node)
+        await visitor.http.post(
+            "/logd/login", data=fields | {"username": "ann", "password": "right"}
+        )
         for path in ("/logd", "/logd/topics", "/logd/topics/logd"):
             page = await visitor.get(path)
             assert page.status_code == 200

@@ -118,6 +118,7 @@ async def test_each_user_sees_what_it_may_describe(console):
     for name in ("root", "ann", "bob"):
         await set_user(console.node, name, "a long password", super_user=name == "root")
     rules = [Acl("User:root", "READ", "GROUP", f"<b>{number}") for number in range(11)]
+    await set_mode(console.node, "report")
     await admin.create_acls([*rules, Acl("User:ann", "DESCRIBE", "CLUSTER")])
     await set_mode(console.node, "enforced")
 

@@ -185,6 +185,7 @@ async def test_a_visitor_has_only_their_own_rights(console, app):
     await fail(app.queue("q"), "secret")
     await app.queue("hidden").add("t")
     await set_user(console.node)
+    await set_mode(console.node, "report")
     await console.node.services.security.change_acls(ROOT, [rule("DESCRIBE topic q")], [])
     await set_mode(console.node, "enforced")
     async with console_at(console.address) as ann:

@@ -92,6 +92,7 @@ async def test_causes_searches_and_sending_back_need_their_rights(console):
         await producer.send("closed", b"", headers={"logd-dlq-topic": "secret"})
     await set_user(console.node)
     rights = ["DESCRIBE TOPIC *", "READ TOPIC dead", "READ GROUP redrive"]
+    await set_mode(console.node, "report")
     await console.admin.create_acls([Acl("User:ann", *each.split()) for each in rights])
     await set_mode(console.node, "enforced")
     await console.login("ann", "right")
@@ -112,6 +113,7 @@ async def test_a_team_sends_back_with_its_own_group_and_shares_the_progress(cons
     await set_user(console.node)
     rights = ["ALL TOPIC *", "READ GROUP dead.logd-redrive", "READ GROUP redrive"]
     rules = [Acl("User:ann", *each.split()) for each in rights]
+    await set_mode(console.node, "report")
     await console.admin.create_acls(rules)
     await set_mode(console.node, "enforced")
     await console.login("ann", "right")

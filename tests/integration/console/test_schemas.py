@@ -190,6 +190,7 @@ async def test_a_schema_that_one_user_has_seen_stays_hidden_from_another(console
     await set_user(console.node, "bob")
     secret = rule("READ topic secret")
     rules = [secret, rule("READ topic t"), rule("READ topic t", "bob")]
+    await set_mode(console.node, "report")
     await console.node.services.security.change_acls(ROOT, rules, [])
     await set_mode(console.node, "enforced")
     paths = ("/topics/t", f"/schemas/ids/{codec.id}", "/schemas/subjects/secret-value/versions/1")

@@ -129,6 +129,7 @@ async def test_every_shown_command_runs(console, tmp_path):
     await fill(console)
     await set_user(console.node)
     rules = ["ALL topic *", "ALL group *", "ALL cluster"]
+    await set_mode(console.node, "report")
     await console.node.services.security.change_acls(ROOT, list(map(rule, rules)), [])
     # The hints of an empty cluster create what they name.
     hints = one_of_each_shape(each for each in lines if "user add" not in each)

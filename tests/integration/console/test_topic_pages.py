@@ -282,6 +282,7 @@ async def test_records_need_the_right_to_read_them(console):
     await fill(console, [b"secret"])
     await fill(console, [b"secret"], topic="hidden")
     await set_user(console.node)
+    await set_mode(console.node, "report")
     await console.admin.create_acls([Acl("User:ann", "DESCRIBE", "TOPIC", "t")])
     await set_mode(console.node, "enforced")
     await console.login("ann", "right")

@@ -137,6 +137,7 @@ async def test_a_flow_that_is_refused_adds_nothing(cluster):
 
     admin = cluster.admin(principal="Node:1")
     rights = [("WRITE", "q"), ("DESCRIBE", "parts")]
+    await admin.set_security_mode("report")
     await admin.create_acls(Acl("User:ann", what, "TOPIC", name) for what, name in rights)
     await admin.set_security_mode("enforced", force=True)
     ann = Tasks(cluster.app(principal="User:ann"))

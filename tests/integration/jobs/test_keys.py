@@ -228,6 +228,7 @@ async def test_listing_keys_needs_a_queue_that_counts_them_a_limit_and_the_right
         request = DescribeQueueRequest(queue="q", keys=limit)
         with pytest.raises(InvalidRequestError, match="keys"):
             await admin.cluster.ask(QUEUE_DESCRIBE, request, timeout_ms=5000)
+    await admin.set_security_mode("report")
     await admin.create_acls(Acl(f"User:{it}", it, "TOPIC", "q") for it in ("READ", "WRITE"))
     await admin.set_security_mode("enforced", force=True)
     reader, sender = (cluster.admin(principal=f"User:{it}").queue("q") for it in ("READ", "WRITE"))

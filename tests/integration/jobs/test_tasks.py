@@ -295,6 +295,7 @@ async def test_a_queue_that_does_not_differ_needs_no_right_to_change_it(cluster)
     await cluster.create_topic("plain")
     admin = cluster.admin(principal="Node:1")
     rights = [("ann", "WRITE"), ("ann", "DESCRIBE_CONFIGS"), ("bob", "WRITE")]
+    await admin.set_security_mode("report")
     await admin.create_acls(Acl(f"User:{user}", what, "TOPIC", "*") for user, what in rights)
     await admin.set_security_mode("enforced", force=True)
     await cluster.app(principal="User:ann").queue("q", **options).add("t")

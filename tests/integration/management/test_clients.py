@@ -188,7 +188,7 @@ def test_a_port_beyond_loopback_needs_an_administrator_in_an_open_cluster_too():
         stranger, reasons = Api(cluster, listens="0.0.0.0:7180"), []
         ann = Api(cluster, authorization=basic(), listens="0.0.0.0:7180")
         with connected(cluster, 1, 1, dismiss=reasons.append):
-            assert await stranger.status(named(1)) == 200
+            assert await stranger.status(named(1)) == 401
             assert await stranger.delete(named(1)) == await ann.delete(named(1)) == 401
             await set_user(ann.node)
             assert await ann.delete(named(1)) == 403

@@ -122,6 +122,7 @@ async def test_rules_change_and_topics_go_while_a_log_cannot_be_created(cluster)
             is_stuck.set()
             raise OSError(errno.ENOSPC, "no inode", path)
 
+    await admin.set_security_mode("report")
     cluster.process.on_file_operation = refuse
     creating = asyncio.create_task(admin.create_topic("shop.late"))
     await is_stuck.wait()

@@ -133,7 +133,6 @@ async def test_a_node_alone_may_listen_to_others(
         identity = peer_values.decode_sender(answer.identity)
         assert identity.cluster_id == node.broker.identity.cluster_id
     assert f"listening on {listeners.peer} for other nodes" in caplog.text
-    assert "without encryption" not in caplog.text
 
 
 async def test_a_node_without_a_peer_listener_has_none(tmp_path: Path) -> None:
@@ -153,10 +152,10 @@ async def test_a_node_without_a_peer_listener_has_none(tmp_path: Path) -> None:
 async def test_an_address_for_the_world_is_warned_of(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, advertised: str, expected: str
 ) -> None:
-    config = loaded(tmp_path, listeners__peer="0.0.0.0:0", listeners__peer_advertised=advertised)
+    settings = {"listeners__peer": "0.0.0.0:0", "listeners__peer_advertised": advertised}
+    config = loaded(tmp_path, security__insecure="true", **settings)
     async with running_node(config):
         warnings = [each.message for each in caplog.records if each.levelno == logging.WARNING]
-    assert any("0.0.0.0" in each and "without encryption" in each for each in warnings)
     told = [each for each in warnings if "are told to connect" in each]
     assert [expected in each for each in told] == ([True] if expected else [])
 

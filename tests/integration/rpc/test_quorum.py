@@ -84,7 +84,7 @@ async def test_nodes_that_have_yet_to_join_are_named(edge: Serving) -> None:
     """Else a cluster that is being formed looks like one that is complete."""
     peers = "1@n1:7172,2@n2:7172,3@n3:7172"
     flags = {"node.id": "1", "listeners.peer": "n1:7172", "cluster.peers": peers}
-    edge.broker.config, _ = load_node_config(flags=flags)
+    edge.broker.config, _ = load_node_config(flags=flags | {"security.insecure": "true"})
     edge.broker.register(2, "n2:7171")
     *_, three = (await cluster_of(edge)).members
     assert (three.id, three.peer_address, three.incarnation_id) == (3, "n3:7172", b"")

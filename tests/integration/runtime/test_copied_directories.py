@@ -30,6 +30,7 @@ def process_of(cluster, node, files, hosts, *, host="copy"):
         "listeners.grpc": f"{host}-{node}:7171",
         "listeners.peer": at(host, node),
         "cluster.peers": peers(hosts),
+        "security.insecure": "true",
     }
     process = SimProcess(
         loop=asyncio.get_running_loop(),

@@ -100,9 +100,7 @@ def test_trouble_of_the_cluster_has_confluents_codes(monkeypatch, code, expected
 
     async def scenario(cluster):
         config = cluster.process.node.config
-        endpoints = RegistryEndpoints(
-            services_of(cluster), cluster.clock, RequestMeters(), config, closed=False
-        )
+        endpoints = RegistryEndpoints(services_of(cluster), cluster.clock, RequestMeters(), config)
         return await endpoints(Request("GET", "/subjects", "", "localhost"))
 
     monkeypatch.setattr(RegistryApi, "answer", fail)

@@ -45,14 +45,15 @@ produce_bytes = "128MiB"
 
 OUTSIDE = "[listeners]\noutside = '{}'\noutside_advertised = ['1@b:1']\npeer = 'a:9'"
 PEERS = "[cluster]\npeers = [{}]\n"
+TRUSTED = {"defaults": {"security.insecure": "true"}}
 
 
 def loaded(**sources: object) -> NodeConfig:
-    return load_node_config(**sources)[0]  # type: ignore[arg-type]
+    return load_node_config(**TRUSTED | sources)[0]  # type: ignore[arg-type]
 
 
 def sources(**given_sources: object) -> dict[str, tuple[str, str]]:
-    entries = load_node_config(**given_sources)[1]  # type: ignore[arg-type]
+    entries = load_node_config(**TRUSTED | given_sources)[1]  # type: ignore[arg-type]
     return {entry.name: (entry.value, entry.source) for entry in entries}
 
 
