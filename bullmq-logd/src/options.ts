@@ -136,11 +136,12 @@ function loginOf(user: string | undefined, password: string | undefined, isRequi
 }
 
 function addressesOf(list: string): string[] {
+  // First, because a password may have a comma, and another error would quote its first half.
+  if (/@|password=/i.test(list)) {
+    throw invalid("a bootstrap address holds a login", "set saslUsername and saslPassword");
+  }
   const parts = list.split(",").map((part) => part.trim());
   const addresses = parts.filter(Boolean).map((text) => {
-    if (text.includes("@")) {
-      throw invalid("a bootstrap address holds a login", "set saslUsername and saslPassword");
-    }
     const [, host, port = "7171"] = /^([\w.-]+|\[[\da-f:.]+\])(?::(\d+))?$/i.exec(text) ?? [];
     if (!host || Number(port) < 1 || Number(port) > 65_535) {
       throw invalid(

@@ -6,6 +6,7 @@ import difflib
 import logging
 import math
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, Literal
@@ -106,9 +107,15 @@ def addresses_of(bootstrap_servers: str | Sequence[str] | None) -> tuple[str, ..
     if bootstrap_servers is None:
         source = "LOGD_BOOTSTRAP" if os.environ.get("LOGD_BOOTSTRAP") else "LOGD_BOOTSTRAP_SERVERS"
         bootstrap_servers = os.environ.get(source) or "localhost"
-    parts = (
+    parts = list(
         bootstrap_servers.split(",") if isinstance(bootstrap_servers, str) else bootstrap_servers
     )
+    # First, because a password may have a comma, and another error would quote its first half.
+    if any("@" in part and not is_socket_file(part.strip()) for part in parts):
+        raise ConfigError(
+            f"an address in {source} holds a login",
+            hint="write host:port, and set sasl_plain_username and sasl_plain_password",
+        )
     found = [_address_of(part.strip(), source) for part in parts if part.strip()]
     if not found:
         raise ConfigError(f"{source} is empty", hint='for example "localhost:7171"')
@@ -118,17 +125,12 @@ def addresses_of(bootstrap_servers: str | Sequence[str] | None) -> tuple[str, ..
 def _address_of(text: str, source: str) -> str:
     if is_socket_file(text):
         return text
-    if "@" in text:
-        raise ConfigError(
-            f"an address in {source} holds a login",
-            hint="write host:port, and set sasl_plain_username and sasl_plain_password",
-        )
     scheme, is_url, rest = text.partition("://")
     # The transport knows these two schemes of gRPC's naming.
     if is_url and scheme not in ("dns", "unix"):
         raise ConfigError(
             f"{text!r} in {source} is a URL, not host:port",
-            hint=f"leave out {scheme}:// and write {rest.partition('/')[0] or 'host:port'}",
+            hint=f"leave out {scheme}:// and write {re.split('[/?]', rest)[0] or 'host:port'}",
         )
     host, colon, port = text.rpartition(":")
     if not colon or (text.startswith("[") and text.endswith("]")):

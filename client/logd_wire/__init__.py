@@ -31,6 +31,7 @@ backoff         how long to wait before trying again
 pem             certificates and keys as people save them
 scram           what a cluster stores in place of a password
 issuer_urls     which URLs of an identity provider are safe
+redaction       keeps secrets out of messages
 security_names  the names of a client's security options
 deferred        work of an import that waits for the first use
 lazy            recognises functions whose call only makes a coroutine or a generator

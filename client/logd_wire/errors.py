@@ -25,6 +25,7 @@ from __future__ import annotations
 import builtins
 from enum import IntEnum
 
+from logd_wire.redaction import without_secrets
 from logd_wire.words import printable
 
 
@@ -230,6 +231,7 @@ class LogdError(Exception):
     """
 
     code: ErrorCode = ErrorCode.UNKNOWN_SERVER_ERROR
+    _quotes_settings = False
 
     def __init__(
         self,
@@ -241,6 +243,8 @@ class LogdError(Exception):
         retriable: bool | None = None,
         next_offset: int = -1,
     ) -> None:
+        if self._quotes_settings:
+            message = without_secrets(message)
         super().__init__(message)
         self.message = message
         self.hint = hint
@@ -363,6 +367,7 @@ class InvalidConfigError(InvalidRequestError):
     """A setting is unknown, or its value is not allowed."""
 
     code = ErrorCode.INVALID_CONFIG
+    _quotes_settings = True
 
 
 class InvalidTopicNameError(InvalidRequestError):
@@ -516,6 +521,7 @@ class ConfigError(LogdError):
     """An option or argument of the client is wrong."""
 
     code = ErrorCode.CONFIG
+    _quotes_settings = True
 
 
 class BootstrapError(LogdError):

@@ -18,6 +18,7 @@ from logd_wire.errors import (
     TransactionNotFoundError,
     UnknownTopicError,
 )
+from logd_wire.redaction import without_secrets
 from logd_wire.words import printable
 
 from logd.reports.errors import NotFound as NotFound  # noqa: PLC0414 - for the commands
@@ -126,14 +127,15 @@ def one_line(error: BaseException) -> str:
 
 def complain(message: str) -> None:
     """Write one error line to stderr."""
-    print(*map(printable, f"logd: {message}".split("\n")), sep="\n", file=sys.stderr, flush=True)
+    lines = f"logd: {without_secrets(message)}".split("\n")
+    print(*map(printable, lines), sep="\n", file=sys.stderr, flush=True)
 
 
 def report(error: BaseException, *, verbose: int) -> ExitCode:
     """Tell the user about `error` and return the exit code; the traceback only with -vv."""
     code = exit_code_for(error)
     if verbose >= 2:
-        traceback.print_exception(error)
+        sys.stderr.write(without_secrets("".join(traceback.format_exception(error))))
     if code is not ExitCode.INTERRUPTED:
         complain(one_line(error))
     return code

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Annotated, Any, NoReturn
 
 import typer
@@ -64,7 +65,7 @@ class Root(Group):
         except typer.Abort:
             code = ExitCode.INTERRUPTED
         except typer.TyperException as error:
-            code = _usage_error(error)
+            code = _usage_error(error, sys.argv[1:] if args is None else args)
         code = code if isinstance(code, int) else ExitCode.OK
         if standalone_mode:
             sys.exit(int(code))
@@ -101,11 +102,14 @@ class Root(Group):
             raise typer.Exit(report(error, verbose=invocation_of(ctx).verbose)) from None
 
 
-def _usage_error(error: typer.TyperException) -> int:
+def _usage_error(error: typer.TyperException, words: Sequence[str]) -> int:
     """Say what is wrong with the arguments, in one line that names the help to read."""
     context = getattr(error, "ctx", None)
     # What a converter raised comes with a prefix that says so.
     message = error.format_message().replace("Value error, ", "", 1)
+    # As in `logd user add NAME PASSWORD` or `-X sasl.password= PASSWORD`.
+    if re.search(r"(?i)\buser\b|passw|secret|token", " ".join(words)):
+        message = re.sub(r"(?s)(?<=^Got unexpected extra argument).*", "s", message)
     if "\n" in message and message.lstrip().startswith("Usage:"):
         print(message, file=sys.stderr)
     else:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import field
 from enum import StrEnum
 from typing import Annotated, Any, NoReturn
@@ -124,12 +124,19 @@ def _store_format(ctx: typer.Context, _: TyperOption, value: str | None) -> None
         invocation_of(ctx).format = Format(value)
 
 
+def client_pairs(items: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Split KEY=VALUE. Any part of a malformed item may be a password, so none is quoted."""
+    for number, item in enumerate(items, 1):
+        key, equals, value = item.partition("=")
+        if not equals or not re.fullmatch(r"[\w.-]+", key.strip()):
+            raise typer.BadParameter(
+                f"setting {number} of {len(items)} is not KEY=VALUE, as in linger.ms=5"
+            )
+        yield key, value
+
+
 def _store_property(ctx: typer.Context, _: TyperOption, value: Any) -> None:
-    for item in value or ():
-        key, equals, text = item.partition("=")
-        if not equals or not key:
-            raise typer.BadParameter(f"{item!r} is not KEY=VALUE, as in -X linger.ms=5")
-        invocation_of(ctx).properties[key] = text
+    invocation_of(ctx).properties.update(client_pairs(value or ()))
 
 
 def _store_timeout(ctx: typer.Context, _: TyperOption, value: Any) -> None:

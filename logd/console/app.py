@@ -16,6 +16,7 @@ from urllib.parse import urlencode
 
 from logd_wire.errors import ConfigError, LogdError
 from logd_wire.installing import install_command
+from logd_wire.redaction import without_login
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
@@ -110,7 +111,9 @@ def _default_servers() -> str:
 def _host_name(text: str) -> str:
     if name := guard.host_and_port(text)[0] or guard.host_and_port(f"[{text}]")[0]:
         return name
-    raise ConfigError(f"{text!r} is not a host name", hint="give one such as logd.example.com")
+    raise ConfigError(
+        f"{without_login(text)!r} is not a host name", hint="give one such as logd.example.com"
+    )
 
 
 class Console:

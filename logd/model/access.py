@@ -194,7 +194,7 @@ class User:
         check_permissions_size(self.name, self.permissions)
         if self.credentials and ":" in self.name:
             raise InvalidRequestError(
-                f"user {self.name} cannot have a password",
+                f"user {self.name.partition(':')[0]}:… cannot have a password",
                 hint="choose a name without a colon, which ends the name in HTTP Basic",
             )
 

@@ -6,6 +6,7 @@ import re
 from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidConfigError
+from logd_wire.redaction import without_login
 
 from logd.model.ids import NODE_ID_MAX, NodeId
 
@@ -39,7 +40,8 @@ def parse_address(text: str) -> str:
     host, _, port = stripped.rpartition(":")
     if _HOST.fullmatch(host) is None or _PORT.fullmatch(port) is None or int(port) > 65_535:
         raise InvalidConfigError(
-            f"{text[:64]!r} is not an address", hint="write host:port, IPv6 as [::1]:7171"
+            f"{without_login(text)[:64]!r} is not an address",
+            hint="write host:port, IPv6 as [::1]:7171",
         )
     return stripped
 
@@ -74,7 +76,8 @@ def parse_peers(text: str) -> PeerAddresses:
 def _parse_peer(text: str) -> PeerAddress:
     number, at, rest = text.strip().partition("@")
     if not at or _NODE_ID.fullmatch(number) is None or int(number) > NODE_ID_MAX:
-        raise InvalidConfigError(f"{text.strip()[:64]!r} is not a node", hint=_FORM)
+        said = without_login(text) if ":" in text.rpartition("@")[0] else text
+        raise InvalidConfigError(f"{said.strip()[:64]!r} is not a node", hint=_FORM)
     address = parse_address(rest)
     if not address:
         raise InvalidConfigError(f"node {number} has no address", hint=_FORM)

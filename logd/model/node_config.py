@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidConfigError, LogdError
+from logd_wire.redaction import without_secrets
 
 from logd.model.addresses import PeerAddresses
 from logd.model.ids import NodeId
@@ -435,7 +436,7 @@ def _entries(given: Mapping[str, _Given]) -> list[NodeConfigEntry]:
     further = {it.name: it for each in _further_issuers(given).values() for it in each.values()}
     for name, setting in (SETTINGS_BY_NAME | further).items():
         at = given.get(name, _Given(setting.default, "default", name))
-        entries.append(NodeConfigEntry(name, at.text, at.source))
+        entries.append(NodeConfigEntry(name, without_secrets(at.text), at.source))
     return sorted(entries)
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from logd_wire.errors import ConfigError
 from logd_wire.platform.sockets import NO_SIGNAL
+from logd_wire.redaction import without_login
 
 from logd_client._health.endpoints import Endpoints, Response, text_response
 from logd_client._transport import sockets
@@ -35,7 +36,8 @@ async def listen(address: str) -> tuple[sockets.Socket, str]:
     found = _ADDRESS.fullmatch(address.strip()) if isinstance(address, str) else None
     if found is None or int(found[2]) > 65_535:
         raise ConfigError(
-            f"{address!r} is not an address", hint="write HOST:PORT, such as 0.0.0.0:8080"
+            f"{without_login(str(address))!r} is not an address",
+            hint="write HOST:PORT, such as 0.0.0.0:8080",
         )
     try:
         endpoint, *_ = await sockets.resolve(found[0])

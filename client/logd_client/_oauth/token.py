@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthenticationError, ConfigError, NetworkError
 from logd_wire.limits import TOKEN_BYTES_MAX
+from logd_wire.redaction import secret_file
 from logd_wire.text import NotText, read_text
 
 from logd_client._user_functions import check_result
@@ -58,8 +59,7 @@ def _expiry_of(text: str) -> float:
 
 def token_in_file(path: str) -> Token:
     """Raises ConfigError."""
-    # A token in the place of its path is an easy mistake. Every JWT begins so.
-    where = "the token file" if "eyJ" in path else f"the token file {path}"
+    where = secret_file("token", path)
     try:
         return token_of(read_text(path, 4 * TOKEN_BYTES_MAX), where)
     except OSError as error:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import AuthError, BootstrapError, LogdError, NetworkError
 from logd_wire.platform.clock import wall_ms
+from logd_wire.redaction import without_login
 
 from logd.cli.actions.quorum_check import which_answer
 from logd.cli.connection.connect import open_admin, security_options, start_time_limit
@@ -182,8 +183,9 @@ def _reachable(address: str) -> tuple[str, int]:
     """Host and port to connect to for an address that may be one to listen on."""
     host, _, port = address.rpartition(":")
     host = host.strip("[]")
-    if not host or not port.isascii() or not port.isdigit() or not 0 < int(port) < 2**16:
-        raise UsageProblem(f"--admin: {address!a} is no host:port to connect to")
+    is_port = port.isascii() and port.isdigit() and 0 < int(port) < 2**16
+    if not host or "@" in host or not is_port:
+        raise UsageProblem(f"--admin: {without_login(address)!a} is no host:port to connect to")
     return "127.0.0.1" if host in ("0.0.0.0", "::") else host, int(port)
 
 

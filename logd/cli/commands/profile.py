@@ -10,9 +10,11 @@ from typing import Annotated
 
 import typer
 from logd_wire.errors import ConfigError
+from logd_wire.redaction import without_login, without_secrets
 from logd_wire.security_names import FILES, OAUTH_FILES, SECRETS
 
-from logd.cli.connection.settings import client_settings, option_name, setting_name, shown
+from logd.cli.connection.connect import check_client_setting, shown
+from logd.cli.connection.settings import client_settings, option_name, setting_name
 from logd.cli.input.profile_file import (
     Profiles,
     Scalar,
@@ -22,7 +24,7 @@ from logd.cli.input.profile_file import (
     profile_names,
     save_profiles,
 )
-from logd.cli.options import Command, Invocation, group, invocation_of
+from logd.cli.options import Command, Invocation, client_pairs, group, invocation_of
 from logd.cli.terminal.output import emit
 from logd.platform.editors import EDITOR, command_words
 
@@ -57,7 +59,9 @@ def list_profiles(ctx: typer.Context) -> None:
         {
             "name": name,
             "current": name == profiles.current,
-            "settings": {key: shown(key, value) for key, value in settings.items()},
+            "settings": {
+                without_secrets(key): shown(key, value) for key, value in settings.items()
+            },
         }
         for name, settings in sorted(profiles.profiles.items())
     ]
@@ -75,7 +79,7 @@ def list_profiles(ctx: typer.Context) -> None:
 
 def _bootstrap(settings: Mapping[str, Scalar]) -> str | None:
     named = (str(value) for key, value in settings.items() if setting_name(key) == "bootstrap")
-    return next(named, None)
+    return next(map(without_login, named), None)
 
 
 USE_HELP = """Use this profile from now on. Without NAME, use no profile.
@@ -145,7 +149,7 @@ def show(ctx: typer.Context, name: OptionalName = None) -> None:
             for key, (value, source) in sorted(settings.properties.items())
             if not source.startswith("env") or key not in ("profile", "config")
         ]
-    entries = [(key, shown(key, value), source) for key, value, source in entries]
+    entries = [(without_secrets(key), shown(key, value), source) for key, value, source in entries]
     emit(
         invocation,
         document={key: {"value": value, "source": source} for key, value, source in entries},
@@ -174,15 +178,10 @@ def set_values(
     name: ProfileName,
     pairs: Annotated[list[str], typer.Argument(metavar="KEY=VALUE")],
 ) -> None:
-    from logd.cli.connection.connect import check_client_setting
-
     invocation = invocation_of(ctx)
     path, profiles = _load(invocation)
     settings = profiles.profiles.setdefault(check_profile_name(name), {})
-    for item in pairs:
-        key, equals, value = item.partition("=")
-        if not key or not equals:
-            raise ConfigError(f"{item!r} is not KEY=VALUE", hint="as in bootstrap=node1:7171")
+    for key, value in client_pairs(pairs):
         if value:
             check_client_setting(key, value)
         wanted = setting_name(key)

@@ -13,6 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.errors import ConfigError, LogdError, UnknownTopicError
+from logd_wire.redaction import HIDDEN, without_login, without_secrets
 from logd_wire.security_names import DOTTED, SECRETS
 
 from logd.cli.connection.settings import ClientSettings, client_settings, option_name, setting_name
@@ -77,12 +78,11 @@ def open_app(invocation: Invocation) -> App:
 def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> dict[str, Any]:
     start_time_limit(invocation)
     settings = client_settings(invocation)
+    cluster = f"{without_login(settings.bootstrap)} ({settings.bootstrap_source})"
     for source in settings.empty:
-        invocation.say_once(
-            f"{source} is empty: using {settings.bootstrap} ({settings.bootstrap_source})"
-        )
+        invocation.say_once(f"{source} is empty: using {cluster}")
     if invocation.verbose:
-        invocation.say(f"connecting to {settings.bootstrap} ({settings.bootstrap_source})")
+        invocation.say(f"connecting to {cluster}")
     if invocation.verbose >= 2:
         _log_to_stderr()
     options = client_options(client, settings) | _security_options(invocation, settings)
@@ -181,6 +181,17 @@ def check_client_setting(key: str, value: str) -> None:
         parameter = _parameters(getattr(logd_client, client)).get(name)
         if parameter is not None:
             _typed(name, value, parameter, "in a profile")
+
+
+def shown(key: str, value: Scalar) -> Scalar:
+    """`value`, or a placeholder for a secret. An unknown setting may be a misspelt secret."""
+    name = option_name(key)
+    if name in SECRETS or name not in {"bootstrap", "bootstrap_servers", *_known_options()}:
+        return HIDDEN
+    if not isinstance(value, str):
+        return value
+    is_address = name.startswith("bootstrap") or name.endswith("url")
+    return without_login(value) if is_address else without_secrets(value)
 
 
 def _known_options() -> set[str]:

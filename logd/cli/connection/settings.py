@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
-from logd_wire.security_names import DOTTED, KEYWORDS, SECRETS, VARIABLES, displaced
+from logd_wire.security_names import DOTTED, KEYWORDS, VARIABLES, displaced
 
 from logd.cli.options import Invocation
 from logd.platform.node_support import RUNS_NODES
@@ -137,9 +137,3 @@ def option_name(key: str) -> str:
     """A setting's name as the client's keyword: `linger.ms` is `linger_ms`."""
     name = key.strip().lower().replace(".", "_").replace("-", "_")
     return KEYWORDS.get(name, name)
-
-
-def shown(key: str, value: Scalar) -> Scalar:
-    """`value`, or a placeholder if the setting's name suggests a secret."""
-    is_suspect = any(word in key.lower() for word in ("passw", "secret", "jaas"))
-    return "…" if is_suspect or option_name(key) in SECRETS else value

@@ -8,6 +8,7 @@ import string
 import sys
 
 from logd_wire.errors import ConfigError
+from logd_wire.redaction import secret_file
 from logd_wire.text import NotText, read_text
 
 from logd.cli.input.arguments import file_or_stdin
@@ -39,7 +40,7 @@ def ask_password(prompt: str, *, twice: bool = False, typed: bool = False) -> st
 
 def read_password(path: str | None) -> str:
     """The only line of a file (None: stdin), with its blanks. Raises ConfigError."""
-    where = "stdin" if path is None else f"the password file {path}"
+    where = "stdin" if path is None else secret_file("password", path)
     try:
         return _only_line(read_text(file_or_stdin("-" if path is None else path)), where)
     except OSError as error:

@@ -6,6 +6,7 @@ import logging
 from typing import Final
 
 from logd_wire.errors import ConfigError
+from logd_wire.redaction import secret_file
 from logd_wire.scram import SALT_BYTES, verifier
 from logd_wire.text import NotText, read_text
 
@@ -77,4 +78,4 @@ def read_password(path: str) -> str:
             problem = "is too long"
         else:
             return password
-    raise ConfigError(f"{_SETTING}: {path} {problem}", hint=hint)
+    raise ConfigError(f"{_SETTING}: {secret_file('password', path)} {problem}", hint=hint)
