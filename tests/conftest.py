@@ -71,9 +71,6 @@ def pytest_configure(config: pytest.Config) -> None:
     served._child = partial(_served_child, served._child)
     config.addinivalue_line("markers", "unforked: each node starts as a new program, as in a proof")
     config.addinivalue_line(
-        "markers", "founded_at(level): clusters in this process start there, like upgraded ones"
-    )
-    config.addinivalue_line(
         "markers", "each_value: CI runs each value of each parameter; other combinations are proofs"
     )
 
@@ -119,14 +116,6 @@ def _collect_kafka_clients(request: pytest.FixtureRequest) -> Iterator[None]:
     yield
     if {"acceptance", "compat", "security"}.intersection(request.path.parts):
         gc.collect()
-
-
-@pytest.fixture(autouse=True)
-def _founded_at(request: pytest.FixtureRequest) -> Iterator[None]:
-    with pytest.MonkeyPatch.context() as patch:
-        if mark := request.node.get_closest_marker("founded_at"):
-            patch.setattr("logd.runtime.cluster.formation.METADATA_VERSION", *mark.args)
-        yield
 
 
 @pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.long)])

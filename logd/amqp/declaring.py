@@ -25,6 +25,7 @@ class Declaring:
         self._context = context
         self._topology = context.session.edge.services.topology
         self._timeouts = context.session.edge.services.messages.consumer_timeouts
+        self._quorum_queues = context.session.edge.services.messages.quorum_queues
         self._messages = context.session.messages
         self._caller, self._owner = self._messages.caller, self._messages.owner
 
@@ -110,9 +111,8 @@ class Declaring:
                     await self._timeouts.declared(queue, timeout_ms)
                 warn_of_unused(self._context, "queue.declare", queue.plain_name, arguments, used)
                 is_new = before.queue_by_id(queue.queue_id) is None
-                quorum_queues = self._messages.quorum_queues
-                if quorum_queues.is_meant(queue, arguments.get("x-queue-type"), is_new=is_new):
-                    await quorum_queues.declared(queue, is_new=is_new)
+                asked = arguments.get("x-queue-type")
+                await self._quorum_queues.declared(queue, asked, is_new=is_new)
             flushed = self._messages.flushed(queue.plain_name, to_count=True)
             await self._context.unless_abandoned(flushed)
             try:

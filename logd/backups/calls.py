@@ -17,6 +17,7 @@ from logd_wire.limits import KIB
 
 from logd.buckets.threads import on_thread
 from logd.metadata import ClusterImage
+from logd.metadata.levels import level_too_low
 from logd.model.ids import TopicId
 from logd.model.node_settings import TOPIC_DEFAULTS_PREFIX
 from logd.reports.times import format_bytes
@@ -149,18 +150,10 @@ class Calls:
             lambda _: self._cluster.ask(method, request, timeout_ms=self.timeout_ms)
         )
 
-    async def raise_level(self, level: int) -> None:
-        """For a restore. The cluster's own refusal takes the level for a number that was typed."""
-        try:
-            await self.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=level))
-        except LogdError as error:
-            is_too_old = any(node.reads < level for node in self.image.nodes.values())
-            if error.code is ErrorCode.UNSUPPORTED_VERSION and is_too_old:
-                error.hint = (
-                    f"restoring this backup needs level {level}: upgrade the nodes, or choose a "
-                    "backup from before that level with --number or --at"
-                )
-            raise
+    def check_level(self, backup: ClusterImage) -> None:
+        """The logs of a backup may hold all that its level allows, so a restore needs that."""
+        if backup.level > self.image.level:
+            raise level_too_low("this backup", backup.level, self.image.level)
 
     async def at_node(self, node_id: int, method: str, request: Message) -> Any:
         """Ask one node, once."""

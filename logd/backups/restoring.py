@@ -25,7 +25,6 @@ from logd.backups.log_filling import LogFiller
 from logd.backups.log_writer import packed
 from logd.backups.store import DirectoryStore
 from logd.metadata import ClusterImage, TopicImage, image_records, replay
-from logd.metadata.levels import can_reach
 from logd.metadata.records import (
     AccessModeSet,
     MemoryQueueDeleted,
@@ -37,7 +36,6 @@ from logd.metadata.restore import RestoreStep, is_portable
 from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.access import Secret
 from logd.model.ids import TopicId
-from logd.model.levels import RESTORE_LEVEL, level_notice
 from logd.model.names import RESTORE_TOPIC
 from logd.model.tier_settings import REMOTE_STORAGE, is_tiered
 from logd.model.topic_config import MIN_ISR
@@ -135,7 +133,8 @@ class Restoration:
         new = (each for each in backup.image.topics_by_name() if each.topic_id not in target.topics)
         await check_tier(self._calls, {each.name: each.config for each in new})
         self._defaults = await self._calls.topic_defaults()
-        await self._begin(target)
+        self._calls.check_level(self._backup.image)
+        await self._step(RestoreStep.BEGIN, [])
         for note in notes_on_defaults(backup, self._defaults):
             self._progress.say(note)
         target = await self._calls.read_image()
@@ -152,19 +151,6 @@ class Restoration:
         return True
 
     # --- metadata ----------------------------------------------------------------------------
-
-    async def _begin(self, target: ClusterImage) -> None:
-        """The logs may hold all that the backup's level allows, so the cluster gets that level."""
-        level = self._backup.image.level
-        is_needed = level > max(target.level, RESTORE_LEVEL)
-        if is_needed and not can_reach(target, level):
-            # Its refusal names the nodes, before anything has changed.
-            await self._calls.raise_level(level)
-        await self._step(RestoreStep.BEGIN, [])
-        if is_needed:
-            await self._calls.raise_level(level)
-        if target.level < (reached := max(level, RESTORE_LEVEL)):
-            self._progress.say(level_notice(target.level, reached))
 
     async def _step(self, step: RestoreStep, records: list[bytes]) -> None:
         backup_id, self._steps = self._backup.backup_id, self._steps + 1

@@ -42,7 +42,6 @@ from logd.metadata.vacancies import REPLICATION_FACTOR_AIM
 from logd.model.compression import COMPRESSION_ENFORCED, names_codec
 from logd.model.declarations import declaration_of
 from logd.model.ids import TopicId
-from logd.model.levels import COMPRESSION_LEVEL, TOPIC_RESTORE_LEVEL, level_notice
 from logd.model.mirror_source import MIRROR_SETTINGS, MIRROR_SOURCE
 from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
@@ -65,16 +64,8 @@ class TopicRequest(NamedTuple):
     config: Mapping[str, str] = {}
     no_offsets: bool = False
     ignore_schemas: bool = False
-    may_raise_level: bool = True
     #: A topic that has been restored from this folder already is no error.
     may_be_done: bool = False
-
-
-class LevelTooLow(Exception):
-    """The restore needs a higher level, and may not raise it. Nothing has changed."""
-
-    def __init__(self, present: int, needed: int) -> None:
-        super().__init__(f"the restore raises the cluster's level from {present} to {needed}")
 
 
 class RestoredTopic(NamedTuple):
@@ -199,21 +190,16 @@ class _TopicRestoration:
         return stored_name != saved.name and origin(live_id.hex()) == origin(saved.topic_id.hex())
 
     async def _prepare(self, request: TopicRequest) -> None:
-        """Give the cluster the level and the schemas that the records need, or change nothing."""
+        """Give the cluster the schemas that the records need, or change nothing."""
         calls, backup, say = self._calls, self._backup, self._progress.say
         target, versions = calls.image, []
-        level = max(backup.image.level, TOPIC_RESTORE_LEVEL)
-        if target.level < level and not request.may_raise_level:
-            raise LevelTooLow(target.level, level)
+        calls.check_level(backup.image)
         if not request.ignore_schemas:
             here = target.schemas
             ids = await calls.blocking(
                 topic_schemas.differing_ids, self._folder, backup, self._saved, here, self._progress
             )
             versions = topic_schemas.versions_to_import(backup.image.schemas, here, ids, say)
-        if target.level < level:
-            await calls.raise_level(level)
-            say(level_notice(target.level, level))
         await topic_schemas.import_versions(calls, backup.image.schemas, versions, say)
 
     def _check_continues(self, topic: TopicImage, name: str, request: TopicRequest) -> None:
@@ -244,7 +230,7 @@ class _TopicRestoration:
         config[RESTORE_SOURCE.name] = str(self._source)
         config.pop(QUEUE_NAME, None)
         sets_codec = names_codec(request.config) and not is_queue(config)
-        if sets_codec and target.level >= COMPRESSION_LEVEL:
+        if sets_codec:
             # The controller cannot tell the value of `-c` from one of the backup.
             config.setdefault(COMPRESSION_ENFORCED.name, "true")
         if name != saved.name:

@@ -7,7 +7,6 @@ from typing import Final
 from logd.definitions.access import tags_of
 from logd.definitions.document import Document
 from logd.metadata import ClusterImage
-from logd.model.levels import QUEUE_KIND_LEVEL
 from logd.model.names import MOVE_TAG
 
 _NAMED_MAX: Final = 3
@@ -36,16 +35,11 @@ def expiry_warning(image: ClusterImage, document: Document) -> str:
         for entry in document.entries(section)
         if key in entry.get(field, dict, {})
     ]
-    cures = []
-    # The tag needs no level, but the releases below this one ignore it.
-    if any(node.reads < QUEUE_KIND_LEVEL for node in image.nodes.values()):
-        cures.append("upgrade every node")
-    if not movers:
-        cures.append(f"run `logd user tag SHOVEL_USER impersonator {MOVE_TAG}`")
-    if not (causes and cures):
+    if movers or not causes:
         return ""
     more = f" and {len(causes) - _NAMED_MAX:,} more" if len(causes) > _NAMED_MAX else ""
     return (
         "queues without a consumer will expire with their messages, because of "
-        f"{', '.join(causes[:_NAMED_MAX])}{more}; to keep them during a move, {' and '.join(cures)}"
+        f"{', '.join(causes[:_NAMED_MAX])}{more}; to keep them during a move, "
+        f"run `logd user tag SHOVEL_USER impersonator {MOVE_TAG}`"
     )

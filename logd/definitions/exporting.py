@@ -11,7 +11,6 @@ from logd.definitions.cluster import read_image
 from logd.definitions.document import SECTIONS, Document
 from logd.definitions.originals import original_digests, with_originals
 from logd.model import declarations
-from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.queue_config import field_of
 from logd.model.rabbitmq_json import (
     JsonObject,
@@ -41,11 +40,6 @@ def export_definitions(admin: Admin, vhost: str | None, *, in_use: bool = False)
     lists = used = _of_topology(image.topology, vhost, notes) | access.export(admin, notes)
     if not in_use:
         lists = with_originals(lists, image.topology.originals, notes)
-        if image.level < ORIGINALS_LEVEL and (lists["policies"] or lists["permissions"]):
-            notes.append(
-                f"below cluster level {ORIGINALS_LEVEL}, policies and permissions lack what an "
-                "import did not carry over; on RabbitMQ they replace those of the same names"
-            )
     if vhost is not None:
         lists = _of_vhost(lists, vhost)
     digests = original_digests(lists, used) if image.topology.originals and not in_use else []

@@ -12,7 +12,6 @@ from logd.definitions.document import Document, Entry
 from logd.definitions.name_lists import as_name_list
 from logd.definitions.plan import Plan, check_room
 from logd.metadata import ClusterImage
-from logd.model.levels import ORIGINALS_LEVEL
 from logd.model.name_patterns import compile_name_pattern, is_well_formed
 from logd.model.policies import (
     AT_LEAST_ONCE,
@@ -51,22 +50,19 @@ def plan_policies(admin: Admin, image: ClusterImage, document: Document, plan: P
         plan.omit_other_fields(entry, _FIELDS)
         current = held.get(entry.vhost, {}).get(entry.get("name", str))
         is_needed = current is not None or _rank(entry) < last[entry.vhost]
-        # Without its original, an export would replace RabbitMQ's policy with the stand-in.
-        stands_in = is_needed or image.level >= ORIGINALS_LEVEL
         if not (apply_to := _apply_to(entry, plan)):
             continue
         pattern = entry.get("pattern", str)
         if problem := _unsupported(pattern):
             names = _names(entry.vhost, apply_to, image.topology, document)
-            pattern = as_name_list(pattern, names) if stands_in else None
+            pattern = as_name_list(pattern, names)
             if pattern is None or _unsupported(pattern):
                 if is_needed:
                     raise entry.error(f"another policy would apply in its place, because {problem}")
                 plan.omit(entry, problem)
                 continue
             plan.omit(entry, f"it applies only to the names that exist today, because {problem}")
-        if (policy := _policy(entry, plan, pattern, apply_to, stands_in=stands_in)) is None:
-            continue
+        policy = _policy(entry, plan, pattern, apply_to)
         if current == policy:
             plan.keep(entry)
         else:
@@ -119,14 +115,10 @@ def _names(vhost: str, apply_to: str, topology: Topology, document: Document) ->
     return {name for its_vhost, name in found if its_vhost == vhost and name}
 
 
-def _policy(
-    entry: Entry, plan: Plan, pattern: str, apply_to: str, *, stands_in: bool
-) -> Policy | None:
+def _policy(entry: Entry, plan: Plan, pattern: str, apply_to: str) -> Policy:
     """Return as much of the policy as logd supports."""
     given, definition = entry.get("definition", dict), _supported_keys(entry, plan)
     if given and not definition:
-        if not stands_in:
-            return None
         definition = _PLACEHOLDER
     # RabbitMQ does not apply a mirroring policy to quorum queues.
     if any(key.startswith("ha-") for key in given):

@@ -133,7 +133,6 @@ class HeartbeatHandler:
         to_mixed(mixed, classic, self._subscriptions.topics)
         _check_not_classic(mixed.group, member.member_id)
         draft = self._admitted(mixed.group, member)
-        self._classic.check_may_mix()
         self._classic.dissolve(request.group_id, now_ms)
         for member_id, seat in classic.seats.items():
             self._watches.begin(mixed.group.kept[member_id], seat.heard_ms, heard=True)

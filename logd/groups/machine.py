@@ -72,20 +72,13 @@ from logd.model.transactions import Marker
 class Groups:
     """The groups of one partition of `__consumer_offsets`. One caller at a time."""
 
-    def __init__(
-        self,
-        settings: GroupSettings,
-        *,
-        new_pattern: NewPattern,
-        may_mix: Callable[[], bool] = lambda: True,
-    ) -> None:
-        """`may_mix` says whether the records of a mixed group may be written."""
+    def __init__(self, settings: GroupSettings, *, new_pattern: NewPattern) -> None:
         self._settings = settings
         self._subscriptions = Subscriptions(new_pattern)
         self._groups: dict[str, Group] = {}
         self._offsets = Offsets()
         self.pending = PendingOffsets()
-        self.classic = ClassicGroups(settings, self._groups, may_mix)
+        self.classic = ClassicGroups(settings, self._groups)
         self.shares = ShareGroups(settings, self._subscriptions, self._has_consumer_group)
         self._recreations = Recreations(
             self._subscriptions, self._groups, self.classic, self._offsets
@@ -243,7 +236,7 @@ class Groups:
 
     def heartbeat(self, request: Heartbeat, now_ms: int) -> Decision[HeartbeatReply]:
         """A member joins, stays or leaves. Raises RebalanceError, InvalidGroupError,
-        InvalidRequestError, MixingNotEnabledError; the group is the same afterwards."""
+        InvalidRequestError; the group is the same afterwards."""
         self._check_topics_known()
         self.check_not_shared(request.group_id)
         decision = self._heartbeats.handle(request, now_ms)

@@ -13,19 +13,16 @@ from logd.kafka.broker_settings import broker_settings
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal_of
 from logd.kafka.config_entries import ConfigInForce, group_entries, throttle_entries, topic_entries
-from logd.kafka.edge import Api, KafkaCall, KafkaEdge
+from logd.kafka.edge import Api, KafkaCall
 from logd.model.group_config import GROUP_SETTINGS
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.throttle_rates import ALL_BROKERS, THROTTLE_RATES, check_rate_names
-from logd.model.tier_settings import REMOTE_STORAGE, TOPIC_TIER_SETTINGS
+from logd.model.tier_settings import TOPIC_TIER_SETTINGS
 from logd.model.topic_config import (
     ALL_TOPIC_SETTINGS,
-    BEFORE_MAX_MS,
     TOPIC_SETTINGS,
-    check_topic_setting,
 )
 from logd.model.topic_spellings import LISTS
-from logd.model.units import INT64_MAX
 from logd.node.checks import check_count
 from logd.node.limits import TOPICS_MAX
 
@@ -38,7 +35,6 @@ _REPLACED: Final = (
     *TOPIC_TIER_SETTINGS,
 )
 _KNOWN: Final = frozenset(setting.name for setting in ALL_TOPIC_SETTINGS)
-_UNKNOWN_TO_OLDER_NODES: Final = frozenset({*IGNORED_SETTINGS, *TOPIC_TIER_SETTINGS, BEFORE_MAX_MS})
 _NAMING: Final = ("resource_type", "resource_name")
 
 #: The values to set, and the names to give back to their defaults.
@@ -84,35 +80,12 @@ def _entries(call: KafkaCall, resource_type: int, name: str) -> list[ConfigInFor
     return broker_settings(call) + throttle_entries(defaults, rates.of(call.caller, name))
 
 
-def effective_settings(edge: KafkaEdge, configs: Sequence[Fields]) -> dict[str, str]:
-    """The given topic settings by name.
-
-    Applications keep running during an upgrade: while the cluster's level cannot rise, settings
-    without effect are dropped.
-    """
-    settings = {}
+def given_settings(configs: Sequence[Fields]) -> dict[str, str]:
+    """The given topic settings by name."""
     for config in configs:
-        name, value = config["name"], config["value"]
-        if value is None:
-            raise InvalidConfigError(f"topic setting {name[:64]!a} has no value")
-        if _has_no_effect(name, value.strip()) and not edge.services.topics.stores_ignored_settings:
-            check_topic_setting(name, value)
-            edge.warn.once(
-                f"a Kafka client sets {name} of a topic, which is not stored until every node is "
-                "upgraded and in service: see `logd cluster level`"
-            )
-        else:
-            settings[name] = value
-    return settings
-
-
-def _has_no_effect(name: str, value: str) -> bool:
-    return (
-        name in IGNORED_SETTINGS
-        or (name in TOPIC_TIER_SETTINGS and (name, value.lower()) != (REMOTE_STORAGE.name, "true"))
-        or (name == "compression.type" and value != "producer")
-        or (name == BEFORE_MAX_MS and value == str(INT64_MAX))
-    )
+        if config["value"] is None:
+            raise InvalidConfigError(f"topic setting {config['name'][:64]!a} has no value")
+    return {config["name"]: config["value"] for config in configs}
 
 
 async def _alter(call: KafkaCall, request: Fields, *, replaces: bool) -> Fields:
@@ -138,8 +111,6 @@ async def _alter(call: KafkaCall, request: Fields, *, replaces: bool) -> Fields:
             )
             return {}
         values, deleted = (_replacement if replaces else _increment)(call, asked)
-        if not call.edge.services.topics.stores_ignored_settings:
-            deleted = [name for name in deleted if name not in _UNKNOWN_TO_OLDER_NODES]
         await call.edge.services.topics.alter(
             call.caller,
             asked["resource_name"],
@@ -181,7 +152,7 @@ def _changes(
 
 
 def _replacement(call: KafkaCall, asked: Fields) -> _Changes:
-    values = effective_settings(call.edge, asked["configs"])
+    values = given_settings(asked["configs"])
     deleted = [name for name in _REPLACED if name not in values]
     topics = call.edge.services.topics
     return topics.replacing(call.caller, asked["resource_name"], values, deleted), deleted
@@ -200,7 +171,7 @@ def _increment(call: KafkaCall, asked: Fields) -> _Changes:
         elif config["name"] in _KNOWN:
             # Kafka takes the deletion of any name, and MirrorMaker sends all that its source has.
             deleted.append(config["name"])
-    return effective_settings(call.edge, configs), deleted
+    return given_settings(configs), deleted
 
 
 def _edited_list(call: KafkaCall, topic: str, config: Fields) -> str:

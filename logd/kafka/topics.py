@@ -11,7 +11,7 @@ from logd_wire.errors import ErrorCode, InvalidRequestError, UnknownTopicError
 from logd.kafka.codec import Fields
 from logd.kafka.commands import each_of, refusal
 from logd.kafka.config_entries import topic_entries
-from logd.kafka.configs import effective_settings
+from logd.kafka.configs import given_settings
 from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, message_of
 from logd.model.ids import ID_BYTES
@@ -59,7 +59,7 @@ async def _create(call: KafkaCall, asked: Fields, *, validate_only: bool) -> Fie
         asked["name"],
         partitions=0 if partitions == -1 else partitions,
         replication_factor=replicas,
-        config=effective_settings(call.edge, asked["configs"]),
+        config=given_settings(asked["configs"]),
         assignment=[(each["partition_index"], each["broker_ids"]) for each in asked["assignments"]],
         validate_only=validate_only,
     )

@@ -19,6 +19,7 @@ from logd.metadata.image import NodeImage, TopicImage
 from logd.metadata.records import MetadataRecord, PartitionImage, VoterImage
 from logd.model.access import NO_SECRET, Secret, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartitionId
+from logd.model.levels import METADATA_VERSION
 
 #: Ids in one block: a node asks the metadata log once for so many producers.
 PRODUCER_IDS_PER_BLOCK: Final = 1_000
@@ -153,7 +154,7 @@ class RegisterNode(Command[NodeImage]):
     #: `host:port` of its peer listener; empty: it has none.
     peer_address: str = ""
     #: The highest version of records that it reads; 0: its release does not say.
-    metadata_version: int = 0
+    metadata_version: int = METADATA_VERSION
     #: `host:port` that Kafka clients are told to connect to; empty: it has no such listener.
     kafka_address: str = ""
 
@@ -194,7 +195,7 @@ class DeleteTopic(Command[TopicImage]):
     name: str
     #: Empty: the command is not to be sent twice.
     request_id: bytes = b""
-    #: The id that the topic must have; empty: any. Older controllers ignore it.
+    #: The id that the topic must have; empty: any.
     topic_id: bytes = b""
 
     @property
@@ -440,17 +441,6 @@ class UnfenceNode(Command[NodeImage]):
     incarnation_id: bytes
 
     repeatable = True
-
-
-@dataclass(frozen=True, slots=True)
-class ReportVersion(Command[NodeImage]):
-    """Restore the fields that an older release dropped from a registration."""
-
-    node_id: NodeId
-    incarnation_id: bytes
-    metadata_version: int
-    #: Written even if the controller has it, because another node may not.
-    kafka_address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

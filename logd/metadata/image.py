@@ -15,6 +15,7 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.metadata.permissions import Permissions
 from logd.metadata.records import (
+    EarlyJobs,
     GroupConfigured,
     NodeRegistered,
     NodeRemoved,
@@ -237,7 +238,7 @@ class ClusterImage:
     )
     schemas: SchemaImage = field(default_factory=SchemaImage)
     quotas: QuotaTable = field(default_factory=QuotaTable)
-    #: See `DefaultsChosen`. Raising `level` leaves it as it is.
+    #: Only snapshots read it; see `DefaultsChosen`.
     defaults_level: int = 0
     #: Of the brokers that have some.
     throttle_rates: Mapping[str, ThrottleRatesSet] = field(
@@ -251,6 +252,7 @@ class ClusterImage:
     #: Of the `removed` directories whose nodes had a rack. A snapshot of 0.5.0 lacks them.
     removed_racks: Mapping[DirectoryId, str] = field(default_factory=lambda: MappingProxyType({}))
     tier: TierImage = field(default_factory=TierImage)
+    early_jobs: EarlyJobs | None = None
     _edits: Edits[TopicId] = field(default=(), init=False, repr=False, compare=False)
 
     @property

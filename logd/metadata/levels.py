@@ -1,7 +1,7 @@
 """Decisions about the cluster's level: the highest version that its records may have.
 
 Every decision passes `within_level`, so a record type only declares its `version`, and a setting
-its `level`. The first decision that needs more than the cluster's level raises it, or is refused.
+its `level`. An upgrade raises the level to `FLOOR_LEVEL`, and only `RaiseLevel` goes further.
 See docs/internals/metadata.md.
 """
 
@@ -14,6 +14,7 @@ from logd_wire.errors import ErrorCode, LogdError
 from logd.metadata.commands import ClusterLevel, Outcome, RaiseLevel
 from logd.metadata.image import ClusterImage, NodeImage
 from logd.metadata.records import (
+    EarlyJobs,
     GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
@@ -24,7 +25,8 @@ from logd.metadata.records import (
 )
 from logd.metadata.topic_levels import level_of_settings
 from logd.model.ids import NodeId
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import CONTROLS_LEVEL, FLOOR_LEVEL, FLOOR_RELEASE, METADATA_VERSION
+from logd.model.queue_config import is_queue
 
 R = TypeVar("R")
 _WITH_SETTINGS: Final = (TopicCreated, TopicConfigured, MemoryQueueDeclared, GroupConfigured)
@@ -40,17 +42,23 @@ def raise_level(image: ClusterImage, command: RaiseLevel) -> Outcome[ClusterLeve
             f"no release in this cluster has level {command.level}: the highest is {highest}",
             "check the number; `logd cluster level` shows the level that each node supports",
         )
-    return Outcome((LevelRaised(command.level),), ClusterLevel(command.level))
+    level = max(command.level, FLOOR_LEVEL)
+    return Outcome((LevelRaised(level),), ClusterLevel(level))
 
 
 def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
-    """Return the outcome, beginning with `LevelRaised` if its records need a higher level.
+    """Return the outcome if the cluster has its level, or may be raised to that.
 
-    Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that may not read them.
+    A controller below the floor may get commands from nodes of the previous release, so the first
+    decision that needs the floor begins with `LevelRaised`. Raises LogdError (UNSUPPORTED_VERSION).
     """
     needed = max(map(_level_of, outcome.records), default=image.level)
     if needed <= image.level:
         return outcome
+    first = outcome.records[0]
+    if needed > FLOOR_LEVEL and not isinstance(first, LevelRaised):
+        raise level_too_low("this", needed, image.level)
+    needed = max(needed, FLOOR_LEVEL)
     obstacles = [
         obstacle for _, node in sorted(image.nodes.items()) if (obstacle := _obstacle(node, needed))
     ]
@@ -65,10 +73,34 @@ def within_level(image: ClusterImage, outcome: Outcome[R]) -> Outcome[R]:
             + "; ".join(obstacles),
             f"{remedy}; `logd cluster level` lists all nodes",
         )
-    first = outcome.records[0]
     assert not isinstance(first, VotersChanged), "it is alone in its entry: RaiseLevel comes first"
     others = outcome.records[1:] if isinstance(first, LevelRaised) else outcome.records
-    return Outcome((LevelRaised(needed), *others), outcome.reply)
+    return Outcome((LevelRaised(needed, _early_jobs(image)), *others), outcome.reply)
+
+
+def level_too_low(what: str, needed: int, level: int) -> LogdError:
+    """The refusal of something that needs a higher level than the cluster has."""
+    return _unsupported(
+        f"{what} needs cluster level {needed}, and the cluster is at {level}",
+        f"upgrade all nodes, then run `logd cluster level --raise-to {needed}`",
+    )
+
+
+def _early_jobs(image: ClusterImage) -> EarlyJobs | None:
+    """Where the queues' logs end as the level rises, if that gives headers of jobs a meaning."""
+    if image.level >= CONTROLS_LEVEL:
+        return None
+    serving = image.nodes_in_service
+    epochs = tuple(
+        # Without a leader in service, the present epoch gets no more batches.
+        (
+            topic_id,
+            tuple(it.leader_epoch + (it.leader_id not in serving) for it in topic.partitions),
+        )
+        for topic_id, topic in sorted(image.topics.items())
+        if is_queue(topic.config)
+    )
+    return EarlyJobs(image.level, epochs) if epochs else None
 
 
 def _level_of(record: MetadataRecord) -> int:
@@ -77,12 +109,10 @@ def _level_of(record: MetadataRecord) -> int:
     return record.version
 
 
-def can_reach(image: ClusterImage, level: int) -> bool:
-    """Whether the cluster has this level, or a decision could raise it that far."""
-    return image.level >= level or not any(_obstacle(node, level) for node in image.nodes.values())
-
-
 def _obstacle(node: NodeImage, level: int) -> str | None:
+    if node.fenced and level <= FLOOR_LEVEL:
+        # No client is served below the floor, so nobody could remove a node that is gone.
+        return None
     if node.reads < level:
         return f"node {node.node_id} reads metadata versions up to {node.reads}"
     if node.fenced:
@@ -92,6 +122,12 @@ def _obstacle(node: NodeImage, level: int) -> str | None:
 
 def check_reads_level(image: ClusterImage, node: NodeImage) -> None:
     """Raise LogdError (UNSUPPORTED_VERSION) for a node that is too old to register."""
+    if node.reads < FLOOR_LEVEL:
+        raise _unsupported(
+            f"node {node.node_id} runs a release before {FLOOR_RELEASE}, which cannot run beside "
+            "this cluster's nodes",
+            "install their release on this node, and start it with the same data directory",
+        )
     if node.reads < image.level:
         raise _unsupported(
             f"node {node.node_id} reads metadata versions up to {node.reads}, and the cluster is "
@@ -100,19 +136,11 @@ def check_reads_level(image: ClusterImage, node: NodeImage) -> None:
         )
 
 
-def controller_too_old(
-    image: ClusterImage, controller_id: NodeId | None, lacks: str = "this command"
-) -> LogdError:
+def controller_too_old(controller_id: NodeId | None) -> LogdError:
     """Return the refusal of a command that the controller's release does not have."""
     who = "the controller" if controller_id is None else f"the controller, node {controller_id},"
-    lacking = "".join(
-        f"; node {node_id} has not registered metadata version {METADATA_VERSION}"
-        for node_id, node in sorted(image.nodes.items())
-        if node.reads < METADATA_VERSION and node_id != controller_id
-    )
     return _unsupported(
-        f"{who} runs an older release that does not have {lacks}{lacking}",
-        "upgrade all nodes; upgraded nodes register their version once the controller is upgraded",
+        f"{who} runs an older release that does not have this command", "upgrade all nodes"
     )
 
 

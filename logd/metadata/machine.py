@@ -51,7 +51,6 @@ from logd.metadata.commands import (
     Reply,
     ReportDamage,
     ReportEnds,
-    ReportVersion,
     TransferLeader,
     UnfenceNode,
     UpdateVoter,
@@ -69,7 +68,6 @@ from logd.metadata.nodes import (
     register,
     remove,
     replace_node,
-    report_version,
     unfence,
 )
 from logd.metadata.partitions import change_leaders, change_partition, transfer_leader
@@ -78,6 +76,7 @@ from logd.metadata.reassignment import reassign
 from logd.metadata.records import (
     ClusterFormed,
     DefaultsChosen,
+    LevelRaised,
     MetadataRecord,
     ProducerIdsAllocated,
 )
@@ -138,7 +137,6 @@ AnyCommand = (
     | ConfigureGroup
     | SetThrottleRates
     | AlterQuotas
-    | ReportVersion
     | AccessCommand
     | TopologyCommand
     | Restore
@@ -224,8 +222,6 @@ class MetadataMachine:
                 outcome = change_leaders(image, settings, preferred, most=settings.balanced_at_once)
             case RaiseLevel():
                 outcome = raise_level(image, command)
-            case ReportVersion():
-                outcome = report_version(image, command)
             case ConfigureGroup():
                 outcome = configure_group(image, command)
             case SetThrottleRates():
@@ -267,11 +263,12 @@ def _form(image: ClusterImage, level: int, command: FormCluster) -> Outcome[Clus
     check_id(command.cluster_id, "cluster id")
     formed = image.cluster_id
     if formed is None:
-        access = founding_records(command)
-        needed = max([level, *(record.version for record in access)])
-        raised = raise_level(image, RaiseLevel(needed)).records
-        defaults = [DefaultsChosen(level)] if level >= DefaultsChosen.version else []
-        records = (ClusterFormed(command.cluster_id), *raised, *defaults, *access)
+        records = (
+            ClusterFormed(command.cluster_id),
+            LevelRaised(level),
+            DefaultsChosen(level),
+            *founding_records(command),
+        )
         return Outcome(records, command.cluster_id)
     if formed != command.cluster_id:
         raise LogdError(

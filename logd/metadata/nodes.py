@@ -24,7 +24,6 @@ from logd.metadata.commands import (
     RegisterNode,
     RemoveNode,
     ReplaceNode,
-    ReportVersion,
     UnfenceNode,
 )
 from logd.metadata.elections import is_last, settled, some_changes, without
@@ -43,7 +42,6 @@ from logd.metadata.replay import replay
 from logd.metadata.settings import MetadataSettings
 from logd.metadata.voters import without_voter
 from logd.model.ids import NODE_ID_MAX, DirectoryId, NodeId, format_id
-from logd.model.levels import VACANCY_LEVEL
 
 _ADDRESS_CHARACTERS_MAX: Final = 300
 #: So many partitions are named in a refusal; of the others the number is given.
@@ -69,7 +67,9 @@ def register(
         metadata_version=command.metadata_version,
         kafka_address=command.kafka_address,
     )
-    check_reads_level(image, node)
+    if before is None or before.incarnation_id != node.incarnation_id:
+        # The controller of a copied cluster repeats registrations, whatever their release was.
+        check_reads_level(image, node)
     if before is not None and before == replace(
         node,
         node_epoch=before.node_epoch,
@@ -153,17 +153,6 @@ def evict(
     return Outcome(_and_elections(image, settings, record), after)
 
 
-def report_version(image: ClusterImage, command: ReportVersion) -> Outcome[NodeImage]:
-    """Complete the registration of a node in service, which keeps its epoch and its partitions."""
-    node = registered(image, command.node_id, command.incarnation_id)
-    version, address = max(command.metadata_version, node.metadata_version), command.kafka_address
-    if node.fenced or (version == node.metadata_version and not address):
-        return Outcome((), node)
-    # A release without the fields replays this as no change.
-    record = NodeUnfenced(node.node_id, node.incarnation_id, version, address)
-    return Outcome((record,), replay(image, (record,)).nodes[node.node_id])
-
-
 def registered(image: ClusterImage, node_id: NodeId, incarnation_id: bytes) -> NodeImage:
     """Return the node; raises StaleEpochError when another process of it has registered since."""
     node = _node(image, node_id)
@@ -232,8 +221,7 @@ def replace_node(
     if more:
         # The registration must not end before every partition knows that this copy is gone.
         return Outcome(struck, NodeRemoval(node.node_id, done=False))
-    # A replacement must not raise the level.
-    removed = replace(_removed(node), replaced=image.level >= VACANCY_LEVEL)
+    removed = replace(_removed(node), replaced=True)
     return Outcome((*struck, removed), NodeRemoval(node.node_id, done=True))
 
 

@@ -14,10 +14,8 @@ from logd_wire.errors import (
 )
 
 from logd.metadata.image import ClusterImage, TopicImage
-from logd.metadata.levels import can_reach
 from logd.metadata.records import DeclarationKept, Overrides
 from logd.model.declarations import implied_declaration, queue_kind, with_amqp_defaults
-from logd.model.levels import POLICY_LEVEL
 from logd.model.names import INTERNAL_PREFIX, check_topic_name, collision_key
 from logd.model.queue_config import AMQP_KIND, QUEUE_KIND, QUEUE_NAME, is_queue, parse_queue_config
 from logd.model.restore_source import RESTORE_SOURCE
@@ -31,7 +29,7 @@ def topic_name_for(image: ClusterImage, queue_name: str) -> str:
     except InvalidTopicNameError:
         return _derived_name(queue_name)
     collides = collision_key(queue_name) in map(collision_key, image.topic_ids)
-    # A topic that begins with the prefix would raise the cluster's level.
+    # Tools hide the topics that begin with the prefix.
     is_usable = not (collides or queue_name.startswith(INTERNAL_PREFIX))
     return queue_name if is_usable else _derived_name(queue_name)
 
@@ -115,9 +113,9 @@ def initial_settings(image: ClusterImage, overrides: Overrides) -> Overrides:
 def kept_kind(image: ClusterImage, topic: TopicImage) -> tuple[DeclarationKept, ...]:
     """Store the kind of a queue that is created as a topic, unless its settings imply it.
 
-    That never raises the level. See docs/internals/amqp.md.
+    See docs/internals/amqp.md.
     """
-    if image.level < POLICY_LEVEL or not _is_new_queue(image, topic.overrides):
+    if not _is_new_queue(image, topic.overrides):
         return ()
     implied = implied_declaration(topic.overrides)
     declaration = implied._replace(by_amqp=(QUEUE_KIND, AMQP_KIND) in topic.overrides)
@@ -132,17 +130,12 @@ def _is_new_queue(image: ClusterImage, overrides: Overrides) -> bool:
 
 
 def kept_declaration(image: ClusterImage, altered: TopicImage) -> tuple[DeclarationKept, ...]:
-    """Store a queue's declaration before an operator's change makes its settings imply another.
-
-    That raises the level only where AMQP's clients would otherwise be refused.
-    """
+    """Store a queue's declaration before an operator's change makes its settings imply another."""
     queue = image.topology.queue_by_id(altered.topic_id)
     if queue is None or queue.declaration:
         return ()
     before, after = map(implied_declaration, (queue.overrides, altered.overrides))
-    locks_out = before.by_amqp and before != after._replace(by_amqp=True)
-    may_store = can_reach(image, POLICY_LEVEL) if locks_out else image.level >= POLICY_LEVEL
-    return (DeclarationKept(queue.queue_id, before),) if may_store and before != after else ()
+    return (DeclarationKept(queue.queue_id, before),) if before != after else ()
 
 
 def _check_name_is_not_kept(image: ClusterImage, topic: TopicImage) -> None:

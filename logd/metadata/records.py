@@ -62,10 +62,24 @@ class ClusterFormed:
 
 
 @dataclass(frozen=True, slots=True)
+class EarlyJobs:
+    """The batches that queues took at a level at which some headers of jobs meant nothing."""
+
+    level: int
+    #: For each queue, by partition: the first leader epoch that has none of these batches.
+    epochs: tuple[tuple[TopicId, tuple[int, ...]], ...]
+
+    def has(self, topic_id: TopicId | None, partition: int, leader_epoch: int) -> bool:
+        ends = dict(self.epochs).get(topic_id, ()) if topic_id else ()
+        return partition < len(ends) and leader_epoch < ends[partition]
+
+
+@dataclass(frozen=True, slots=True)
 class LevelRaised:
     """Records from here on may have versions up to `level`."""
 
     level: int
+    early_jobs: EarlyJobs | None = None
 
     @property
     def version(self) -> int:
@@ -75,10 +89,10 @@ class LevelRaised:
 
 @dataclass(frozen=True, slots=True)
 class DefaultsChosen:
-    """Where releases differ in a default behaviour, the cluster has that of this level.
+    """The level at which the cluster was founded. Only 0.6.0 acts on it.
 
-    It is the level at which the cluster, or the source of its backup, was founded; 0: an earlier
-    one than this record's version.
+    That release adds `x-delivery-count` to every redelivery in a cluster without this record, so
+    it is kept for the way back.
     """
 
     version: ClassVar[int] = DEFAULTS_LEVEL
@@ -147,7 +161,7 @@ class NodeUnfenced:
 
     node_id: NodeId
     incarnation_id: bytes
-    #: Completes a registration that lacks its `metadata_version`; 0: unchanged.
+    #: Up to 0.6.0, these completed a registration that 0.1.0 had truncated; 0: unchanged.
     metadata_version: int = 0
     #: The same for `kafka_address`; empty: unchanged.
     kafka_address: str = ""

@@ -97,6 +97,7 @@ class _Draft:
         self._unused_epochs = Table(image.unused_epochs)
         self._requests = Table(image.requests)
         self._level = image.level
+        self._early_jobs = image.early_jobs
         self._defaults_level = image.defaults_level
         self._access = image.access
         self._users = Table(image.access.users)
@@ -146,6 +147,7 @@ class _Draft:
             self._unused_epochs.now,
             self._removed_racks.now,
             self._tier_draft.freeze() if self._tier_draft else self._tier,
+            self._early_jobs,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -298,6 +300,7 @@ class _Draft:
         if record.level <= self._level:
             raise InconsistentLogError(f"the level went from {self._level} to {record.level}")
         self._level = record.level
+        self._early_jobs = record.early_jobs or self._early_jobs
 
     def _remove(self, record: NodeRemoved) -> None:
         """End a registration. In a snapshot it may be missing: removed nodes are listed alone."""

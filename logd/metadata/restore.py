@@ -32,7 +32,6 @@ from logd.metadata.topics import create_topic
 from logd.metadata.topology import ChangeBinding, change_binding
 from logd.model.access import Mode, Operation, Resource
 from logd.model.ids import NO_NODE, TopicId, format_id
-from logd.model.levels import RESTORE_LEVEL
 from logd.model.mirror_source import MIRROR_ID, not_mirrored
 from logd.model.names import RESTORE_TOPIC
 from logd.model.restore_source import RESTORE_SOURCE
@@ -181,10 +180,7 @@ def _begin(
             hint="start a cluster on empty data directories, and name it with -b",
         )
     marker = CreateTopic(command.backup_id, RESTORE_TOPIC, 1, internal=True)
-    level = [kinds.LevelRaised(RESTORE_LEVEL)] if image.level < RESTORE_LEVEL else []
-    # The backup's programs count on its defaults. It has this record unless it is older.
-    defaults = [kinds.DefaultsChosen(0)] if image.defaults_level else []
-    return [*level, *defaults, *create_topic(image, settings, marker).records]
+    return list(create_topic(image, settings, marker).records)
 
 
 def _obstacle(image: ClusterImage, source_id: bytes) -> str:

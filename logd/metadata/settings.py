@@ -9,6 +9,7 @@ from functools import lru_cache
 from logd.metadata.image import TopicImage
 from logd.metadata.records import Overrides
 from logd.model.ids import NodeId
+from logd.model.levels import FLOOR_LEVEL
 from logd.model.topic_config import AGREED, MIN_ISR, canonical_topic_config, parse_topic_config
 
 
@@ -23,8 +24,8 @@ class MetadataSettings:
     founders: frozenset[NodeId] = frozenset()
     #: The nodes of `cluster.peers`.
     peers: frozenset[NodeId] = frozenset()
-    #: A cluster that this process founds starts at this level, if that is above the base.
-    founding_level: int = 0
+    #: A cluster that this process founds starts at this level.
+    founding_level: int = FLOOR_LEVEL
     topic_defaults: Mapping[str, str] = field(default_factory=dict)
     #: Empty: this node has no tier.
     tier_location: str = ""

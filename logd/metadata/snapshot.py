@@ -60,7 +60,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
         return
     yield ClusterFormed(image.cluster_id)
     if image.level > BASE_LEVEL:
-        yield LevelRaised(image.level)
+        yield LevelRaised(image.level, image.early_jobs)
     if image.defaults_level:
         yield DefaultsChosen(image.defaults_level)
     # Before the nodes: the id of a removed node may be in use again.

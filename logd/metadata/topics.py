@@ -44,7 +44,6 @@ from logd.metadata.requests import done_before, noted
 from logd.metadata.settings import MetadataSettings, min_isr_of
 from logd.metadata.tier_topics import check_tiered_topic
 from logd.metadata.topic_compression import altered_compression, initial_compression
-from logd.metadata.topic_levels import level_for
 from logd.metadata.vacancies import default_replicas, growing, unjoined, vacancies
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, TopicId, format_id
@@ -115,7 +114,7 @@ def create_topic(
     check_partitions(image, topic, partitions)
     created = TopicCreated(command.topic_id, command.name, placed, overrides)
     kind = () if is_declared else kept_kind(image, topic)
-    outcome = Outcome((*level_for(image, settings, topic), created, *kind), topic)
+    outcome = Outcome((created, *kind), topic)
     if command.validate_only:
         within_level(image, outcome)
         return Outcome((), TopicImage(TopicId(b""), command.name, placed, overrides))
@@ -264,8 +263,7 @@ def alter_topic(
     check_queue_topic(image, after, topic)
     if overrides != topic.overrides:
         check_tiered_topic(image, settings, after, topic, by_mirror=by_mirror)
-        # A kept declaration needs a higher level than `level_for` asks for.
-        records[:0] = kept_declaration(image, after) or level_for(image, settings, after)
+        records[:0] = kept_declaration(image, after)
     if command.validate_only:
         within_level(image, Outcome(tuple(records), None))
         return Outcome((), after)
@@ -292,7 +290,7 @@ def _altered_config(
             f"topic {topic.name}: the setting {QUEUE} cannot be changed after creation",
             hint="create another topic",
         )
-    overrides = altered_compression(image, settings.topic_defaults, command, config)
+    overrides = altered_compression(settings.topic_defaults, command, config)
     if overrides != topic.overrides:
         _check_config(settings, overrides, topic.replication_factor)
     return overrides

@@ -37,7 +37,6 @@ from logd.model.amqp_values import check_table
 from logd.model.declarations import check_binding, check_exchange, implied_declaration
 from logd.model.delay_queues import delay_queue_name, delay_queue_settings
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
-from logd.model.levels import POLICY_LEVEL
 from logd.model.originals import CHANGE_BYTES_MAX, ORIGINALS_BYTES_MAX, Original
 from logd.model.policies import POLICIES_MAX, Policy, checked_policy
 from logd.model.protection import check_unprotected
@@ -97,7 +96,7 @@ class DeclareQueue(Command[TopologyChange]):
     node_id: NodeId = NO_NODE
     node_epoch: int = 0
     owner: bytes = b""
-    #: As the client gave them. They are kept from `POLICY_LEVEL` on.
+    #: As the client gave them.
     arguments: Arguments = NO_ARGUMENTS
 
     repeatable = True
@@ -197,7 +196,7 @@ def change_topology(  # noqa: C901 - dispatch
             records = _delete_exchange(image.topology, command)
         case DeclareQueue():
             records = _declare_queue(image, settings, command)
-            records += records and _keep_arguments(image, command)
+            records += records and _keep_arguments(command)
         case DeleteQueue():
             records = _delete_queue(image, command.queue_id)
         case ReleaseOwner():
@@ -239,9 +238,8 @@ def _set_policy(topology: Topology, asked: Policy) -> _Records:
     return () if policy == before else (PolicySet(policy),)
 
 
-def _keep_arguments(image: ClusterImage, command: DeclareQueue) -> _Records:
-    """A client's declaration never raises the level for this."""
-    if image.level < POLICY_LEVEL or not command.arguments:
+def _keep_arguments(command: DeclareQueue) -> _Records:
+    if not command.arguments:
         return ()
     check_table(command.arguments)
     implied = implied_declaration(canonical_topic_config(command.config))
@@ -251,8 +249,6 @@ def _keep_arguments(image: ClusterImage, command: DeclareQueue) -> _Records:
 
 def _declare_exchange(image: ClusterImage, exchange: Exchange) -> _Records:
     topology = image.topology
-    if image.level < POLICY_LEVEL:
-        exchange = exchange._replace(other_arguments=NO_ARGUMENTS)
     check_exchange(exchange)
     if topology.exchange_named(exchange.name):
         return ()

@@ -24,7 +24,6 @@ from logd.mirror.topic_state import COPYING, STOPPED, WAITING, TopicState
 from logd.mirror.topics import carry_out, check_start, survey
 from logd.model.compression import COMPRESSION_TYPE
 from logd.model.ids import TopicId
-from logd.model.levels import level_notice
 from logd.reports.times import format_bytes
 
 if TYPE_CHECKING:
@@ -145,7 +144,6 @@ class Mirror:
         plans = await survey(self._source, self._target, self._selection)
         if is_first:
             check_start(self._selection, plans)
-        level = self._target.calls.image.level
         for plan in await self._skips.judged(plans):
             done = await carry_out(self._target, self._unless_taken(plan))
             if plan.copy and done.copy:
@@ -153,8 +151,6 @@ class Mirror:
                     if name in plan.config or name == COMPRESSION_TYPE.name:
                         logger.info("%s: set %s=%s, as on the source", plan.name, name, value)
             self._adopt(done)
-        if (raised := self._target.calls.image.level) > level:
-            logger.warning("%s", level_notice(level, raised))
         self._plans = {plan.name: self._plans[plan.name] for plan in plans}
         self._health.skipped_topics = frozenset(
             it.name for it in self._plans.values() if it.action is Action.SKIP

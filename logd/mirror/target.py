@@ -17,13 +17,9 @@ from logd.backups.calls import Calls, TopicGoneError, in_parallel, may_pass
 from logd.backups.log_writer import LogWriter
 from logd.groups.mirrored import MirrorStep
 from logd.metadata import ClusterImage, TopicImage
-from logd.metadata.commands import Outcome
-from logd.metadata.levels import within_level
-from logd.metadata.records import LevelRaised
 from logd.metadata.restore import check_not_restoring
 from logd.model.access import Operation, Resource
 from logd.model.ids import NodeId, TopicId
-from logd.model.levels import MIRROR_LEVEL
 from logd.model.mirror_source import (
     LEASE_CHARACTERS_MAX,
     LEASE_MS,
@@ -57,10 +53,9 @@ class Target:
         self._writer = LogWriter(calls, MIRROR_ID)
 
     async def connect(self) -> ClusterImage:
-        """Raises LogdError if the cluster is being restored, or has nodes that may be too old."""
+        """Raises LogdError if the cluster is being restored."""
         image = await self.calls.connect()
         check_not_restoring(image, Operation.WRITE, Resource.TOPIC)
-        within_level(image, Outcome((LevelRaised(MIRROR_LEVEL),), None))
         return image
 
     # --- topics ------------------------------------------------------------------------------

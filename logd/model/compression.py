@@ -1,6 +1,6 @@
 """The settings with which a topic chooses the codec of its stored batches.
 
-Releases below level 20 store `compression.type` and ignore it, so the readers of such a topic may
+Releases before 0.5.0 store `compression.type` and ignore it, so the readers of such a topic may
 lack the codec. It therefore takes effect only together with `compression.enforced`.
 """
 
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from logd.model.levels import BASE_LEVEL, COMPRESSION_LEVEL
 from logd.model.queue_config import is_queue
 from logd.model.settings import Kind, StoredSetting
 
@@ -21,7 +20,6 @@ COMPRESSION_TYPE: Final = StoredSetting(
     AS_PRODUCED,
     "The codec in which new batches are stored, while `compression.enforced` is true. `producer` "
     "keeps each batch as it is sent. No effect on a queue.",
-    level=BASE_LEVEL,
     dynamic=True,
     choices=(AS_PRODUCED, "uncompressed", "gzip", "snappy", "lz4", "zstd"),
 )
@@ -30,8 +28,7 @@ COMPRESSION_ENFORCED: Final = StoredSetting(
     Kind.BOOLEAN,
     "false",
     "Whether `compression.type` takes effect. Setting that, even to its present value, turns this "
-    f"on if the cluster has level {COMPRESSION_LEVEL}. It has no node default.",
-    level=COMPRESSION_LEVEL,
+    "on. It has no node default.",
     dynamic=True,
 )
 
@@ -48,13 +45,6 @@ def is_enforced(config: Mapping[str, str]) -> bool:
 
 def unmet_compression(given: Mapping[str, str], result: Mapping[str, str]) -> str:
     """A warning if the `given` codec has no effect on the topic, whose settings are `result`."""
-    # The result is empty for a caller who may not read settings.
-    is_unmet = names_codec(given) and names_codec(result) and not is_enforced(result)
-    if not is_unmet or COMPRESSION_ENFORCED.name in given:
-        return ""
-    if is_queue(result):
+    if names_codec(given) and is_queue(result) and COMPRESSION_ENFORCED.name not in given:
         return f"{COMPRESSION_TYPE.name} has no effect on a queue"
-    return (
-        f"{COMPRESSION_TYPE.name} has no effect below cluster level {COMPRESSION_LEVEL}: once "
-        f"every node is upgraded, set {COMPRESSION_ENFORCED.name}=true, which raises the level"
-    )
+    return ""

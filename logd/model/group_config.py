@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.levels import GROUP_CONFIG_LEVEL
 from logd.model.settings import Kind, StoredSetting, did_you_mean, format_value
 from logd.model.share_settings import (
     OFFSET_RESET,
@@ -26,7 +25,6 @@ SESSION_TIMEOUT: Final = StoredSetting(
     Kind.DURATION,
     "45s",
     "How long a member with group.protocol=consumer may be silent before it is removed.",
-    level=GROUP_CONFIG_LEVEL,
     dynamic=True,
     minimum=100,
     maximum=3_600_000,
@@ -36,7 +34,6 @@ HEARTBEAT_INTERVAL: Final = StoredSetting(
     Kind.DURATION,
     "1s",
     "How often a member with group.protocol=consumer asks for its assignment.",
-    level=GROUP_CONFIG_LEVEL,
     dynamic=True,
     minimum=50,
     maximum=1_800_000,

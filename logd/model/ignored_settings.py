@@ -12,7 +12,6 @@ from typing import Final
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.levels import KAFKA_TOPICS_LEVEL
 from logd.model.settings import Kind, StoredSetting, Value
 from logd.model.units import INT32_MAX, INT64_MAX
 
@@ -36,7 +35,6 @@ def _ignored(
         kind,
         default,
         doc,
-        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
         minimum=minimum,
         maximum=maximum,
@@ -53,7 +51,6 @@ LISTED_BY_KAFKA: Final = (
         Kind.INTEGER,
         _UNLIMITED,
         "No effect with `flush=batch`. Otherwise any lower value syncs every batch.",
-        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
         minimum=1,
     ),
@@ -62,7 +59,6 @@ LISTED_BY_KAFKA: Final = (
         Kind.DURATION,
         _UNLIMITED,
         "No effect with `flush=batch`. Otherwise records are synced within this time.",
-        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
     ),
     *(_ignored(name, Kind.TEXT, "", "Each node limits all moves.") for name in THROTTLED_REPLICAS),

@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import InvalidRequestError
 
-from logd.model.levels import MIRROR_LEVEL
 from logd.model.settings import Kind, StoredSetting
 
 MIRROR_SOURCE: Final = StoredSetting(
@@ -18,7 +17,6 @@ MIRROR_SOURCE: Final = StoredSetting(
     "",
     "The ids of the cluster and the topic that this topic mirrors. A topic that has it can be "
     "read, and refuses writes. Only `logd mirror` sets and removes it.",
-    level=MIRROR_LEVEL,
 )
 MIRROR_COMPLETE: Final = StoredSetting(
     "mirror.complete.ms",
@@ -26,7 +24,6 @@ MIRROR_COMPLETE: Final = StoredSetting(
     "0",
     "A mirrored topic has all that its source had committed at this time, in milliseconds since "
     "1970. Only `logd mirror` sets and removes it.",
-    level=MIRROR_LEVEL,
     minimum=0,
 )
 MIRROR_SETTINGS: Final = frozenset({MIRROR_SOURCE.name, MIRROR_COMPLETE.name})

@@ -7,7 +7,6 @@ from typing import Final
 
 from logd_wire.errors import InvalidConfigError
 
-from logd.model.levels import PROTECTION_LEVEL
 from logd.model.settings import Kind, StoredSetting
 
 PROTECTION: Final = StoredSetting(
@@ -16,7 +15,6 @@ PROTECTION: Final = StoredSetting(
     "false",
     "Refuses to delete or trim the topic, and to purge or discard a queue's jobs, also for super "
     "users. Retention and compaction go on. It has no node default.",
-    level=PROTECTION_LEVEL,
     dynamic=True,
 )
 

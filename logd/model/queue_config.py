@@ -10,13 +10,6 @@ from typing import Any, Final, NamedTuple
 from logd_wire import deferred
 from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
-from logd.model.levels import (
-    CONSUMER_TIMEOUT_LEVEL,
-    DELAY_LEVEL,
-    FAIRNESS_LEVEL,
-    QUEUE_KIND_LEVEL,
-    QUEUE_LEVEL,
-)
 from logd.model.names import check_amqp_name
 from logd.model.settings import Kind, StoredSetting, Value
 from logd.model.units import INT64_MAX, format_duration, parse_duration_ms, parse_integer
@@ -197,14 +190,12 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.BOOLEAN,
         "false",
         "Deletes the queue when its last AMQP consumer leaves.",
-        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.concurrency",
         Kind.INTEGER,
         _NO_LIMIT,
         "Most jobs that are leased at once, by all workers together; -1: no limit.",
-        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -213,7 +204,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         _NO_LIMIT,
         "Closes the channel of an AMQP client that leaves a message unacknowledged this long, so "
         "its messages wait again; -1: no limit.",
-        level=CONSUMER_TIMEOUT_LEVEL,
         maximum=INT64_MAX,
         syntax=_parse_period,
     ),
@@ -223,7 +213,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "",
         "The exchange that gets failed jobs and rejected, expired or dropped messages; "
         "`amq.default`: the default exchange; empty: none.",
-        level=QUEUE_LEVEL,
         syntax=check_amqp_name,
     ),
     QueueSetting(
@@ -231,7 +220,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         "",
         "The routing key of dead letters. If it is not set, they keep their own.",
-        level=QUEUE_LEVEL,
         syntax=check_amqp_name,
     ),
     QueueSetting(
@@ -239,14 +227,12 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "Most redeliveries of a message, after losses and requeues together; -1: no limit.",
-        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.expires.ms",
         Kind.DURATION,
         _NO_LIMIT,
         "Deletes the queue once it has been unused this long; -1: never.",
-        level=QUEUE_LEVEL,
         maximum=DURATION_MS_MAX,
         syntax=_parse_period,
     ),
@@ -256,7 +242,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "false",
         "Keys take turns within a priority, so a key with few jobs does not wait behind one with "
         "many.",
-        level=FAIRNESS_LEVEL,
     ),
     QueueSetting(
         "queue.keep_done",
@@ -264,7 +249,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         str(KEEP_DONE),
         "Finished jobs that are kept with their results: a count (`100`) or an age (`1h`); -1: "
         "all. A kept job keeps its id taken.",
-        level=QUEUE_LEVEL,
         syntax=_parse_keep,
     ),
     QueueSetting(
@@ -272,7 +256,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         str(KEEP_ALL),
         "Failed jobs that are kept with their errors: a count or an age; -1: all.",
-        level=QUEUE_LEVEL,
         syntax=_parse_keep,
     ),
     QueueSetting(
@@ -281,7 +264,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         JOB_KIND,
         "Policies and RabbitMQ's permissions apply to an `amqp` queue. That is the default for a "
         "queue that an AMQP client declares or an import creates.",
-        level=QUEUE_KIND_LEVEL,
         choices=(JOB_KIND, AMQP_KIND),
     ),
     QueueSetting(
@@ -289,7 +271,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         "5",
         "A job fails once this many workers were lost while they held it; -1: no limit.",
-        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -297,7 +278,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "Most waiting messages before `queue.overflow` applies; -1: no limit.",
-        level=QUEUE_LEVEL,
         maximum=INT64_MAX,
     ),
     QueueSetting(
@@ -305,7 +285,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.SIZE,
         _NO_LIMIT,
         "Most bytes of waiting messages before `queue.overflow` applies; -1: no limit.",
-        level=QUEUE_LEVEL,
         maximum=INT64_MAX,
     ),
     QueueSetting(
@@ -313,7 +292,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.INTEGER,
         _NO_LIMIT,
         "The highest priority of AMQP messages, which is delivered first; -1: no priorities.",
-        level=QUEUE_LEVEL,
         maximum=255,
     ),
     QueueSetting(
@@ -321,7 +299,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         "",
         "The name for AMQP clients, if its topic cannot have it. Their declaration sets it.",
-        level=QUEUE_LEVEL,
         dynamic=False,
         syntax=check_full_name,
     ),
@@ -331,7 +308,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "drop-head",
         "A full queue drops its next message (`drop-head`) or refuses new ones (`reject-publish`). "
         "For a job queue, the default is `reject-publish`.",
-        level=QUEUE_LEVEL,
         choices=("drop-head", REJECT_PUBLISH),
     ),
     QueueSetting(
@@ -340,7 +316,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         _NO_LIMIT,
         "Most jobs of one key that are in progress, backoff included; 1 keeps the order of each "
         "key; -1: no limit.",
-        level=QUEUE_LEVEL,
         syntax=_parse_limit,
     ),
     QueueSetting(
@@ -348,7 +323,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         _NO_LIMIT,
         "Most jobs that start in any period, as in `50/s`, `100/m` or `10/5s`; -1: no limit.",
-        level=QUEUE_LEVEL,
         syntax=parse_rate,
     ),
     QueueSetting(
@@ -356,7 +330,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.TEXT,
         _NO_LIMIT,
         "Most jobs of one key that start in any period, as in `2/s`; -1: no limit.",
-        level=FAIRNESS_LEVEL,
         syntax=parse_rate,
     ),
     QueueSetting(
@@ -364,14 +337,12 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         Kind.BOOLEAN,
         "false",
         "Delivers to one consumer at a time; the next takes over when it leaves.",
-        level=QUEUE_LEVEL,
     ),
     QueueSetting(
         "queue.ttl.ms",
         Kind.DURATION,
         _NO_LIMIT,
         "A job fails if it has not started this long after it became due; -1: no limit.",
-        level=QUEUE_LEVEL,
         maximum=DURATION_MS_MAX,
     ),
     QueueSetting(
@@ -380,7 +351,6 @@ _FIELDS: Final[tuple[QueueSetting, ...]] = (
         "classic",
         f"A `quorum` queue has AMQP's priorities 0 to {QUORUM_PRIORITY_MAX} without "
         "`queue.max_priority`. A client's declaration sets it.",
-        level=DELAY_LEVEL,
         choices=("classic", QUORUM),
     ),
 )
@@ -391,7 +361,6 @@ QUEUE_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.BOOLEAN,
         "false",
         "Makes the topic a queue. Set only at creation.",
-        level=QUEUE_LEVEL,
     ),
     *_FIELDS,
 )

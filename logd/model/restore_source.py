@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 from logd_wire.errors import InvalidConfigError, NotLeaderError
 
 from logd.model.ids import TopicId
-from logd.model.levels import TOPIC_RESTORE_LEVEL
 from logd.model.settings import Kind, StoredSetting
 
 RESTORE_SOURCE: Final = StoredSetting(
@@ -20,7 +19,6 @@ RESTORE_SOURCE: Final = StoredSetting(
     "",
     "Names the backup from which the topic is being restored. Nobody can read or write a topic "
     "that has it. Only `logd backup restore --topic` sets and removes it.",
-    level=TOPIC_RESTORE_LEVEL,
 )
 RESTORE_HINT: Final = (
     "wait for `logd backup restore --topic`; if it was interrupted, run it again or "

@@ -20,6 +20,7 @@ from logd_wire.errors import InvalidConfigError, InvalidRequestError
 
 from logd.model.addresses import PeerAddresses, parse_address, parse_peers
 from logd.model.ids import parse_id
+from logd.model.levels import FLOOR_LEVEL
 from logd.model.units import (
     INT64_MAX,
     format_duration,
@@ -156,7 +157,7 @@ class StoredSetting(Setting):
     """A setting of a topic, a queue or a group, which the cluster's metadata stores."""
 
     #: From `logd.model.levels`. A node below it cannot read metadata that has the setting.
-    level: int
+    level: int = FLOOR_LEVEL
 
 
 def format_value(value: Value) -> str:

@@ -9,7 +9,6 @@ from typing import Final, NamedTuple, cast
 from logd_wire.deferred import dataclass
 from logd_wire.errors import InvalidConfigError, InvalidTopicNameError
 
-from logd.model.levels import SHARE_LEVEL
 from logd.model.names import INTERNAL_PREFIX, check_topic_name
 from logd.model.settings import Kind, Setting, StoredSetting, Value
 from logd.model.units import INT32_MAX
@@ -71,9 +70,7 @@ def _stored(
     choices: tuple[str, ...] = (),
 ) -> StoredSetting:
     minimum, maximum = bounds
-    return StoredSetting(
-        name, kind, default, doc, True, minimum, maximum, choices, level=SHARE_LEVEL
-    )
+    return StoredSetting(name, kind, default, doc, True, minimum, maximum, choices)
 
 
 DEAD_LETTER_TARGET: Final = _stored(

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 from logd_wire.deferred import dataclass
 from logd_wire.limits import MIB
 
-from logd.model.levels import KAFKA_TOPICS_LEVEL
 from logd.model.settings import Kind, Setting, StoredSetting
 
 #: As a local retention: the same as the topic's whole retention.
@@ -67,10 +66,7 @@ class TierSection:
 
 
 def _of_topic(name: str, kind: Kind, default: str, doc: str, minimum: int = 0) -> StoredSetting:
-    """Earlier releases store these without effect. Only `remote.storage.enable=true` is new."""
-    return StoredSetting(
-        name, kind, default, doc, level=KAFKA_TOPICS_LEVEL, dynamic=True, minimum=minimum
-    )
+    return StoredSetting(name, kind, default, doc, dynamic=True, minimum=minimum)
 
 
 REMOTE_STORAGE: Final = _of_topic(

@@ -25,7 +25,6 @@ from logd.model.compression import (
     names_codec,
 )
 from logd.model.ignored_settings import IGNORED_SETTINGS, check_ignored_value
-from logd.model.levels import BASE_LEVEL, KAFKA_TOPICS_LEVEL
 from logd.model.mirror_source import MIRROR_COMPLETE, MIRROR_SETTINGS, MIRROR_SOURCE
 from logd.model.protection import PROTECTION, is_protected
 from logd.model.queue_config import (
@@ -73,7 +72,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "`delete` removes whole segments by age, size and record count. `compact` keeps the "
         "newest record of each key, and none without a key. `compact,delete` does both. Empty "
         "keeps everything.",
-        level=BASE_LEVEL,
         dynamic=True,
         choices=("delete", "compact", "compact,delete", "delete,compact", ""),
     ),
@@ -83,7 +81,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.DURATION,
         "24h",
         "How long a tombstone stays after its first compaction, so that consumers see it.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -92,7 +89,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "60s",
         "How long the files of removed segments stay on disk, so that readers can finish. A full "
         "disk does not wait for it.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -102,7 +98,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "When records are synced: `batch` before the acknowledgement, `interval:10ms` within that "
         "time, `none` when the operating system decides. A change takes effect once every "
         "replica's node has received it.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -110,7 +105,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.SIZE,
         "4096",
         "Approximate distance between index entries.",
-        level=BASE_LEVEL,
         dynamic=True,
         maximum=INT32_MAX,
     ),
@@ -120,7 +114,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "7d",
         "A partition is compacted, whatever its dirty ratio, once an uncompacted record was "
         "appended this long ago. The default rises to a larger `min.compaction.lag.ms`.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
     ),
@@ -130,7 +123,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "1040KiB",
         "Largest record batch, as it is sent and as it is stored. A value above "
         f"{format_size(BATCH_BYTES_MAX)} means that limit.",
-        level=BASE_LEVEL,
         dynamic=True,
         maximum=INT32_MAX,
     ),
@@ -139,7 +131,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.DURATION,
         "1h",
         "A batch whose header has a time further in the future is refused.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -148,7 +139,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         str(INT64_MAX),
         "A batch with a record time further in the past is refused. Any lower value makes the "
         "node decode every batch.",
-        level=KAFKA_TOPICS_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -157,7 +147,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "CreateTime",
         "`CreateTime` keeps the producer's timestamps. `LogAppendTime` replaces them with the "
         "leader's time at the append, and refuses none.",
-        level=BASE_LEVEL,
         dynamic=True,
         choices=("CreateTime", "LogAppendTime"),
     ),
@@ -166,7 +155,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.RATIO,
         "0.5",
         "Share of uncompacted bytes at which a partition is compacted.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -174,7 +162,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.DURATION,
         "0",
         "Minimum time after its append before compaction may remove a record.",
-        level=BASE_LEVEL,
         dynamic=True,
     ),
     StoredSetting(
@@ -184,7 +171,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "Minimum in-sync replicas for acks=all. If not set, 2 for topics with 3 replicas or more. "
         "A value above the replication factor means all replicas. "
         "A node's default is copied into new topics, so changing it affects no existing topic.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
         maximum=INT32_MAX,
@@ -194,7 +180,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.SIZE,
         "-1",
         "Old segments are deleted while the partition keeps at least this size; -1: no limit.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=-INT64_MAX - 1,
     ),
@@ -204,7 +189,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "7d",
         "A segment is deleted when its newest record is older; -1: no limit. The append time "
         "replaces a timestamp that is in the future, or had already expired at the append.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=-1,
     ),
@@ -213,7 +197,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.INTEGER,
         "-1",
         "Old segments are deleted while the partition keeps this many offsets; -1: no limit.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=-1,
     ),
@@ -222,7 +205,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.SIZE,
         "64MiB",
         "A segment is rolled before it exceeds this size.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=KIB,
         maximum=INT32_MAX,
@@ -232,7 +214,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         Kind.DURATION,
         "7d",
         "A segment is rolled this long after its first append, even on an idle topic.",
-        level=BASE_LEVEL,
         dynamic=True,
         minimum=1,
     ),
@@ -242,7 +223,6 @@ TOPIC_SETTINGS: Final[tuple[StoredSetting, ...]] = (
         "header",
         "`header` checks a produced batch's header and checksum. `records` also decodes it, which "
         "costs CPU. Compacted topics always check records.",
-        level=BASE_LEVEL,
         dynamic=True,
         choices=("header", "records"),
     ),

@@ -14,7 +14,7 @@ TRANSACTION_SETTINGS: Final = (
         "transactions.enabled",
         Kind.BOOLEAN,
         "true",
-        "Whether producers may take a transactional id. Its first use raises the cluster's level.",
+        "Whether producers may take a transactional id.",
     ),
     Setting(
         "transactions.timeout_ms_max",

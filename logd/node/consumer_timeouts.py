@@ -11,7 +11,6 @@ from logd_wire.errors import LogdError
 from logd.metadata.commands import AlterTopic
 from logd.model.amqp_values import plain
 from logd.model.ids import TopicId
-from logd.model.levels import CONSUMER_TIMEOUT_LEVEL
 from logd.model.queue_config import CONSUMER_TIMEOUT
 from logd.model.topology import QueueRef
 from logd.model.units import INT64_MAX
@@ -28,17 +27,17 @@ def timeout_ms_of(arguments: Mapping[str, Any]) -> int | None:
     return value if type(value) is int and 0 < value <= INT64_MAX else None
 
 
-def timeout_setting(arguments: Mapping[str, Any], level: int) -> dict[str, str]:
-    """What the arguments add to the settings of a queue, in a cluster of this level."""
-    timeout_ms = timeout_ms_of(arguments) if level >= CONSUMER_TIMEOUT_LEVEL else None
+def timeout_setting(arguments: Mapping[str, Any]) -> dict[str, str]:
+    """What the arguments add to the settings of a queue."""
+    timeout_ms = timeout_ms_of(arguments)
     return {CONSUMER_TIMEOUT: str(timeout_ms)} if timeout_ms else {}
 
 
 class ConsumerTimeouts:
     """The consumer timeouts of queues, as one node knows them.
 
-    The argument never fails a declaration and never raises the cluster's level. Where it cannot be
-    stored, it holds for the consumers of the node that has seen it.
+    The argument never fails a declaration. Where it cannot be stored, it holds for the consumers
+    of the node that has seen it.
     """
 
     def __init__(self, broker: Broker) -> None:
@@ -63,7 +62,7 @@ class ConsumerTimeouts:
             for gone in self._unstored.keys() - image.topology.queues_by_id.keys():
                 del self._unstored[gone]
         self._unstored.setdefault(queue.queue_id, timeout_ms)
-        if queue.durable and image.level >= CONSUMER_TIMEOUT_LEVEL:
+        if queue.durable:
             topic = image.topic(TopicId(queue.queue_id))
             try:
                 await self._broker.submit(

@@ -1,4 +1,4 @@
-"""What a batch with schedules or flows needs on each port: rights, the level, and its queues."""
+"""What a batch with schedules or flows needs on each port: rights, and its queues."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from logd_wire.errors import InvalidRecordError, RecordTooLargeError
 
 from logd.model.access import Operation, Resource
-from logd.model.levels import FLOWS_LEVEL
 from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
@@ -16,9 +15,6 @@ from logd.runtime.queues.roles import Demand
 
 class MetadataLacksError(InvalidRecordError):
     """A refusal for what this node's metadata lacks. It is final after `wait_for_metadata`."""
-
-    #: The cluster level that the batch needs.
-    level = FLOWS_LEVEL
 
 
 def may_remove(access: Access, caller: Caller, name: str) -> bool:
@@ -33,7 +29,7 @@ def check_may_remove(access: Access, caller: Caller, name: str) -> None:
 
 
 def admit_roles(
-    broker: Broker, access: Access, caller: Caller, demands: Mapping[str, Demand], level: int
+    broker: Broker, access: Access, caller: Caller, demands: Mapping[str, Demand]
 ) -> None:
     """An `Admit`. A flow's parents are in the batch's own queue or in those of `demands`."""
     for name, demand in demands.items():
@@ -43,11 +39,6 @@ def admit_roles(
         if demand.removes:
             check_may_remove(access, caller, name)
     image = broker.image
-    if image.level < level:
-        what = "schedules and flows" if level == FLOWS_LEVEL else "the options of these jobs"
-        error = MetadataLacksError(f"{what} need cluster level {level}")
-        error.level = level
-        raise error
     for name, (partition, size, *_) in demands.items():
         if image.stored_name(name) not in image.topic_ids:
             raise MetadataLacksError(

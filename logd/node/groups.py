@@ -46,14 +46,11 @@ from logd.model.ids import (
     TopicId,
     TopicPartitionId,
 )
-from logd.model.levels import SHARE_LEVEL
 from logd.model.names import check_member_id
 from logd.model.share_settings import (
     DEAD_LETTER_COPY,
     DEAD_LETTER_TOPIC,
-    SHARE_NAMES,
     check_dead_letter_topic,
-    share_values,
 )
 from logd.model.transactions import PRODUCER_EPOCH_MAX, Transactional
 from logd.node import limits
@@ -190,23 +187,11 @@ class GroupService:
         changed = changed_config(self._broker.image, command)
         check_group_config(changed, self._broker.config)
         self._check_dead_letters(caller, self._broker.image.group_config(group_id), changed)
-        # Tools send back the defaults that they have read, and AlterConfigs deletes all it omits.
-        # That must neither raise the level, nor fail at an older controller.
-        if self._broker.image.level < SHARE_LEVEL and self._has_share_defaults(changed):
-            command = replace(
-                command,
-                set_config={name: it for name, it in set_config.items() if name not in SHARE_NAMES},
-                delete_config=tuple(name for name in delete_config if name not in SHARE_NAMES),
-            )
         if not validate_only:
             before = dict(self._broker.image.group_config(group_id))
             changes = listed(settings_changes(before, set_config, delete_config) or delete_config)
             with self._audit.changing(caller, f"altered group {group_id!r}: {changes}"):
                 await self._broker.submit(command)
-
-    def _has_share_defaults(self, config: Mapping[str, str]) -> bool:
-        shares = self._broker.config.shares
-        return share_values(config, shares) == share_values({}, shares)
 
     def _check_dead_letters(
         self, caller: Caller, before: Mapping[str, str], after: Mapping[str, str]
@@ -243,15 +228,12 @@ class GroupService:
         stored = iter(await self._store(caller, commit._replace(offsets=allowed)))
         return tuple(refusals.get(each.topic_id) or next(stored) for each in commit.offsets)
 
-    async def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
+    def begin_commit(self, caller: Caller, commit: Commit) -> asyncio.Future[Outcomes]:
         """Store offsets by Kafka's rules (`Commit.as_given`). A commit that begins after this call
         has returned is stored after this one, and may share its sync. The topics' ids are those
         that `topic_ids` has authorized."""
         self._check_transaction(caller, commit)
         self._access.check_group(caller, Operation.READ, commit.group_id)
-        groups = self._broker.groups
-        if any(each.offset < 0 for each in commit.offsets):
-            await groups.reach_classic_level()
         return asyncio.ensure_future(self._store(caller, commit._replace(as_given=True)))
 
     def _store(self, caller: Caller, commit: Commit) -> Awaitable[Outcomes]:

@@ -7,33 +7,29 @@ from typing import Final
 
 from logd_wire import Buffer, iter_records
 from logd_wire.errors import RecordTooLargeError
-from logd_wire.limits import BASE_BATCH_BYTES_MAX, BASE_RECORD_BYTES_MAX, KIB
+from logd_wire.limits import BASE_RECORD_BYTES_MAX, KIB
 
-from logd.metadata import ClusterImage, TopicImage
+from logd.metadata import TopicImage
 from logd.model.ids import TopicId
-from logd.model.levels import LARGE_LEVEL
 from logd.model.topic_config import TopicConfig
 from logd.model.topology import QueueRef
 from logd.node.broker import Broker
-from logd.runtime.records.batch_checks import check_size
-from logd.runtime.records.large_level import admit_jobs, admit_large, size_of
+from logd.runtime.records.batch_checks import check_size, size_of
 
 #: The default of `max.message.bytes`: a record of 1 MiB with room for its framing.
 _USUAL_BATCH_BYTES: Final = BASE_RECORD_BYTES_MAX + 16 * KIB
 
 
-def record_bytes_max(image: ClusterImage, config: TopicConfig) -> int:
+def record_bytes_max(config: TopicConfig) -> int:
     """The largest record that logd's producers send to a topic."""
     if config.max_message_bytes <= _USUAL_BATCH_BYTES:
-        return BASE_RECORD_BYTES_MAX
-    if config.queue is not None and any(node.reads < LARGE_LEVEL for node in image.nodes.values()):
         return BASE_RECORD_BYTES_MAX
     return config.max_message_bytes
 
 
 def check_record_sizes(broker: Broker, topic: TopicImage, batch: Buffer) -> None:
     """For a batch that the node has encoded: raise what a producer would have raised."""
-    most = record_bytes_max(broker.image, broker.topic_config(topic))
+    most = record_bytes_max(broker.topic_config(topic))
     if len(batch) > most and (size := max(map(size_of, iter_records(batch)))) > most:
         raise RecordTooLargeError(
             f"the record has {size} bytes, more than {most}",
@@ -50,18 +46,7 @@ def body_bytes_max(broker: Broker, queues: Iterable[QueueRef]) -> int:
     return max(usual, min(own, default=0))
 
 
-async def admit_size(broker: Broker, topic_id: bytes, partition: int, size: int) -> TopicConfig:
+def check_topic_takes(broker: Broker, topic_id: bytes, partition: int, size: int) -> None:
     """Raise LogdError unless a batch of this size may be appended; its bytes are not needed."""
     topic = broker.image.topic(TopicId(topic_id))
-    config = broker.topic_config(topic)
-    check_size(f"{topic.name}-{partition}", config, size)
-    if size > BASE_BATCH_BYTES_MAX:
-        await admit_large(broker, f"a batch of {size} bytes")
-    return config
-
-
-async def admit_batch(broker: Broker, topic_id: bytes, partition: int, batch: Buffer) -> None:
-    """As `admit_size`, and for the jobs in a queue's batch."""
-    config = await admit_size(broker, topic_id, partition, len(batch))
-    if config.queue is not None and broker.image.level < LARGE_LEVEL:
-        await admit_jobs(broker, iter_records(batch))
+    check_size(f"{topic.name}-{partition}", broker.topic_config(topic), size)

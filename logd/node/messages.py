@@ -21,13 +21,11 @@ from logd.model.amqp_properties import USUAL, Handling, handling_of
 from logd.model.amqp_values import MalformedError, to_text
 from logd.model.declarations import queue_type
 from logd.model.delay_queues import NoDelayQueueError
-from logd.model.levels import DEFAULTS_LEVEL, LARGE_LEVEL, TRAILER_LEVEL
 from logd.model.messages import Message, delayed, to_record
 from logd.model.names import MOVE_TAG
 from logd.model.queue_config import QUORUM
 from logd.model.routing import DelayedRoute, reachable, route
 from logd.model.topology import QueueRef, not_found
-from logd.model.trailers import TRAILER_BYTES_MIN, trailer_sizes
 from logd.model.vhost_access import IMPERSONATOR
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
@@ -41,15 +39,12 @@ from logd.node.quorum_queues import QuorumQueues
 from logd.node.topology import TopologyService
 from logd.runtime.messages.subscription import Subscription
 from logd.runtime.ports import Clock
-from logd.runtime.records.large_level import admit_messages
 from logd.runtime.signal import Signal
 
 #: What the objects of a message take beside its bytes.
 _OVERHEAD_BYTES: Final = 600
 #: A larger fan-out takes the budget queue by queue.
 _AT_ONCE_BYTES_MAX: Final = 4 * MIB
-#: The record of such a message needs no cluster level.
-_SURELY_SMALL_BYTES: Final = MIB // 2
 #: `send` lets the loop go on after so many queues.
 _QUEUES_PER_STEP: Final = 64
 _DESTINATIONS_REMEMBERED_MAX: Final = 100
@@ -75,7 +70,7 @@ class MessageService:
         self._access = access
         self._topology = topology
         self._clock = clock
-        self.quorum_queues = QuorumQueues(broker, clock)
+        self.quorum_queues = QuorumQueues(broker)
         self.consumer_timeouts = ConsumerTimeouts(broker)
 
     def session(self, caller: Caller, client: Client) -> MessageSession:
@@ -86,7 +81,6 @@ class MessageService:
             broker=self._broker,
             access=self._access,
             topology=self._topology,
-            quorum_queues=self.quorum_queues,
             clock=self._clock,
         )
 
@@ -102,14 +96,12 @@ class MessageSession:
         broker: Broker,
         access: Access,
         topology: TopologyService,
-        quorum_queues: QuorumQueues,
         clock: Clock,
     ) -> None:
         self.caller = caller
         self.user = caller.principal
         self.owner = topology.new_owner()
         self._default_exchange = caller.full_name("")
-        self.quorum_queues = quorum_queues
         self._client = client
         self._broker = broker
         self._access = access
@@ -245,10 +237,6 @@ class MessageSession:
 
     def try_send(self, routed: RoutedMessage) -> bool:
         """Send a message that was routed just now to one queue or more, unless it has to wait."""
-        if routed.priority and self.quorum_queues.lack_type(routed.queues):
-            return False
-        if routed.size > TRAILER_BYTES_MIN and self._may_need_level(routed):
-            return False
         size = routed.size * len(routed.queues)
         if self._blocked or size > _AT_ONCE_BYTES_MAX or not self.budget.try_acquire(size):
             return False
@@ -267,12 +255,6 @@ class MessageSession:
                 messages.send(parcel.pending, parcel)
         return True
 
-    def _may_need_level(self, routed: RoutedMessage) -> bool:
-        level = self._broker.image.level
-        if level < LARGE_LEVEL and routed.size > _SURELY_SMALL_BYTES:
-            return True
-        return level < TRAILER_LEVEL and any(trailer_sizes(each) for each, _ in routed.variants())
-
     async def send(self, messages: Sequence[RoutedMessage], *, together: bool = False) -> None:
         """Wait for room, not for the results. `together`: a queue gets its messages in one batch.
 
@@ -285,12 +267,9 @@ class MessageSession:
                 by_queue.setdefault(queue.queue_id, (queue, []))[1].append(routed)
         error: LogdError | None = OutcomeUnknownError("its channel was closed")
         try:
-            for number, (target, some) in enumerate(by_queue.values(), 1):
+            for number, (queue, some) in enumerate(by_queue.values(), 1):
                 if number % _QUEUES_PER_STEP == 0:
                     await self._clock.sleep_ms(0)
-                has_priority = any(routed.priority for routed in some)
-                queue = await self.quorum_queues.with_type(target) if has_priority else target
-                await admit_messages(self._broker, [each.record_for(queue) for each in some])
                 await self._admit(some)
                 parcel = RoutedParcel((queue,), together=together)
                 for routed in some:
@@ -349,11 +328,10 @@ class MessageSession:
 
     def counts_deliveries(self, queue: QueueRef) -> bool:
         """Whether the queue's redeliveries get the header `x-delivery-count`."""
-        image, choice = self._broker.image, self._broker.config.amqp.delivery_count
-        if choice == "always" or (choice == "auto" and image.defaults_level < DEFAULTS_LEVEL):
+        if self._broker.config.amqp.delivery_count == "always":
             return True
         # A consumer outlives changes of the queue's policy and settings.
-        queue = image.topology.queue_by_id(queue.queue_id) or queue
+        queue = self._broker.image.topology.queue_by_id(queue.queue_id) or queue
         return queue.config.delivery_limit >= 0 or queue_type(queue) == QUORUM
 
     def check_read(self, queue: QueueRef) -> None:

@@ -11,7 +11,6 @@ from logd.metadata.image import ClusterImage
 from logd.metadata.queue_topics import topic_name_for
 from logd.metadata.vhost_rights import unchecked_route
 from logd.model.access import Operation
-from logd.model.levels import VHOST_LEVEL
 from logd.model.queue_config import AMQP_KIND, QUEUE_KIND, QUEUE_NAME, is_queue
 from logd.model.topology import RESERVED_PREFIX, QueueRef
 from logd.model.vhosts import VHOST_PREFIX, is_full_name, plain_name
@@ -19,19 +18,16 @@ from logd.node.access import Access
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.topology_rights import check_right
-from logd.runtime.quorum.levels import require_level
 
 
-async def authorized_name(
+def authorized_name(
     broker: Broker,
     access: Access,
     caller: Caller,
     name: str,
     config: Mapping[str, str],
-    *,
-    dry: bool,
 ) -> str:
-    """Return the name under which the caller may create `name`. `dry`: change nothing.
+    """Return the name under which the caller may create `name`.
 
     A request whose `queue.name` repeats its name gets the topic that a declaration would get.
     """
@@ -49,9 +45,6 @@ async def authorized_name(
         )
     check_right(access, caller, Operation.CREATE, name)
     _check_not_targeted(broker.image, access, caller, name, config)
-    if name.startswith(VHOST_PREFIX) and not dry:
-        # An older controller would take a full name for a name in `/`.
-        await require_level(broker, VHOST_LEVEL, f"queue {name!r}")
     return topic_name_for(broker.image, name)
 
 

@@ -412,7 +412,6 @@ class Node:
             self.services.security.follow()
             self.broker.quotas.follow()
             self.broker.messages.follow(image)
-            self.broker.transaction_gate.follow(image)
 
     def _repair(self, member: Membership) -> None:
         """Let damage be found here, and be repaired from other replicas."""

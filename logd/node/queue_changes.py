@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from logd.model.levels import CONTROLS_LEVEL
 from logd.model.work import JobNote
 from logd.node.audit import listed
 from logd.queues.steps import JobState
@@ -50,14 +49,14 @@ class QueueChange(NamedTuple):
 
 
 async def apply_change(  # noqa: C901 (its `match` only dispatches)
-    dispatcher: Dispatcher, change: QueueChange, level: int
+    dispatcher: Dispatcher, change: QueueChange
 ) -> int:
-    """Return how many jobs are changed, once that is committed. `level` is the cluster's."""
+    """Return how many jobs are changed, once that is committed."""
     action, offsets, which, delay_ms, priority, schedule, notes = change
     queue, wall_ms, count = dispatcher.queue, dispatcher.clock.wall_ms(), 0
     # A note belongs to the change, so a job that the change skips keeps its note and its place.
     allowed_before = (which or [JobState.FAILED]) if action == "retry" else _UNSTARTED
-    is_noted = action in ("retry", "reschedule") and level >= CONTROLS_LEVEL
+    is_noted = action in ("retry", "reschedule")
     notes = [n for n in notes if is_noted and queue.state.state_of(n.offset) in allowed_before]
     match action:
         case "retry":

@@ -12,7 +12,6 @@ from logd_wire.words import counted
 from logd.model import work
 from logd.model.access import Operation
 from logd.model.ids import TopicPartitionId
-from logd.model.levels import CONTROLS_LEVEL, FLOWS_LEVEL
 from logd.model.work import JobNote, JobProgress, WorkAttach, WorkRequest
 from logd.node.access import Access
 from logd.node.audit import Audit, listed
@@ -22,7 +21,7 @@ from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition,
 from logd.node.flows import check_may_remove
 from logd.node.protection import check_may_destroy
 from logd.node.queue_changes import QueueChange, apply_change
-from logd.node.worker_link import WorkerLink, check_frame, check_notes, within_level, within_rights
+from logd.node.worker_link import WorkerLink, check_frame, check_notes, within_rights
 from logd.queues.events import EventCursor
 from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
@@ -36,7 +35,6 @@ from logd.runtime.queues.key_purge import KeyPurge
 from logd.runtime.queues.link import FRAME_BYTES, Budget
 from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
-from logd.runtime.quorum.levels import require_level
 from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.records.partition import Partition
 
@@ -56,25 +54,18 @@ _RIGHTS: Final = {
     "purge": Operation.DELETE,
     "pause": Operation.ALTER,
     "resume": Operation.ALTER,
-}
-#: An older node could not replay their steps.
-_RIGHTS_AT_LEVEL: Final = {
-    "prepare": Operation.WRITE,
     "cancel": Operation.DELETE,
     "reschedule": Operation.WRITE,
     "throttle": Operation.READ,
     "unschedule": Operation.WRITE,
-}
-#: The same, for the level `CONTROLS_LEVEL`.
-_RIGHTS_OF_CONTROLS: Final = {
-    "prepare_controls": Operation.WRITE,
-    "prepare_work": Operation.READ,
     "detach": Operation.READ,
     "release": Operation.WRITE,
+    # These change nothing. Clients of 0.6.0 send them at any level, before their first use of
+    # schedules, flows and the like.
+    "prepare": Operation.WRITE,
+    "prepare_controls": Operation.WRITE,
+    "prepare_work": Operation.READ,
 }
-_LEVELS: Final = dict.fromkeys(_RIGHTS_AT_LEVEL, FLOWS_LEVEL) | dict.fromkeys(
-    _RIGHTS_OF_CONTROLS, CONTROLS_LEVEL
-)
 _ENDED: Final = (JobState.FAILED, JobState.DONE)
 _UNLEASED: Final = (JobState.WAITING, JobState.DELAYED, *_ENDED, JobState.HELD)
 
@@ -129,9 +120,7 @@ class QueueService:
         if rights is not self._broker.image.access or caller.token:
             self._access.check_topic(caller, Operation.READ, partition.topic)
         first = within_rights(first, self._access, caller, partition.topic)
-        link = dispatcher.attach(
-            attach, within_level(first, self._broker), budget or self._broker.budgets["fetch"]
-        )
+        link = dispatcher.attach(attach, first, budget or self._broker.budgets["fetch"])
         return WorkerLink(caller, partition.topic, link, self._access, self._broker)
 
     async def renew(
@@ -323,7 +312,7 @@ class QueueService:
         check_range("offset", report.offset, 0, INT64_MAX)
         least = 0 if report.is_log else 1
         check_range("the size of a progress", len(report.value), least, work.PROGRESS_BYTES_MAX)
-        dispatcher = await self._writable(led, FLOWS_LEVEL)
+        dispatcher = await self._writable(led)
         count = dispatcher.queue.report(report, dispatcher.clock.wall_ms())
         await dispatcher.commit()
         return count
@@ -331,29 +320,27 @@ class QueueService:
     async def announce(self, caller: Caller, name: str, partition: int, event: bytes) -> None:
         led = self._partition(caller, Operation.WRITE, name, partition)
         check_range("the size of an event", len(event), 0, work.RESULT_BYTES_MAX)
-        dispatcher = await self._writable(led, CONTROLS_LEVEL)
+        dispatcher = await self._writable(led)
         dispatcher.queue.announce(event, dispatcher.clock.wall_ms())
         await dispatcher.commit()
 
     async def measure(self, caller: Caller, name: str, partition: int, minutes: int) -> None:
         led = self._partition(caller, Operation.READ, name, partition)
         check_range("minutes", minutes, 0, MINUTES_MAX)
-        dispatcher = await self._writable(led, CONTROLS_LEVEL)
+        dispatcher = await self._writable(led)
         dispatcher.queue.measure(minutes)
         await dispatcher.commit()
 
-    async def _writable(self, led: Partition, level: int) -> Dispatcher:
-        """The partition's dispatcher, once the cluster has the level. Raises LogdError."""
-        await require_level(self._broker, level, f"a command for queue {led.topic!r}")
+    async def _writable(self, led: Partition) -> Dispatcher:
+        """The partition's dispatcher, if it takes changes. Raises LogdError."""
         dispatcher = (await self._broker.queues.driver_of(led)).dispatcher()
         dispatcher.check_writable()
         return dispatcher
 
-    async def prepare_removal(self, caller: Caller, name: str, partition: int) -> None:
+    def prepare_removal(self, caller: Caller, name: str, partition: int) -> None:
         """Raise unless the caller's rules of removal would be followed."""
         led = self._partition(caller, Operation.DESCRIBE, name, partition)
         check_may_remove(self._access, caller, led.topic)
-        await require_level(self._broker, CONTROLS_LEVEL, f"the removal of jobs in {name!r}")
 
     async def purge_key(
         self,
@@ -374,7 +361,7 @@ class QueueService:
         what = f"purged key {shown!r} of queue {name}[{partition}] ({listed(map(str, which))})"
         with self._audit.changing(caller, what) as audited:
             await check_may_destroy(self._broker, led.id.topic_id, "purged")
-            dispatcher = await self._writable(led, 0)
+            dispatcher = await self._writable(led)
             purge = KeyPurge(dispatcher, await self._broker.queues.inspect(led), key, which)
             rest = await purge.run(range(*cursor or [dispatcher.queue.state.seen_end]))
             audited.what += f": {counted(purge.count, 'job')}"
@@ -395,9 +382,8 @@ class QueueService:
         notes: Sequence[JobNote] = (),
     ) -> int:
         """Returns how many jobs are changed."""
-        rights = _RIGHTS | _RIGHTS_AT_LEVEL | _RIGHTS_OF_CONTROLS
-        led = self._partition(caller, rights.get(action, Operation.ALTER), name, partition)
-        one_of("action", action, rights)
+        led = self._partition(caller, _RIGHTS.get(action, Operation.ALTER), name, partition)
+        one_of("action", action, _RIGHTS)
         check_count("offsets", len(offsets), CHANGED_JOBS_MAX)
         allowed = _UNLEASED if action == "purge" else _ENDED
         which = [JobState(one_of("state", state, allowed)) for state in dict.fromkeys(states)]
@@ -412,8 +398,8 @@ class QueueService:
                 await check_may_destroy(
                     self._broker, led.id.topic_id, done, is_routine=bool(routine)
                 )
-            dispatcher = await self._writable(led, _LEVELS.get(action, 0))
-            count = await apply_change(dispatcher, change, self._broker.image.level)
+            dispatcher = await self._writable(led)
+            count = await apply_change(dispatcher, change)
             if change.destroys:
                 audited.what += f": {counted(count, 'job')}"
         return count

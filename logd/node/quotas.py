@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 
 from logd_wire.errors import InvalidRequestError
 
-from logd.metadata.levels import within_level
 from logd.metadata.quotas import AlterQuotas, alter_quotas
 from logd.model.access import Operation
 from logd.model.ids import ID_BYTES
@@ -67,7 +66,7 @@ class QuotaService:
         broker = self._broker
         command = AlterQuotas(quotas, scope, gone, request_id or broker.random_bytes(ID_BYTES))
         if validate_only:
-            return within_level(broker.image, alter_quotas(broker.image, command)).reply.changed
+            return alter_quotas(broker.image, command).reply.changed
         changes = [self._change(scope, each, "none") for each in gone]
         changes += (self._change(*each) for each in quotas)
         what = f"changed the quota for {scope}: {', '.join(changes)}"

@@ -44,7 +44,7 @@ from logd.node.checks import (
 from logd.node.client_warnings import Warnings
 from logd.node.flows import MetadataLacksError, admit_roles
 from logd.node.gathering import Gathering
-from logd.node.large_batches import admit_batch, check_record_sizes
+from logd.node.large_batches import check_record_sizes, check_topic_takes
 from logd.node.new_partitions import PartitionWait
 from logd.node.poller import PositionReader
 from logd.node.writer import Answer, Writer
@@ -225,13 +225,13 @@ class RecordService:
             batch = await records.encode()
             if len(batch) > BASE_RECORD_BYTES_MAX:
                 check_record_sizes(self._broker, topic, batch)
-                await admit_batch(self._broker, topic.topic_id, partition, batch)
+                check_topic_takes(self._broker, topic.topic_id, partition, len(batch))
             admit = partial(admit_roles, self._broker, self._access, caller)
             produce = partial(self._broker.produce, leader_epoch=-1, acks=acks or -1, admit=admit)
             self._check_again(caller, Operation.WRITE, name)
             outcome = produce(topic.topic_id, partition, batch)
-            if outcome.done() and isinstance(lack := outcome.exception(), MetadataLacksError):
-                await wait_for_metadata(self._broker, level=lack.level)
+            if outcome.done() and isinstance(outcome.exception(), MetadataLacksError):
+                await wait_for_metadata(self._broker)
                 self._check_again(caller, Operation.WRITE, name)
                 outcome = produce(topic.topic_id, partition, batch)
         except BaseException:

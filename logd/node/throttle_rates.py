@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from logd.metadata.throttle_rates import SetThrottleRates, changed_rates
 from logd.model.access import Operation
 from logd.model.ids import ID_BYTES
-from logd.model.levels import THROTTLE_RATES_LEVEL
 from logd.model.throttle_rates import unmet_rate
 from logd.node.access import Access
 from logd.node.audit import Audit, listed, settings_changes
@@ -40,20 +39,16 @@ class ThrottleRateService:
         *,
         validate_only: bool,
     ) -> None:
-        """Below their level the rates are dropped: they are not worth the end of a rollback."""
         self._access.check_cluster(caller, Operation.ALTER_CONFIGS)
         image, request_id = self._broker.image, self._broker.random_bytes(ID_BYTES)
         command = SetThrottleRates(broker, dict(set_config), tuple(delete_config), request_id)
         changed_rates(image, command)
         if validate_only:
             return
-        is_stored = image.level >= THROTTLE_RATES_LEVEL
-        unstored = "" if is_stored else f"; it is not stored below level {THROTTLE_RATES_LEVEL}"
         for name in set_config:
-            self._warn.once(unmet_rate(name) + unstored)
-        if is_stored:
-            changes = settings_changes(image.throttle_rates_of(broker), set_config, delete_config)
-            whom = f"broker {broker}" if broker else "the defaults of brokers"
-            what = f"altered {whom}: {listed(changes)}" if changes else ""
-            with self._audit.changing(caller, what):
-                await self._broker.submit(command)
+            self._warn.once(unmet_rate(name))
+        changes = settings_changes(image.throttle_rates_of(broker), set_config, delete_config)
+        whom = f"broker {broker}" if broker else "the defaults of brokers"
+        what = f"altered {whom}: {listed(changes)}" if changes else ""
+        with self._audit.changing(caller, what):
+            await self._broker.submit(command)

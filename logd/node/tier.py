@@ -10,7 +10,6 @@ from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.model.access import Operation
 from logd.model.ids import NodeId, TopicPartitionId
-from logd.model.levels import TIER_LEVEL
 from logd.model.tier_settings import REMOTE_STORAGE, is_tiered
 from logd.model.topic_config import canonical_topic_config
 from logd.node.access import Access
@@ -64,13 +63,6 @@ async def check_same_tier(
         return
     if not is_tiered(dict(canonical_topic_config({name: given[name]}))):
         return
-    nodes = sorted(broker.image.nodes.items())
-    if older := [each for each, node in nodes if node.reads < TIER_LEVEL]:
-        raise InvalidConfigError(
-            f"{name}=true needs cluster level {TIER_LEVEL} for tiered storage, and node {older[0]} "
-            "runs an older release",
-            hint="upgrade all nodes; `logd cluster level` lists them",
-        )
     await _check_one_location(broker, f"{name}=true")
 
 

@@ -33,8 +33,6 @@ from logd.metadata.commands import (
     CreateTopic,
     PartitionReplicas,
 )
-from logd.metadata.levels import can_reach
-from logd.metadata.topic_compression import for_any_controller
 from logd.model.access import Operation, Resource
 from logd.model.compression import COMPRESSION_TYPE, unmet_compression
 from logd.model.ids import (
@@ -44,7 +42,6 @@ from logd.model.ids import (
     TopicPartitionId,
 )
 from logd.model.ignored_settings import unmet_settings
-from logd.model.levels import KAFKA_TOPICS_LEVEL
 from logd.model.mirror_source import being_mirrored
 from logd.model.protection import ProtectedError
 from logd.model.queue_config import DEAD_LETTER_EXCHANGE, DEAD_LETTER_KEY, QUEUE_KIND
@@ -160,11 +157,6 @@ class TopicService:
             caller, self._access.topic(caller, Operation.DESCRIBE_CONFIGS, name)
         )
 
-    @property
-    def stores_ignored_settings(self) -> bool:
-        """False while nodes that may be too old to read them hold the cluster's level down."""
-        return can_reach(self._broker.image, KAFKA_TOPICS_LEVEL)
-
     # --- changing ----------------------------------------------------------------------------
 
     async def create(
@@ -180,9 +172,7 @@ class TopicService:
         assignment: Assigned = (),
     ) -> TopicImage:
         """Create a topic; zeros mean the node's defaults. An assignment replaces both numbers."""
-        name = await authorized_name(
-            self._broker, self._access, caller, name, config, dry=validate_only
-        )
+        name = authorized_name(self._broker, self._access, caller, name, config)
         if assignment and (partitions > 0 or replication_factor > 0):
             raise InvalidRequestError(
                 "a replica assignment sets the numbers of partitions and replicas",
@@ -195,7 +185,7 @@ class TopicService:
         check_queue_settings(self._access, caller, name, config)
         check_drawn_id("topic_id", topic_id)
         await check_same_tier(self._broker, config, {})
-        sent, _ = for_any_controller(self._broker.image, config)
+        sent = dict(config)
         given = "".join(f", {setting}={value}" for setting, value in config.items())
         with self._audit.changing(caller, "" if validate_only else f"created topic {name}{given}"):
             if assignment:
@@ -241,9 +231,6 @@ class TopicService:
     async def delete_by_id(self, caller: Caller, topic_id: bytes) -> str:
         """Delete a topic; returns its name."""
         name = self._access.topic(caller, Operation.DELETE, topic_id).name
-        # An older controller does not check the id itself.
-        if (await self._as_decided(name)).topic_id != topic_id:
-            raise UnknownTopicError(f"topic {name} was deleted, and created again with another id")
         await self._delete(caller, name, topic_id=topic_id)
         return name
 
@@ -335,7 +322,7 @@ class TopicService:
                 caller, name, set_config, delete_config
             )
         await check_same_tier(self._broker, set_config, self._stored_config(name))
-        sent, deleted = for_any_controller(self._broker.image, set_config, delete_config)
+        sent, deleted = dict(set_config), tuple(delete_config)
         changes = settings_changes(self._stored_config(name), set_config, delete_config)
         if partitions:
             changes.append(f"{partitions} partitions")

@@ -29,7 +29,7 @@ from logd_wire.errors import (
 )
 from logd_wire.words import counted
 
-from logd.metadata.commands import Command, RaiseLevel, Reply
+from logd.metadata.commands import Command, Reply
 from logd.metadata.queue_topics import check_no_other_topic
 from logd.metadata.topology import (
     ChangeBinding,
@@ -46,12 +46,10 @@ from logd.model.access import Operation, Resource
 from logd.model.amqp_properties import handling_of
 from logd.model.delay_queues import DELAY_SUFFIX, delay_queue_of
 from logd.model.ids import ID_BYTES
-from logd.model.levels import VHOST_LEVEL
 from logd.model.queue_config import DEFAULT_EXCHANGE
 from logd.model.restore_source import RESTORE_SOURCE, being_restored
 from logd.model.topology import RESERVED_PREFIX, Binding, Exchange, QueueRef, Topology, not_found
 from logd.model.vhosts import (
-    VHOST_PREFIX,
     beside,
     check_full_name,
     full_name,
@@ -209,7 +207,7 @@ class TopologyService:
         if self.current.exchange_named(name) is None:
             _check_not_reserved("exchange", name)
             with self._audit.changing(caller, f"declared {located('exchange', name)}"):
-                await self._create(name, DeclareExchange(asked, self._new_id()))
+                await self._change(DeclareExchange(asked, self._new_id()))
         declarations.check_same_exchange(self.current.exchange_named(name) or asked, asked)
 
     async def delete_exchange(self, caller: Caller, name: str, *, if_unused: bool = False) -> None:
@@ -280,7 +278,7 @@ class TopologyService:
         settings = declarations.queue_settings(
             name, arguments, durable=durable, auto_delete=auto_delete
         )
-        settings |= timeout_setting(arguments, self._broker.image.level)
+        settings |= timeout_setting(arguments)
         check_queue_settings(self._access, caller, name, settings)
         owner_id = owner.owner_id if exclusive else b""
         for _ in range(_DECLARATIONS_MAX):
@@ -292,7 +290,7 @@ class TopologyService:
                 with self._audit.changing(caller, what):
                     command = self._declaration(name, settings, durable, owner_id)
                     kept = declarations.kept_arguments(arguments)
-                    await self._create(name, replace(command, arguments=kept))
+                    await self._change(replace(command, arguments=kept))
         queue = self._queue(owner, name)
         if queue.owner != owner_id:
             raise _locked(name)
@@ -398,7 +396,7 @@ class TopologyService:
         if not (self.current.has(binding) and self._broker.serving):
             command = ChangeBinding(binding, True, self._new_id(), queue_id)
             with self._audit.changing(caller, f"added {_in_words(binding)}", routine="bind"):
-                await self._create(binding.source, command)
+                await self._change(command)
 
     async def unbind(self, caller: Caller, owner: Owner, binding: Binding) -> None:
         binding = self._checked(caller, binding)
@@ -446,12 +444,6 @@ class TopologyService:
 
     def _new_id(self) -> bytes:
         return self._broker.random_bytes(ID_BYTES)
-
-    async def _create(self, name: str, command: TopologyCommand) -> None:
-        """An older controller would take a full name for a name in `/`."""
-        if name.startswith(VHOST_PREFIX) and self._broker.image.level < VHOST_LEVEL:
-            await self._submit(RaiseLevel(VHOST_LEVEL))
-        await self._change(command)
 
     async def _change(self, command: TopologyCommand) -> None:
         before = self.current

@@ -55,7 +55,7 @@ class TransactionService:
         return self._broker.transactions.new_connection()
 
     async def find(self, caller: Caller, transactional_id: str) -> PartitionImage:
-        """The partition whose leader coordinates the id. The first call raises the level."""
+        """The partition whose leader coordinates the id."""
         self._access.check_transactional_id(caller, Operation.DESCRIBE, transactional_id)
         return await self._broker.transactions.find(transactional_id)
 

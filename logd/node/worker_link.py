@@ -9,7 +9,6 @@ from logd_wire.errors import InvalidRequestError, LogdError
 
 from logd.model import work
 from logd.model.access import Operation, Resource
-from logd.model.levels import CONTROLS_LEVEL
 from logd.model.quotas import Measure
 from logd.model.removal import KEEP_ALL, RULE_SYNTAX, parse_rule
 from logd.model.work import JobNote, WorkRequest
@@ -29,7 +28,6 @@ class WorkerLink:
     def __init__(
         self, caller: Caller, name: str, link: Link, access: Access, broker: Broker
     ) -> None:
-        self._broker = broker
         self._caller = caller
         self._name = name
         self._link = link
@@ -52,7 +50,6 @@ class WorkerLink:
         await self._link.submit_in_parts(self._allowed(frame))
 
     def _allowed(self, frame: WorkRequest) -> WorkRequest:
-        frame = within_level(frame, self._broker)
         return within_rights(frame, self._access, self._caller, self._name)
 
     def close(self, *, broken: bool = True) -> None:
@@ -72,12 +69,6 @@ def within_rights(frame: WorkRequest, access: Access, caller: Caller, name: str)
         return frame
     keeping = (each for each in frame.removals if parse_rule(each.rule) == KEEP_ALL)
     return frame._replace(removals=tuple(keeping))
-
-
-def within_level(frame: WorkRequest, broker: Broker) -> WorkRequest:
-    """Drop notes and removals while a node could not replay them, as an older node would."""
-    is_early = (frame.notes or frame.removals) and broker.image.level < CONTROLS_LEVEL
-    return frame._replace(notes=(), removals=()) if is_early else frame
 
 
 def check_notes(notes: Sequence[JobNote]) -> None:

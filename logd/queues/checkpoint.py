@@ -17,16 +17,13 @@ from logd.queues.columns import (
     Columns,
     Piece,
     dump_dict,
-    dump_map,
     dump_pairs,
     dump_set,
-    dump_texts,
     framed,
     packed,
     packed_later,
     packed_rows,
     text_pieces,
-    two_columns,
 )
 from logd.queues.containers.offsets import OffsetSet
 from logd.queues.containers.packing import handed_over
@@ -61,24 +58,24 @@ class Needed(NamedTuple):
     offsets: OffsetSet
 
 
-def dump(state: State, *, compact: bool = False) -> Iterator[Piece]:
+def dump(state: State) -> Iterator[Piece]:
     """Snapshot a state that is at the end of a turn. Any thread may take the pieces later."""
-    taken = handed_over(_copies(state, compact))
+    taken = handed_over(_copies(state))
     return chain.from_iterable([each] if isinstance(each, tuple) else each for each in taken)
 
 
-def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
+def _copies(state: State) -> Iterator[Piece | Iterator[Piece]]:
     """The columns that cost most to pack are only copied here, and packed when they are taken."""
     waiting = state.waiting
     yield "numbers", packed([state.turn, state.lease, state.seen_end, state.paused + state.frozen])
-    yield from dump_keys(waiting, compact)
-    yield from _dump_indexes(state, compact)
+    yield from dump_keys(waiting)
+    yield from _dump_indexes(state)
     yield from dump_set("alive", state.alive)
     for name, total in asdict(state.totals).items():
         yield f"totals.{name}", packed([total])
     for name, total in asdict(state.lease_totals).items():
         yield f"leases.{name}", packed(filter(None, [total]))
-    yield from job_columns.dump(state, compact)
+    yield from job_columns.dump(state)
     # The stored name of `by_rank` is "lanes".
     for rank, ranked in waiting.by_rank.items():
         pieces = dump_set("lanes", ranked)
@@ -88,23 +85,22 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     for session, holder in state.holders.items():
         yield "holders", packed([session, holder.attempt, holder.timeout_ms, len(holder.jobs)])
         yield dump_pairs("held", holder.jobs)
-    yield dump_map("ranks", waiting.ranks, compact)
-    yield dump_map("keys", waiting.keys, compact)
-    yield dump_map("expiries", state.expiries, compact)
-    yield dump_map("duplicates", state.duplicates, compact)
+    yield framed("ranks", waiting.ranks.dump())
+    yield framed("keys", waiting.keys.dump())
+    yield framed("expiries", state.expiries.dump())
+    yield framed("duplicates", state.duplicates.dump())
     yield dump_dict("ids", state.ids.loose)
-    yield dump_texts("ids", state.ids.packed.by_offset, compact)
+    yield framed("ids", state.ids.packed.by_offset.dump())
     yield dump_dict("progress", state.progress)
     yield "starts", packed(chain.from_iterable(state.starts))
     yield packed_later("charges", (n for at, it in state.charges.copy().items() for n in (at, *it)))
-    yield dump_map("sizes", waiting.sizes, compact)
+    yield framed("sizes", waiting.sizes.dump())
     yield "mover", packed(state.mover)
     if state.move is not None:
         yield "move", packed([state.move.at_ms, *state.move.offsets])
         for queue_id, some, _ in state.move.targets:
             yield "move.queues", queue_id
             yield "move.targets", packed([len(some), *some])
-    # An empty column is not stored, so these appear only once a step of level 12 has filled them.
     yield "throttled", packed(filter(None, [state.throttled_until_ms]))
     yield "cancelled", packed(sorted(state.cancelled))
     yield from _dump_schedules(state.schedules)
@@ -117,14 +113,11 @@ def _copies(state: State, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
     yield from _dump_minutes(state)
 
 
-def _dump_indexes(state: State, compact: bool) -> Iterator[Iterator[Piece]]:
+def _dump_indexes(state: State) -> Iterator[Iterator[Piece]]:
     """These come first: new jobs change them all over, which copies the chunks not yet written."""
-    if compact:
-        yield framed("ids.by_hash", state.ids.packed.by_hash.dump())
-        yield framed("timers.by_due", state.timers.by_due.dump())
-        yield framed("timers.by_offset", state.timers.by_offset.dump())
-    else:
-        yield two_columns(("timers.dues", "timers.offsets"), state.timers.by_due)
+    yield framed("ids.by_hash", state.ids.packed.by_hash.dump())
+    yield framed("timers.by_due", state.timers.by_due.dump())
+    yield framed("timers.by_offset", state.timers.by_offset.dump())
 
 
 def _dump_minutes(state: State) -> Iterator[Piece]:

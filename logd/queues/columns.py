@@ -3,8 +3,8 @@
 A column is bytes, little-endian 64-bit integers, or frames that each follow their 32-bit size. It
 may come in several pieces, which are concatenated, and one that is missing is empty.
 
-A large container has two forms. The *compact* one needs level 18, and has a frame for each chunk
-as it is in memory. The *plain* one has a row for each job, and every release reads it.
+A large container is written in its *compact* form, with a frame for each chunk as it is in memory.
+Checkpoints from below level 18 have the *plain* form, with a row for each job.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from logd.queues.containers.offset_map import OffsetMap
 from logd.queues.containers.offset_texts import OffsetTexts
 from logd.queues.containers.offsets import OffsetSet
 from logd.queues.containers.packing import from_bytes, handed_over, to_bytes
-from logd.queues.containers.sorted_pairs import SortedPairs
 from logd.queues.forwards import PendingForward
 
 Piece = tuple[str, bytes]
@@ -78,23 +77,6 @@ def framed(name: str, frames: Iterable[bytes]) -> Iterator[Piece]:
             yield f"{name}.frames", bytes(piece)
             piece.clear()
     yield f"{name}.frames", bytes(piece)
-
-
-def two_columns(names: tuple[str, str], pairs: SortedPairs) -> Iterator[Piece]:
-    chunks = (zip(names, map(packed, chunk), strict=True) for chunk in pairs.columns())
-    return chain.from_iterable(chunks)
-
-
-def dump_map(name: str, by_offset: OffsetMap, compact: bool) -> Iterator[Piece]:
-    if compact:
-        return framed(name, by_offset.dump())
-    return two_columns((f"{name}.offsets", f"{name}.values"), by_offset)
-
-
-def dump_texts(name: str, texts: OffsetTexts, compact: bool) -> Iterator[Piece]:
-    if compact:
-        return framed(name, texts.dump())
-    return chain.from_iterable(dump_dict(name, some) for some in texts.snapshot())
 
 
 class _Stream:

@@ -1,11 +1,11 @@
 """The columns of a checkpoint for ended jobs, tries, revisions, placements and deduplication ids.
 
-Each container is written in the compact or in the plain form of `columns`, and read from either.
+Each container is written in the compact form of `columns`, and read from the plain one too.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final
@@ -14,18 +14,14 @@ from logd.queues.columns import (
     ITEMS_PER_PIECE,
     Columns,
     Piece,
-    dump_dict,
-    dump_texts,
     framed,
     packed,
     packed_later,
-    packed_rows,
-    text_pieces,
 )
-from logd.queues.containers.offset_rows import OffsetRows, joined
+from logd.queues.containers.offset_rows import OffsetRows
 from logd.queues.containers.offset_texts import OffsetTexts
 from logd.queues.containers.sorted_pairs import Chunk, SortedPairs
-from logd.queues.deduplication import Claims, Holding
+from logd.queues.deduplication import Holding
 from logd.queues.ended import Ended
 from logd.queues.jobs import Jobs
 
@@ -76,16 +72,8 @@ def _framed(state: Jobs) -> dict[str, SortedPairs | OffsetTexts]:
     }
 
 
-def dump(state: Jobs, compact: bool) -> Iterator[Iterator[Piece]]:
+def dump(state: Jobs) -> Iterator[Iterator[Piece]]:
     """Each item is a snapshot, whose pieces any thread may take later."""
-    yield from _dump_compact(state) if compact else _dump_plain(state)
-    for name, ended in _ended(state).items():
-        yield _ended_pieces(name, ended.rows(with_packed=not compact))
-    yield dump_texts("removals", state.removals, compact)
-    yield dump_texts("dedup.ids", state.deduplication.id_of, compact)
-
-
-def _dump_compact(state: Jobs) -> Iterator[Iterator[Piece]]:
     for name, container in _framed(state).items():
         yield framed(name, container.dump())
     for name, by_offset in _row_maps(state).items():
@@ -94,42 +82,16 @@ def _dump_compact(state: Jobs) -> Iterator[Iterator[Piece]]:
     for rank, placed in state.waiting.positioned.items():
         yield packed_later("positioned", [rank, len(placed.chunks)])
         yield framed("positioned", placed.dump())
-
-
-def _dump_plain(state: Jobs) -> Iterator[Iterator[Piece]]:
-    for name, by_offset in _single_numbers(state).items():
-        yield packed_later(name, chain.from_iterable(by_offset.rows()))
-    for by_offset in (state.revisions.amendments, state.revisions.notes):
-        yield packed_later("needed", map(itemgetter(1), by_offset.rows()))
-    yield packed_later("positions", chain.from_iterable(state.waiting.positions.rows()))
-    yield _tries_pieces(state.tries.rows())
-    claims, owed = state.deduplication.claims, state.pending_dead_letters
-    yield _claim_pieces(claims.ids.by_offset.snapshot(), claims.by_offset.dump())
-    reasons = (some[place] for some in owed.reasons.snapshot() for place in sorted(some))
-    yield text_pieces("owed", map(itemgetter(1), joined([owed.offsets])), reasons)
+    for name, ended in _ended(state).items():
+        yield _ended_pieces(name, ended.rows(with_packed=False))
+    yield framed("removals", state.removals.dump())
+    yield framed("dedup.ids", state.deduplication.id_of.dump())
 
 
 def _ended_pieces(name: str, rows: Iterator[tuple[int, ...]]) -> Iterator[Piece]:
     while some := list(islice(rows, ITEMS_PER_PIECE)):
         for index, part in enumerate(Ended.COLUMNS):
             yield f"{name}.{part}", packed(map(itemgetter(index), some))
-
-
-def _tries_pieces(rows: Iterator[tuple[int, ...]]) -> Iterator[Piece]:
-    while some := list(islice(rows, ITEMS_PER_PIECE)):
-        yield "tries.offsets", packed(row[0] for row in some)
-        yield "tries", packed_rows(row[1:] for row in some)
-
-
-def _claim_pieces(
-    ids: Iterable[Mapping[int, bytes]], frames: Sequence[Iterable[bytes]]
-) -> Iterator[Piece]:
-    holdings = Claims().by_offset
-    holdings.load(frames)
-    for some in ids:
-        yield from dump_dict("claims", some)
-        yield "claims", packed_rows(holdings[offset][1:] for offset in some)
-        yield "needed", packed(some)
 
 
 def restore(state: Jobs, columns: Columns) -> None:

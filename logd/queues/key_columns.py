@@ -1,6 +1,6 @@
 """The index by key and the starts of keys as columns of a checkpoint, and back.
 
-Below level 18 a checkpoint has no index, and no start counts against a key.
+A plain checkpoint has neither.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from logd.queues.key_lines import KeyLines
 from logd.queues.waiting import Waiting
 
 
-def dump_keys(waiting: Waiting, compact: bool) -> Iterator[Piece | Iterator[Piece]]:
-    if compact and (lines := waiting.by_key):
+def dump_keys(waiting: Waiting) -> Iterator[Piece | Iterator[Piece]]:
+    if lines := waiting.by_key:
         yield framed("by_key.entries", lines.entries.dump())
         yield "by_key.limits", packed(lines.blocked_under)
         served = ((rank, lines.rounds[rank].served_keyless) for rank in lines.ranks)

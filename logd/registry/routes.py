@@ -7,7 +7,6 @@ from base64 import b64encode
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
-from logd_wire.errors import ErrorCode, LogdError
 from logd_wire.limits import MIB
 
 from logd.model.schemas import (
@@ -213,14 +212,8 @@ async def set_level(schemas: SchemaService, call: RegistryCall) -> object:
         level = call.choice(Compatibility, RegistryCode.INVALID_LEVEL, *names)
         done["compatibility"] = await schemas.set_compatibility(call.caller, subject, level)
     if normalize is not None:
-        try:
-            await schemas.set_normalize(call.caller, subject, normalize)
-            done["normalize"] = normalize
-        except LogdError as error:
-            # Older nodes take this request, so it must not begin to fail during an upgrade.
-            if not done or error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                raise
-            schemas.warn_once("the setting normalize is ignored until all nodes are upgraded")
+        await schemas.set_normalize(call.caller, subject, normalize)
+        done["normalize"] = normalize
     return done
 
 

@@ -23,7 +23,7 @@ def advice(
     if cluster.level is not None and cluster.level < reads:
         words = (
             f"the cluster is at level {cluster.level}, and every node reads {reads}. Newer features"
-            " are off, or fail at their first use while a node is down. Once you will not go back"
+            " are refused. Once you will not go back"
             f" to an older release, run `logd cluster level --raise-to {reads}`"
         )
         yield "level_behind", words

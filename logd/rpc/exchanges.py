@@ -123,9 +123,8 @@ class ExchangeHandlers:
                 auto_delete=queue.auto_delete,
                 arguments=arguments,
             )
-            quorum_queues = self._messages.quorum_queues
-            if quorum_queues.is_meant(declared, arguments.get("x-queue-type"), is_new=is_new):
-                await quorum_queues.declared(declared, is_new=is_new)
+            asked = arguments.get("x-queue-type")
+            await self._messages.quorum_queues.declared(declared, asked, is_new=is_new)
         elif binding.source and binding.destination:
             route = binding.source, binding.destination, binding.routing_key
             asked = Binding(*route, binding_arguments(arguments), binding.to_exchange)

@@ -66,7 +66,7 @@ class _Format(NamedTuple):
             topic_id=topic.topic_id,
             internal=topic.internal,
             batch_bytes_max=config.max_message_bytes,
-            record_bytes_max=record_bytes_max(self.image, config),
+            record_bytes_max=record_bytes_max(config),
         )
         number = log_pb2.GetMetadataResponse.TOPICS_FIELD_NUMBER
         return b"".join(field_of(number, message.SerializeToString(), partitions))

@@ -34,7 +34,7 @@ class PartsReader:
 
     async def receive(self, batch: Batch, size: int) -> None:
         """Hand the batch to the writer, who answers it. Raises LogdError if its parts fail."""
-        if not await self._writer.expects(batch, size):
+        if not self._writer.expects(batch, size):
             async for _ in self._parts(size, holds_room=False):
                 pass
             return

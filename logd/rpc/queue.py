@@ -128,7 +128,7 @@ class QueueHandlers:
         refuse_unused_in_change(request)
         where = caller, request.queue, request.partition
         if request.action == "prepare_removal":
-            await self._queues.prepare_removal(*where)
+            self._queues.prepare_removal(*where)
             return queue_pb2.ChangeQueueResponse()
         if request.action == "report":
             report = JobProgress(request.report.offset, request.report.value, request.report.is_log)

@@ -131,12 +131,6 @@ class NodeHeartbeat(Call[NodeHeartbeatAnswer]):
     incarnation_id: bytes
     #: How far the node has followed the metadata log; end index.
     applied_index: LogIndex
-    #: The highest version of metadata records that it reads; 0: its release does not say.
-    metadata_version: int = 0
-    #: `host:port` that Kafka clients are told to connect to; empty: it has no such listener.
-    kafka_address: str = ""
-    #: The nodes that have a Kafka address in its image.
-    kafka_nodes: tuple[NodeId, ...] = ()
     #: None: the node measures nothing.
     vitals: Vitals | None = None
     #: None: its release does not say.

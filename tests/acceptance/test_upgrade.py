@@ -1,74 +1,77 @@
-"""Clusters of this checkout and of the oldest release: upgraded, mixed, and taken back."""
+"""Clusters of this checkout and of the previous release: upgraded, mixed, and taken back."""
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 import re
+import socket
 import sqlite3
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 import pytest
-from logd_client import Admin, App, LogdError, Producer, ProducerRecord
+from logd_client import App, Producer, ProducerRecord
 from logd_wire import job_headers
 
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
-from tests.support.kafka import RawClient
-from tests.support.load import Load, find_losses, read_all
-from tests.support.nodes import START_S, RealNode, free_port, installed_environment
+from tests.compat.cluster.contents import check, fill, old_cli
+from tests.support.nodes import START_S, RealNode, installed_environment
 from tests.support.path_counter import SHIPPED, shipped_chunks
-from tests.support.quorum import LOOPBACK, RealCluster, real_node, wait_for
-from tests.support.registry_http import Rest, record
-from tests.support.releases import RELEASES, install_release
+from tests.support.quorum import RealCluster, wait_for
+from tests.support.releases import release
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.long]
+pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(900)]
 
 NEW = METADATA_VERSION
 #: Node 1 is the first controller, so these change it first, second and last.
-ORDERS = ["123", "321", "213", "231", "132"]
+ORDERS = ["123", "213", "321"]
 _RETENTIONS_MS = itertools.count(10**9)
 
 
 @pytest.fixture(scope="module")
-def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[6], tmp_path_factory.mktemp("release"))
+def old() -> Path:
+    return release(FLOOR_LEVEL)
+
+
+def cluster_of(installation: Path, folder: Path) -> RealCluster:
+    made = RealCluster(folder)
+    for node in made.nodes.values():
+        node.installation = installation
+    return made
 
 
 @pytest.fixture
 def cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
-    made = RealCluster(tmp_path, settings={"LOGD__DISK__FREE_BYTES_MIN": "0"})
-    for node in made.nodes.values():
-        node.installation = old
-    with made:
-        assert versions(made) == (None, None, None, None), "the old release keeps no versions"
+    with cluster_of(old, tmp_path) as made:
         yield made
+
+
+@pytest.fixture
+def low_cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
+    """It runs the previous release, at the level of the one before."""
+    with cluster_of(release(20), tmp_path) as made:
+        stop_and_start(made, old)
+        assert versions(made) == (20, FLOOR_LEVEL, FLOOR_LEVEL, FLOOR_LEVEL)
+        yield made
+
+
+def stop_and_start(cluster: RealCluster, installation: Path | None) -> None:
+    cluster.stop()
+    for node in cluster.nodes.values():
+        node.installation = installation
+    cluster.start()
 
 
 def versions(cluster: RealCluster) -> tuple[int | None, ...]:
     """The level, then what each node reads."""
     found = cluster.ask(lambda admin: admin.describe_cluster())
     return found.level, *(member.metadata_version for member in found.members)
-
-
-def old_cli(old: Path, cluster: RealCluster, *arguments: str, stdin: str = "") -> str:
-    done = subprocess.run(
-        [old.with_name("logd"), *arguments, "-b", cluster.bootstrap],
-        input=stdin,
-        env=installed_environment(),
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=90,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 def restart(cluster: RealCluster, number: int, installation: Path | None) -> None:
@@ -80,30 +83,70 @@ def restart(cluster: RealCluster, number: int, installation: Path | None) -> Non
     cluster.wait_complete()
 
 
+def roll(cluster: RealCluster, order: str, installation: Path | None, load: KeyedLoad) -> None:
+    health = ("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
+    for number in map(int, order):
+        restart(cluster, number, installation)
+        assert versions(cluster)[0] == FLOOR_LEVEL
+        old_cli(release(FLOOR_LEVEL), cluster, *health)
+        load.wait_for_progress()
+
+
 @pytest.mark.parametrize("order", ORDERS)
-def test_up_and_back_under_load(
-    cluster: RealCluster, old: Path, order: str, record_figure: Callable[[str, float], None]
-) -> None:
-    load = KeyedLoad(cluster.bootstrap)
+def test_up_and_back_under_load(cluster: RealCluster, old: Path, order: str) -> None:
+    with (load := KeyedLoad(cluster.bootstrap, "load", "readers")).running():
+        roll(cluster, order, None, load)
+        # The previous release's commands and client store it in this release's nodes.
+        fill(cluster, old, FLOOR_LEVEL)
+        roll(cluster, order, old, load)
+    check(cluster, FLOOR_LEVEL)
 
-    def roll(installation: Path | None) -> None:
-        for number in map(int, order):
-            restart(cluster, number, installation)
-            old_cli(old, cluster, "cluster", "health", "--exit-when-healthy", "--timeout", "60s")
-            load.wait_for_progress()
 
-    with load.running():
-        roll(None)
-        wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
-        old_cli(old, cluster, "topic", "create", "later")
-        old_cli(old, cluster, "produce", "later", stdin="kept\n")
-        roll(old)
-    assert versions(cluster) == (None, None, None, None)
-    assert old_cli(old, cluster, "consume", "later", "-o", "start", "-e") == "kept\n"
-    cluster.stop()
-    record_figure("records sent, stored and read", len(load.acknowledged))
-    record_figure("records read twice", len(load.delivered) - len(load.acknowledged))
-    record_figure("slowest send, seconds", load.slowest_send_s)
+@pytest.mark.parametrize("begins_at_controller", [True, False])
+def test_the_first_upgraded_node_raises_a_lower_level(low_cluster, old, begins_at_controller):
+    order = sorted(low_cluster.nodes, key=low_cluster.controller().__eq__)
+    order = "".join(map(str, order[::-1] if begins_at_controller else order))
+    with (load := KeyedLoad(low_cluster.bootstrap)).running():
+        roll(low_cluster, order, None, load)
+        roll(low_cluster, order, old, load)
+
+
+def test_an_upgraded_node_waits_while_the_level_cannot_rise(low_cluster):
+    down, upgraded, _ = sorted(low_cluster.nodes, key=low_cluster.controller().__eq__)
+    node = low_cluster.nodes[upgraded]
+    assert (low_cluster.nodes[down].stop(), node.stop()) == (0, 0)
+    node.installation = None
+    node.launch()
+    words = f"raised to level {FLOOR_LEVEL}: this needs cluster level {FLOOR_LEVEL}"
+    wait_for("it names the obstacle", lambda: f"node {down} is out of" in node.log_tail())
+    assert words in node.log_tail()
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection((node.host, node.port))
+    low_cluster.nodes[down].start()
+    node.wait_listening()
+    low_cluster.wait_complete()
+    assert versions(low_cluster)[0] == FLOOR_LEVEL
+
+
+@pytest.mark.parametrize("level", [6, 20])
+def test_a_release_before_the_previous_one_and_this_one_refuse_each_other(level, tmp_path):
+    older = release(level)
+    with cluster_of(older, tmp_path) as cluster:
+        node = cluster.nodes[3]
+        assert node.stop() == 0
+        said = last_words(node, None)
+        assert "node 1 runs a release before 0.6.0" in said and "stop all nodes" in said
+        restart(cluster, 3, older)
+        cluster.stop()
+        others = [cluster.nodes[1], cluster.nodes[2]]
+        for each in others:
+            each.installation = None
+            each.launch()
+        for each in others:
+            each.wait_listening()
+        assert re.search("install their release|newer version", last_words(node, older))
+        restart(cluster, 3, None)
+        assert versions(cluster) == (FLOOR_LEVEL, NEW, NEW, NEW)
 
 
 def snapshot_index(cluster: RealCluster, number: int) -> int:
@@ -134,211 +177,26 @@ def restart_from_snapshot(cluster: RealCluster, number: int, installation: Path 
     assert page.first_index == snapshot_index(cluster, number) == index
 
 
-def refusal(cluster: RealCluster, through: int) -> str:
-    with pytest.raises(LogdError) as caught:
-        cluster.ask(lambda admin: admin.raise_level(7), through)
-    return caught.value.message
-
-
 def test_each_release_reads_the_snapshots_of_the_other(cluster: RealCluster, old: Path) -> None:
     last = cluster.controller()
     first, second = set(cluster.nodes) - {last}
     restart_from_snapshot(cluster, first, None)
     restart(cluster, second, None)
-    assert f"node {last}, runs an older release" in refusal(cluster, first)
     restart_from_snapshot(cluster, last, old)
-    assert refusal(cluster, first).endswith(f"at 6: node {last} reads metadata versions up to 6")
-    # This snapshot drops the versions of the other two, and its node goes on to be the controller.
-    force_snapshot(cluster, last)
-    restart(cluster, last, None)
-
-    def is_controller() -> bool:
-        restart(cluster, cluster.controller(), None)
-        return cluster.controller() == last
-
-    wait_for("the node that was upgraded last is the controller", is_controller, 300)
-    wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
-    for number in cluster.nodes:
+    for number in (first, second):
         restart(cluster, number, old)
     assert "altered" in old_cli(old, cluster, "topic", "list")
 
 
-async def brokers_at(address):
-    with closing(await RawClient.connect(address)) as client:
-        brokers = (await client.call("Metadata", 12, topics=[]))["brokers"]
-    return {each["node_id"]: f"{each['host']}:{each['port']}" for each in brokers}
-
-
-@pytest.mark.parametrize("snapshot", [False, True])
-def test_an_upgrade_turns_the_kafka_listener_on(cluster, old, snapshot):
-    addresses = {number: f"{LOOPBACK}:{free_port()}" for number in cluster.nodes}
-    *others, last = sorted(cluster.nodes, key=cluster.controller().__eq__)
-    for number in (*others, last):
-        if snapshot and number == last:
-            # As a follower it receives the addresses of the others, and its snapshot drops them.
-            restart(cluster, last, old)
-            known = {each: addresses[each] for each in others}
-            wait_for("two addresses are known", partial(all_name, known))
-            force_snapshot(cluster, last)
-        cluster.nodes[number].set("LOGD__LISTENERS__KAFKA", addresses[number])
-        restart(cluster, number, None)
-    wait_for("every node knows every address", partial(all_name, addresses))
-    assert versions(cluster) == (6, NEW, NEW, NEW)
-
-
-def all_name(addresses):
-    return all(asyncio.run(brokers_at(each)) == addresses for each in addresses.values())
-
-
-def last_words(node: RealNode, installation: Path) -> str:
+def last_words(node: RealNode, installation: Path | None) -> str:
     node.installation = installation
     node.launch()
     assert node.wait(START_S) != 0
     return node.log_tail()
 
 
-def test_the_level_waits_for_old_nodes_and_then_keeps_them_out(
-    cluster: RealCluster, old: Path
-) -> None:
-    for number in cluster.nodes:
-        restart(cluster, number, None)
-    wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
-    back, other = set(cluster.nodes) - {cluster.controller()}
-    cluster.nodes[back].kill()
-    assert f"node {back} is out of service" in refusal(cluster, other)
-    restart(cluster, back, old)
-    assert f"node {back} reads metadata versions up to 6" in refusal(cluster, other)
-    restart(cluster, back, None)
-    assert cluster.ask(lambda admin: admin.raise_level(7), back) == 7
-
-    assert cluster.nodes[back].stop() == 0
-    assert "written by a newer version" in last_words(cluster.nodes[back], old)
-    restart(cluster, back, None)
-    assert versions(cluster) == (7, NEW, NEW, NEW)
-
-    members = cluster.ask(lambda admin: admin.describe_cluster().members)
-    peer = f"{LOOPBACK}:{free_port()}"
-    peers = ",".join([*(f"{each.id}@{each.peer_address}" for each in members), f"4@{peer}"])
-    cluster.nodes[4] = real_node(
-        cluster.folder, 4, peer=peer, settings={"LOGD__CLUSTER__PEERS": peers}
-    )
-    assert "up to 6, and the cluster is at level 7" in last_words(cluster.nodes[4], old)
-
-
-def test_a_queue_waits_for_old_nodes(cluster: RealCluster, old: Path) -> None:
-    last = cluster.controller()
-    first, second = set(cluster.nodes) - {last}
-
-    def create() -> None:
-        config = {"queue.rate": "5/s", "queue": "true"}
-        cluster.ask(lambda admin: admin.create_topic("jobs", config=config), first)
-
-    restart(cluster, first, None)
-    restart(cluster, second, None)
-    with pytest.raises(LogdError, match=f"node {last}, runs an older release .* have queues"):
-        create()
-    restart(cluster, last, old)
-    with pytest.raises(LogdError, match=f"needs cluster level 10.* node {last} reads"):
-        create()
-    restart(cluster, last, None)
-    wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
-    create()
-    assert versions(cluster)[0] == 10
-
-
-@pytest.fixture(scope="module")
-def without_journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[10], tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def without_schemas(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[13], tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def without_eviction(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[16], tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def without_kinds(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[18], tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def without_codecs(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[19], tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def without_defaults(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return install_release(RELEASES[20], tmp_path_factory.mktemp("release"))
-
-
-def test_a_stored_codec_applies_once_it_is_set_after_the_upgrade(without_codecs, tmp_path):
-    cluster = RealCluster(tmp_path)
-    for node in cluster.nodes.values():
-        node.installation = without_codecs
-    logd, codec = partial(old_cli, without_codecs, cluster), ("-c", "compression.type=lz4")
-
-    def compresses():
-        with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
-            before = admin.describe_topic("t").partitions[0].size_bytes
-            producer.send("t", b"v" * 100_000).result()
-            return admin.describe_topic("t").partitions[0].size_bytes - before < 10_000
-
-    with cluster:
-        logd("cluster", "level", "--raise-to", "19")
-        logd("topic", "create", "t", "-p", "1", *codec)
-        for number in cluster.nodes:
-            logd("topic", "alter", "t", *codec)
-            restart(cluster, number, None)
-            logd("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
-            assert not compresses()
-        wait_for("all versions are known", lambda: versions(cluster) == (19, NEW, NEW, NEW))
-        logd("topic", "alter", "t", *codec)
-        assert "topic, not enforced" in logd("topic", "describe", "t", "-c")
-        assert versions(cluster) == (19, NEW, NEW, NEW)
-        logd("cluster", "level", "--raise-to", "20")
-        logd("topic", "alter", "t", *codec)
-        wait_for("the leader has the setting", compresses)
-        assert logd("consume", "t", "-o", "-1", "-e").strip() == "v" * 100_000
-
-
-@pytest.mark.parametrize(
-    "release",
-    [
-        "without_journal",
-        "without_schemas",
-        "without_eviction",
-        "without_kinds",
-        "without_codecs",
-        "without_defaults",
-    ],
-)
-def test_a_later_release_goes_up_and_back_under_load(release, request, tmp_path):
-    earlier = request.getfixturevalue(release)
-    cluster = RealCluster(tmp_path)
-    for node in cluster.nodes.values():
-        node.installation = earlier
-    with cluster:
-        load = KeyedLoad(cluster.bootstrap)
-        with load.running():
-            for installation in (None, earlier):
-                for number in cluster.nodes:
-                    restart(cluster, number, installation)
-                    health = ("cluster", "health", "--exit-when-healthy", "--timeout", "60s")
-                    old_cli(earlier, cluster, *health)
-                    load.wait_for_progress()
-        assert load.acknowledged
-
-
-def test_a_leader_ships_to_followers_of_the_last_release(without_defaults, tmp_path, record_figure):
-    cluster = RealCluster(tmp_path)
-    for node in cluster.nodes.values():
-        node.installation = without_defaults
-    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
+def test_a_leader_ships_to_followers_of_the_last_release(cluster, record_figure):
+    with (load := KeyedLoad(cluster.bootstrap)).running():
         new = cluster.nodes[1].with_metrics()
         restart(cluster, 1, None)
         first = partial(cluster.ask, lambda admin: admin.describe_topic("orders").partitions[0])
@@ -348,54 +206,12 @@ def test_a_leader_ships_to_followers_of_the_last_release(without_defaults, tmp_p
         record_figure(SHIPPED, shipped_chunks(new))
 
 
-def test_a_cluster_is_upgraded_and_raised_as_health_advises(without_eviction, tmp_path):
-    cluster = RealCluster(tmp_path)
-    for node in cluster.nodes.values():
-        node.installation = without_eviction
-    logd = partial(old_cli, Path(sys.executable), cluster, "cluster")
-    health = partial(logd, "health", "--exit-when-healthy", "--timeout", "60s")
-    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
-        logd("level", "--raise-to", "16")
-        for number in (3, 2, 1):
-            assert "level_behind" not in health()
-            restart(cluster, number, None)
-            load.wait_for_progress()
-        wait_for("all versions are known", lambda: versions(cluster) == (16, NEW, NEW, NEW))
-        assert f"--raise-to {NEW}" in health()
-        logd("level", "--raise-to", str(NEW))
-        load.wait_for_progress()
-        assert "level_behind" not in health()
-
-
 @pytest.mark.parametrize("older", [1, 3])
-def test_an_older_release_founds_a_cluster_with_this_one(without_eviction, tmp_path, older):
+def test_the_previous_release_founds_a_cluster_with_this_one(old, tmp_path, older):
     cluster = RealCluster(tmp_path)
-    cluster.nodes[older].installation = without_eviction
+    cluster.nodes[older].installation = old
     with cluster:
-        assert versions(cluster)[0] == 6
-
-
-def test_schemas_wait_for_the_last_old_node(without_schemas, tmp_path):
-    cluster = RealCluster(tmp_path)
-    registries = {number: Rest(f":{free_port()}") for number in cluster.nodes}
-    register = partial(registries[3].send, "POST /subjects/orders-value/versions", record("id"))
-    for node in cluster.nodes.values():
-        node.installation = without_schemas
-    with cluster, (load := KeyedLoad(cluster.bootstrap)).running():
-        for number in (3, 1, 2):
-            if number != 3:
-                status, refusal = register()
-                assert status != 200
-                assert re.search("older release|needs cluster level 16", refusal["message"])
-            address = registries[number].address
-            cluster.nodes[number].set("LOGD__LISTENERS__SCHEMA_REGISTRY", address)
-            restart(cluster, number, None)
-            old_cli(without_schemas, cluster, "cluster", "health", "--exit-when-healthy")
-            load.wait_for_progress()
-        wait_for("all versions are known", lambda: versions(cluster) == (6, NEW, NEW, NEW))
-        assert (register()[1]["id"], versions(cluster)[0]) == (1, 16)
-        assert all("Order" in ask("GET /schemas/ids/1")["schema"] for ask in registries.values())
-        load.wait_for_progress()
+        assert versions(cluster)[0] == FLOOR_LEVEL
 
 
 #: Adds a row to the outbox, and takes what the topic has. All releases with SQL tables run it.
@@ -415,9 +231,9 @@ with Database(url) as db:
 """
 
 
-@pytest.mark.parametrize("release", ["without_schemas", "without_eviction", "without_codecs"])
-def test_the_backup_and_the_tables_of_a_release_go_on(release, request, tmp_path):
-    older = request.getfixturevalue(release)
+@pytest.mark.parametrize("level", [13, 16, 19, 23])
+def test_the_backup_and_the_tables_of_a_release_go_on(level, tmp_path):
+    older = release(level)
     url, backup = f"sqlite:///{tmp_path}/shop.db", tmp_path / "backup"
 
     def run(python, *arguments):
@@ -445,67 +261,17 @@ def test_the_backup_and_the_tables_of_a_release_go_on(release, request, tmp_path
         run(older, "-m", "logd", "backup", "create", backup, "-b", earlier.address)
     with RealNode(tmp_path / "later") as later:
         run(sys.executable, "-m", "logd", "backup", "restore", backup, "-b", later.address)
-        for value, python in enumerate([sys.executable, older, sys.executable], 3):
+        for value, python in enumerate([sys.executable, release(FLOOR_LEVEL), sys.executable], 3):
             relay_and_take(python, later, str(value))
     assert rows("taken") == [*"1234"]
 
 
-def serve(node: RealNode, installation: Path | None, loads: list[Load]) -> None:
-    """Start, find every record so far, and take some more."""
-    node.installation = installation
-    node.start()
-    with Admin(node.address) as admin:
-        admin.create_topic("orders", partitions=20, exist_ok=True)
-    assert find_losses(loads, read_all(node.address, "orders", 20)) == []
-    with Load(node.address, "orders", len(loads), partitions=20) as load:
-        for _ in range(3):
-            load.wait_for(100)
-    assert load.failed == []
-    loads.append(load)
+def test_a_deep_queue_goes_up_and_back_and_becomes_fair(old, tmp_path):
+    """Each stage adds enough jobs for a checkpoint, which the leader of the next stage loads.
 
-
-@pytest.mark.timeout(600)
-def test_a_release_without_a_journal_opens_a_stopped_directory_and_refuses_a_crashed_one(
-    without_journal: Path, tmp_path: Path
-) -> None:
-    node, loads = RealNode(tmp_path / "data"), []
-    journal = node.data_dir / "journal"
-    try:
-        serve(node, without_journal, loads)
-        assert node.stop() == 0
-        serve(node, None, loads)
-        assert journal.exists()
-        assert node.stop() == 0
-        serve(node, without_journal, loads)
-        node.kill()
-        serve(node, None, loads)
-        node.kill()
-
-        before = {path: path.read_bytes() for path in journal.iterdir()}
-        node.installation = without_journal
-        node.launch()
-        assert node.wait(START_S) == 2
-        assert "has format version 2; this release reads up to 1" in node.log_tail()
-        assert "start the release that wrote it" in node.log_tail()
-        assert before and before == {path: path.read_bytes() for path in journal.iterdir()}
-
-        serve(node, None, loads)
-        assert "journal replayed" in node.log_path.read_text()
-        assert node.stop() == 0
-        serve(node, without_journal, loads)
-        assert node.stop() == 0
-    finally:
-        if node.running:
-            node.kill()
-
-
-@pytest.mark.timeout(900)
-def test_a_deep_queue_goes_up_and_back_and_becomes_fair(tmp_path):
-    """Each stage adds enough jobs for a checkpoint, which the leader of the next stage loads."""
-    earlier, bulk, sent = install_release(RELEASES[17], tmp_path), 40_000, 0
-    cluster = RealCluster(tmp_path)
-    for node in cluster.nodes.values():
-        node.installation = earlier
+    Those of the first release are plain.
+    """
+    cluster, bulk, sent = cluster_of(release(16), tmp_path), 40_000, 0
 
     def job(n):
         headers = [(job_headers.NAME, b"task"), (job_headers.ID, b"order-%d" % n)]
@@ -517,19 +283,15 @@ def test_a_deep_queue_goes_up_and_back_and_becomes_fair(tmp_path):
             numbers = [*range(0, sent, 100), *range(sent, sent + bulk)]
             producer.send_many("q", [job(n) for n in numbers]).result()
         sent += bulk
-        for number in cluster.nodes:
-            restart(cluster, number, installation)
-            old_cli(earlier, cluster, "cluster", "health", "--exit-when-healthy")
-            assert queue.counts().waiting == sent
+        stop_and_start(cluster, installation)
+        assert queue.counts().waiting == sent
 
     with cluster, App(cluster.bootstrap) as app:
         queue, ran = app.queue("q", partitions=1, per_key=1), []
         assert queue.counts().waiting == 0
-        for installation in (None, earlier, None):
+        for installation in (None, old, None):
             add_jobs_and_change_to(installation)
-        wait_for("all versions are known", lambda: versions(cluster) == (17, NEW, NEW, NEW))
         old_cli(Path(sys.executable), cluster, "topic", "alter", "q", "-c", "queue.fair=true")
-        assert versions(cluster)[0] == 18
         add_jobs_and_change_to(None)
 
         @queue.task

@@ -6,19 +6,20 @@ from functools import partial
 import pytest
 from logd_client import Producer
 
-from tests.acceptance.test_upgrade import old_cli, restart
+from logd.model.levels import FLOOR_LEVEL
+from tests.acceptance.test_upgrade import restart
 from tests.acceptance.upgrade_load import KeyedLoad
+from tests.compat.cluster.contents import old_cli
 from tests.support.load import read_all
 from tests.support.quorum import RealCluster, wait_for
-from tests.support.releases import RELEASES, install_release
+from tests.support.releases import release
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.long]
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("level", [18, 20], ids=["0.3.0", "0.5.0"])
-def test_killed_nodes_go_up_and_back_with_recovery_points_and_compacted_logs(tmp_path, level):
-    earlier, cluster = install_release(RELEASES[level], tmp_path), RealCluster(tmp_path)
+def test_killed_nodes_go_up_and_back_with_recovery_points_and_compacted_logs(tmp_path):
+    earlier, cluster = release(FLOOR_LEVEL), RealCluster(tmp_path)
     eager = {
         "LOGD__RECOVERY_POINT__BACKLOG_BYTES": "64KiB",
         "LOGD__RECOVERY_POINT__INTERVAL_MS": "200ms",

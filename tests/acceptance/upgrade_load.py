@@ -24,7 +24,8 @@ Placed = tuple[int, int, bytes | None, bytes | None]
 class KeyedLoad:
     """Clients with default settings, each on a thread of its own."""
 
-    def __init__(self, bootstrap: str) -> None:
+    def __init__(self, bootstrap: str, topic: str = TOPIC, group: str = GROUP) -> None:
+        self._topic, self._group = topic, group
         self.acknowledged: list[Placed] = []
         self.delivered: list[Placed] = []
         self.failed: list[LogdError | None] = []
@@ -37,7 +38,7 @@ class KeyedLoad:
     def running(self) -> Iterator[None]:
         """Create the topic and run the clients; at the end, check every record."""
         with Admin(**self._as_admin) as admin:
-            admin.create_topic(TOPIC, partitions=PARTITIONS, replication_factor=3)
+            admin.create_topic(self._topic, partitions=PARTITIONS, replication_factor=3)
         with ThreadPoolExecutor(PRODUCERS + MEMBERS) as pool:
             producers = [pool.submit(self._produce, number) for number in range(PRODUCERS)]
             self._clients = [*producers, *(pool.submit(self._consume) for _ in range(MEMBERS))]
@@ -75,7 +76,7 @@ class KeyedLoad:
 
     def _check_log(self) -> None:
         options = dict(self._as_admin)
-        found = read_all(options.pop("bootstrap_servers"), TOPIC, PARTITIONS, **options)
+        found = read_all(options.pop("bootstrap_servers"), self._topic, PARTITIONS, **options)
         stored = [
             (each.partition, each.offset, each.key, each.value)
             for records in found.values()
@@ -90,7 +91,8 @@ class KeyedLoad:
         ends = {place: len(records) for place, records in found.items()}
         with Admin(**self._as_admin) as admin:
             wait_for(
-                "the group has committed everything", lambda: admin.group_offsets(GROUP) == ends
+                "the group has committed everything",
+                lambda: admin.group_offsets(self._group) == ends,
             )
 
     def _produce(self, number: int) -> int:
@@ -105,7 +107,7 @@ class KeyedLoad:
                 for _ in range(20):
                     key, value = b"%d-%d" % (number, sent % KEYS), value_of(number, sent)
                     done = partial(self._on_delivery, key, value, time.monotonic())
-                    producer.send(TOPIC, value, key=key, on_delivery=done)
+                    producer.send(self._topic, value, key=key, on_delivery=done)
                     sent += 1
         return sent
 
@@ -128,7 +130,9 @@ class KeyedLoad:
             self._consume_with(self._as_consumer)
 
     def _consume_with(self, options) -> None:
-        with Consumer(TOPIC, group_id=GROUP, auto_offset_reset="earliest", **options) as consumer:
+        with Consumer(
+            self._topic, group_id=self._group, auto_offset_reset="earliest", **options
+        ) as consumer:
             while options is self._as_consumer and not self._stop_consuming.is_set():
                 for records in consumer.getmany(timeout=0.2).values():
                     self.delivered.extend(

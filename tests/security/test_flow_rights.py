@@ -43,7 +43,6 @@ async def kafka_produce(cluster, queue, records):
 
 
 @pytest.mark.parametrize("send", [produce, append, kafka_produce])
-@pytest.mark.founded_at(6)
 def test_a_flow_needs_the_right_on_every_queue_and_no_producer_reports(send):
     async def scenario(cluster):
         queues = await Queues(cluster).create("a", "b", "c")
@@ -52,7 +51,6 @@ def test_a_flow_needs_the_right_on_every_queue_and_no_producer_reports(send):
             assert await send(cluster, "a", FLOW) == {"AUTHORIZATION_FAILED"}
         missing = flow(node("a/0/p", node("missing/0/x")))
         assert await send(cluster, "a", missing) == {"AUTHORIZATION_FAILED"}
-        assert queues.broker.image.level < 12
 
         await secure(cluster, "WRITE topic *")
         assert await send(cluster, "a", FLOW) == set()

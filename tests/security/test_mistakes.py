@@ -151,17 +151,6 @@ def test_nothing_is_destroyed_unless_a_controller_says_that_it_is_unprotected():
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(16)
-def test_protection_needs_the_level_that_reads_it():
-    async def scenario(cluster):
-        await cluster.create_topic("plain")
-        assert cluster.process.node.broker.image.level == 16
-        await cluster.create_topic("kept", config=PROTECTED)
-        assert cluster.process.node.broker.image.level == 17
-
-    run(scenario)
-
-
 @pytest.mark.filterwarnings("ignore:alter_configs:DeprecationWarning")
 def test_kafkas_port(node):
     def result(futures):

@@ -7,14 +7,10 @@ from dataclasses import replace
 import pytest
 from logd_wire.errors import AuthError
 
-from logd.metadata import ChangeAcls, SetMode
-from logd.model.access import Mode, Operation, Permission, Resource
+from logd.model.access import Operation, Permission, Resource
 from logd.node.caller import Caller, TokenLogin
 from logd.testing import run
 from tests.support.rights import ROOT, rpc, rule, secure, services_of
-from tests.unit.metadata.samples import refused
-from tests.unit.metadata.test_access import do
-from tests.unit.metadata.test_levels import reading
 
 
 def of_group(group, text, permission=Permission.ALLOW):
@@ -27,12 +23,6 @@ def member_of(*groups):
 
 SHOP = of_group("shop", "READ group g"), of_group("shop", "READ topic *")
 INTERNS = of_group("interns", "ALL topic b", Permission.DENY)
-
-
-def test_a_rule_for_a_group_waits_until_every_node_can_read_it():
-    do(machine := reading(20, 19), SetMode(Mode.REPORT, b"secret"))
-    error = refused(machine, ChangeAcls((INTERNS,), (), b"1" * 16))
-    assert "needs cluster level 20" in error.message
 
 
 def test_patterns_and_listings_follow_the_groups_also_after_a_restart():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import fcntl
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -14,16 +16,16 @@ RELEASES = {
     10: "c319c8b",
     13: "222c18d",
     16: "abfa293d",
-    17: "20748db1",
     18: "a6d76b1e",
     19: "bb9ac28e",
     20: "d1639c80",
+    23: "dc0802f7",
 }
 
 
-def export_release(commit: str, folder: Path, *, without: tuple[str, ...] = ()) -> None:
-    """Write the files of a commit into a new folder, except for the paths in `without`."""
-    command = ["git", "archive", commit, "--", ".", *(f":!{path}" for path in without)]
+def export_release(commit: str, folder: Path) -> None:
+    """Write the files of a commit into a new folder."""
+    command = ["git", "archive", commit]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     assert archive.returncode == 0, (
         f"commit {commit} is not in this checkout ({archive.stderr.decode().strip()}): "
@@ -45,3 +47,17 @@ def install_release(commit: str, folder: Path) -> Path:
         check=True,
     )
     return python
+
+
+def release(level: int) -> Path:
+    """The Python of the release with this highest level. Later calls and runs use it again."""
+    folder = ROOT / ".pytest_cache" / "releases" / RELEASES[level]
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with folder.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        # pip writes the command last.
+        if not (folder / "venv" / "bin" / "logd").exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
+            install_release(RELEASES[level], folder)
+    return folder / "venv" / "bin" / "python"

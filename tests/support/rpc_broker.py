@@ -30,6 +30,7 @@ from logd.metadata import (
 )
 from logd.model.disk_space import DiskSpace
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId
+from logd.model.levels import METADATA_VERSION
 from logd.model.node_config import load_node_config
 from logd.model.topic_config import TopicConfig, parse_topic_config
 from logd.node.log_maintenance import CopyStats
@@ -250,12 +251,20 @@ class FakeBroker:
         self._fail(type(command).__name__)
         return self._submit(command)
 
-    def register(self, number: int, address: str, *, rack: str = "", fenced: bool = False) -> None:
+    def register(
+        self,
+        number: int,
+        address: str,
+        *,
+        rack: str = "",
+        fenced: bool = False,
+        reads: int = METADATA_VERSION,
+    ) -> None:
         """Have one more node take part, with the directory and incarnation `number`."""
         node_id, directory = NodeId(number), directory_of(number)
         incarnation = number.to_bytes(16, "big")
         peer = f"peer-{number}:7172"
-        self._submit(RegisterNode(node_id, directory, incarnation, address, rack, peer))
+        self._submit(RegisterNode(node_id, directory, incarnation, address, rack, peer, reads))
         if not fenced:
             self._submit(UnfenceNode(node_id, incarnation))
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import count
 
 from logd.metadata import AddVoter
 from logd.metadata.topology import ChangeBinding, DeclareExchange, DeclareQueue
 from logd.model.amqp_properties import encode_properties
 from logd.model.declarations import binding_arguments, kept_arguments, queue_settings
-from logd.model.levels import METADATA_VERSION
 from logd.model.routing import route
 from logd.model.topology import Binding, Exchange
 from tests.unit.metadata.samples import machine_with_nodes, registration, run, unfence
@@ -27,7 +25,7 @@ class Declarer:
         return self.machine.image.topology
 
     def start(self, node, incarnation="1"):
-        self.run(replace(registration(node, incarnation), metadata_version=METADATA_VERSION))
+        self.run(registration(node, incarnation))
         unfence(self.machine, node)
 
     def new_id(self):

@@ -264,26 +264,20 @@ class SubmitResponse(_message.Message):
     def __init__(self, reply: _Optional[_Union[Reply, _Mapping]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "metadata_version", "kafka_address", "kafka_nodes", "vitals", "clock")
+    __slots__ = ("sender", "node_id", "incarnation_id", "applied_index", "vitals", "clock")
     SENDER_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
-    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
-    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    KAFKA_NODES_FIELD_NUMBER: _ClassVar[int]
     VITALS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_FIELD_NUMBER: _ClassVar[int]
     sender: PeerSender
     node_id: int
     incarnation_id: bytes
     applied_index: int
-    metadata_version: int
-    kafka_address: str
-    kafka_nodes: _containers.RepeatedScalarFieldContainer[int]
     vitals: NodeVitals
     clock: NodeClock
-    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ..., kafka_nodes: _Optional[_Iterable[int]] = ..., vitals: _Optional[_Union[NodeVitals, _Mapping]] = ..., clock: _Optional[_Union[NodeClock, _Mapping]] = ...) -> None: ...
+    def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., vitals: _Optional[_Union[NodeVitals, _Mapping]] = ..., clock: _Optional[_Union[NodeClock, _Mapping]] = ...) -> None: ...
 
 class ProbeDelay(_message.Message):
     __slots__ = ("usual_ms", "high_ms")
@@ -451,7 +445,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "report_version", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node", "move_tier", "claim_tier", "retire_tier")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node", "move_tier", "claim_tier", "retire_tier")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -474,7 +468,6 @@ class Command(_message.Message):
     REPORT_DAMAGE_FIELD_NUMBER: _ClassVar[int]
     REPORT_ENDS_FIELD_NUMBER: _ClassVar[int]
     RAISE_LEVEL_FIELD_NUMBER: _ClassVar[int]
-    REPORT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SET_USER_FIELD_NUMBER: _ClassVar[int]
     DEFINE_USER_FIELD_NUMBER: _ClassVar[int]
     SET_VHOST_FIELD_NUMBER: _ClassVar[int]
@@ -525,7 +518,6 @@ class Command(_message.Message):
     report_damage: ReportDamageCommand
     report_ends: ReportEndsCommand
     raise_level: RaiseLevelCommand
-    report_version: ReportVersionCommand
     set_user: SetUserCommand
     define_user: DefineUserCommand
     set_vhost: SetVhostCommand
@@ -554,7 +546,7 @@ class Command(_message.Message):
     move_tier: MoveTierCommand
     claim_tier: ClaimTierCommand
     retire_tier: RetireTierCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., report_version: _Optional[_Union[ReportVersionCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ..., move_tier: _Optional[_Union[MoveTierCommand, _Mapping]] = ..., claim_tier: _Optional[_Union[ClaimTierCommand, _Mapping]] = ..., retire_tier: _Optional[_Union[RetireTierCommand, _Mapping]] = ...) -> None: ...
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ..., move_tier: _Optional[_Union[MoveTierCommand, _Mapping]] = ..., claim_tier: _Optional[_Union[ClaimTierCommand, _Mapping]] = ..., retire_tier: _Optional[_Union[RetireTierCommand, _Mapping]] = ...) -> None: ...
 
 class MoveTierCommand(_message.Message):
     __slots__ = ("topic_id", "partition", "generation", "leader", "leader_epoch", "before", "after")
@@ -1035,18 +1027,6 @@ class RestoreCommand(_message.Message):
     records: _containers.RepeatedScalarFieldContainer[bytes]
     request_id: bytes
     def __init__(self, backup_id: _Optional[bytes] = ..., source_id: _Optional[bytes] = ..., step: _Optional[str] = ..., records: _Optional[_Iterable[bytes]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
-
-class ReportVersionCommand(_message.Message):
-    __slots__ = ("node_id", "incarnation_id", "metadata_version", "kafka_address")
-    NODE_ID_FIELD_NUMBER: _ClassVar[int]
-    INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
-    METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
-    KAFKA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
-    node_id: int
-    incarnation_id: bytes
-    metadata_version: int
-    kafka_address: str
-    def __init__(self, node_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., metadata_version: _Optional[int] = ..., kafka_address: _Optional[str] = ...) -> None: ...
 
 class TopicReply(_message.Message):
     __slots__ = ("topic_id", "name", "partitions", "config", "from_policy")

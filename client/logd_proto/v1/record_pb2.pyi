@@ -138,8 +138,20 @@ class ClusterFormed(_message.Message):
     def __init__(self, cluster_id: _Optional[bytes] = ...) -> None: ...
 
 class LevelRaised(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("early_level", "early_queues")
+    EARLY_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    EARLY_QUEUES_FIELD_NUMBER: _ClassVar[int]
+    early_level: int
+    early_queues: _containers.RepeatedCompositeFieldContainer[EarlyQueue]
+    def __init__(self, early_level: _Optional[int] = ..., early_queues: _Optional[_Iterable[_Union[EarlyQueue, _Mapping]]] = ...) -> None: ...
+
+class EarlyQueue(_message.Message):
+    __slots__ = ("topic_id", "leader_epochs")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    leader_epochs: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, topic_id: _Optional[bytes] = ..., leader_epochs: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class DefaultsChosen(_message.Message):
     __slots__ = ("level",)

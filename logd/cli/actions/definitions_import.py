@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final
 
 from logd_wire.text import NotText, read_text
 from logd_wire.words import counted, printable
@@ -22,14 +21,6 @@ from logd.definitions.expiry import expiry_warning
 from logd.definitions.importing import keep_originals, plan_import
 from logd.definitions.originals import passes_strict
 from logd.definitions.plan import Plan
-from logd.metadata.commands import RaiseLevel
-from logd.metadata.levels import raise_level, within_level
-from logd.model.levels import ORIGINALS_LEVEL, POLICY_LEVEL
-
-_NOT_KEPT: Final = (
-    "an export will lack what is not carried over; to keep it, run "
-    f"`logd cluster level --raise-to {ORIGINALS_LEVEL}` and import again"
-)
 
 
 def import_file(
@@ -51,23 +42,13 @@ def import_file(
             raise UsageProblem(f"{path}: {error}. Nothing was changed.") from None
         if document.entries("users") and admin.describe_security().mode == "report":
             invocation.say("the file's permissions limit nobody until `logd security enforce`")
-        notes = [_NOT_KEPT] if plan.omitted and image.level < ORIGINALS_LEVEL else []
+        notes: list[str] = []
         is_refused = strict and not passes_strict(document, plan)
         is_applied = not (dry_run or is_refused)
-        if plan.changes and image.level < POLICY_LEVEL:
-            if dry_run and not is_refused:
-                # The controller's own decision, which refuses beside an older node.
-                within_level(image, raise_level(image, RaiseLevel(POLICY_LEVEL)))
-            invocation.say(
-                f"the import raises the cluster's level to {POLICY_LEVEL}, which rules out a "
-                "rollback to a release below that level"
-            )
-            if is_applied:
-                admin.raise_level(POLICY_LEVEL)
         if is_applied:
             with _progress(invocation) as line:
                 plan.apply(line.write)
-                if image.level >= ORIGINALS_LEVEL and (plan.omitted or image.topology.originals):
+                if plan.omitted or image.topology.originals:
                     notes += keep_originals(
                         admin, document, plan, vhost, forget_others=forget_others
                     )

@@ -11,7 +11,7 @@ from typing import Final
 
 from logd_client.schemas import RegistryError, SchemaNotFoundError, SchemaRegistry, SchemaVersion
 from logd_wire.deferred import dataclass
-from logd_wire.errors import ErrorCode, LogdError
+from logd_wire.errors import LogdError
 
 from logd.cli.exits import complain
 from logd.cli.process.signals import deferred, ended_in_order
@@ -121,10 +121,9 @@ def _copy_settings(
             if normalize != (ours or target.config()).get("normalize", False):
                 target.set_normalize(normalize, subject)
             del theirs["normalize"]
-        except LogdError as error:
-            # A cluster with an older node lacks the setting, which is then named as not copied.
-            if not isinstance(error, RegistryError) and error.code != ErrorCode.UNSUPPORTED_VERSION:
-                raise
+        except RegistryError:
+            # The setting is then named as not copied.
+            pass
     for name, value in theirs.items():
         if any(value.values()) if isinstance(value, dict) else value:
             done.dropped.setdefault(name, set()).add(subject or "")

@@ -111,13 +111,12 @@ def add(
     local: Local = None,
 ) -> None:
     from logd.cli.commands.acl_rules import principal_of, rules_of
-    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
     allows = ctx.command.name != "deny"
     rules = rules_of(ctx.params, "ALLOW" if allows else "DENY")
     name = user.removeprefix("User:")
-    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, local) as admin:
         known = {"*", *(each.name for each in admin.list_users())}
         principal = principal_of(admin, user)
         rules = [replace(rule, principal=principal) for rule in rules]

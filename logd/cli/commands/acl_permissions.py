@@ -77,11 +77,9 @@ def permit(
 ) -> None:
     from logd_client import VhostPermission
 
-    from logd.cli.connection.level_watch import watch_level
-
     invocation = invocation_of(ctx)
     permissions = (VhostPermission(vhost, configure, write, read, exchange),)
-    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, local) as admin:
         user = existing_user(admin, name)
         admin.define_user(name, permissions=permissions)
     _emit(invocation, [replace(user, permissions=permissions)])

@@ -12,7 +12,7 @@ from logd_wire.platform.clock import wall_ms
 
 from logd.cli.commands.outbox import Schema
 from logd.cli.exits import ExitCode, UsageProblem, complain
-from logd.cli.options import Command, Invocation, confirm, group, invocation_of, will_ask
+from logd.cli.options import Command, Invocation, group, invocation_of
 
 if TYPE_CHECKING:
     from logd_client.sql import Database
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from logd.backups.calls import Calls, Progress
     from logd.backups.choosing import Choice
     from logd.backups.folder import Backup, Folder
-    from logd.backups.topic_restoring import RestoredTopic, TopicRequest
+    from logd.backups.topic_restoring import TopicRequest
     from logd.model.ids import TopicId
 
 T = TypeVar("T")
@@ -227,19 +227,12 @@ def restore(
 def _restore_topic(
     invocation: Invocation, folder: Folder, request: TopicRequest, db: Database | None
 ) -> None:
-    from logd.backups.topic_restoring import LevelTooLow, restore_topic
+    from logd.backups.topic_restoring import restore_topic
     from logd.cli.views.backup_view import show_restored_topic
 
-    def attempt(*, may_raise_level: bool) -> RestoredTopic:
-        asked = request._replace(may_raise_level=may_raise_level, may_be_done=db is not None)
-        with folder.locked(), _progress(invocation) as progress:
-            return _run(invocation, lambda calls: restore_topic(calls, folder, asked, progress))
-
-    try:
-        done = attempt(may_raise_level=not will_ask(invocation))
-    except LevelTooLow as rise:
-        confirm(invocation, f"Nodes cannot be rolled back once {rise}. Go on?")
-        done = attempt(may_raise_level=True)
+    asked = request._replace(may_be_done=db is not None)
+    with folder.locked(), _progress(invocation) as progress:
+        done = _run(invocation, lambda calls: restore_topic(calls, folder, asked, progress))
     more = {} if db is None else {"rewound": _rewind(invocation, done.backup, db, done.ids)}
     show_restored_topic(invocation, done, **more)
 

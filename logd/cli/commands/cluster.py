@@ -113,17 +113,16 @@ def clients(
     with admin_for(invocation, local) as admin:
         found = admin.list_clients(node, limit=limit)
     if totals:
-        emit_totals(invocation, found, limit)
+        emit_totals(invocation, found)
     else:
         emit_clients(invocation, found)
 
 
 LEVEL_HELP = """Show the cluster's level and the highest metadata version that each node reads.
 
-The level is the metadata version in use. A node can join if its release supports that level. A new
-cluster starts at the highest level. An upgrade keeps the level, so you can roll back. The level
-rises when a feature first needs it, or with --raise-to, and only if every node is in service and
-supports the new level. It cannot be lowered.
+The level is the metadata version in use. A new cluster starts at the highest level. An upgrade
+raises it only to that of the previous release, so you can roll back to that. --raise-to goes
+further, if every node is in service and supports the new level. It cannot be lowered.
 
 \b
 Examples:
@@ -143,18 +142,20 @@ def level(
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views.cluster_view import emit_level
+    from logd.model.levels import level_notice
 
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
         if raise_to is not None:
-            if will_ask(invocation) and (admin.describe_cluster().level or 0) < raise_to:
+            before = admin.describe_cluster().level or 0
+            if will_ask(invocation) and before < raise_to:
                 question = f"Raise the level to {raise_to}? Older releases can never rejoin."
                 confirm(invocation, question)
-            with watch_level(invocation, admin):
-                reached = admin.raise_level(raise_to)
-            if reached > raise_to:
+            reached = admin.raise_level(raise_to)
+            if reached > before:
+                invocation.say(level_notice(before, reached))
+            elif reached > raise_to:
                 invocation.say(f"the level is already {reached}, and cannot be lowered")
         found = admin.describe_cluster()
     emit_level(invocation, found)

@@ -177,14 +177,13 @@ def publish(
     import sys
 
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
     table, values = _object("--headers", headers), _object("--properties", given_properties)
     data = sys.stdin.buffer.read(_STDIN_BYTES_MAX + 1) if body == "-" else os.fsencode(body)
     if len(data) > _STDIN_BYTES_MAX:
         raise UsageProblem("BODY on stdin is larger than 1 MiB; publish it with an AMQP client")
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         found = admin.publish(name, key, data, headers=table, properties=values)
     _emit_route(invocation, found)
     if not found.routed:

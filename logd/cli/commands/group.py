@@ -314,7 +314,6 @@ def config(
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.input.arguments import parse_pairs
     from logd.cli.terminal.output import emit
 
@@ -322,7 +321,7 @@ def config(
     values, deleted = parse_pairs("-c", pairs), dict.fromkeys(delete_config or ())
     if both := values.keys() & deleted:
         raise UsageProblem(f"{printable(min(both))} is both set and deleted")
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         if values or deleted:
             admin.configure_group(group_id, values | deleted)
             invocation.say(f"{printable(group_id)} changed")

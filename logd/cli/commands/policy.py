@@ -54,12 +54,11 @@ def set_policy(
     ] = "all",
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
     from logd.model.policies import caveats, checked_policy, parse_definition
 
     invocation, values = invocation_of(ctx), parse_definition(definition)
     policy = checked_policy(vhost, name, pattern, values, priority, apply_to)
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         admin.set_policy(name, pattern, values, vhost=vhost, priority=priority, apply_to=apply_to)
         _emit(invocation, [each for each in admin.list_policies(vhost) if each.name == name])
     for caveat in caveats(policy):

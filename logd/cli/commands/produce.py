@@ -215,13 +215,7 @@ def produce(
         "enable_idempotence": False if acks in (Acks.NONE, Acks.LEADER) else None,
         "transactional_id": transactional_id,
     }
-    with _input(file, invocation) as stream, contextlib.ExitStack() as stack:
-        if transactional_id:
-            from logd.cli.connection.connect import open_admin
-            from logd.cli.connection.level_watch import watch_level
-
-            admin = stack.enter_context(open_admin(invocation))
-            stack.enter_context(watch_level(invocation, admin))
+    with _input(file, invocation) as stream:
         _send(invocation, topic, parser, stream, options, rate)
 
 

@@ -118,7 +118,6 @@ def create(
     dry_run: DryRun = False,
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
@@ -130,7 +129,7 @@ def create(
             raise UsageProblem(f"-c {key}: did you mean {meant}?")
     warn_of_compression(invocation.say, settings, settings)
     made = []
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         for name in names:
             try:
                 info = admin.create_topic(

@@ -33,12 +33,11 @@ def dedup(
 ) -> None:
     from logd_wire.words import printable
 
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
     unheld = NotFound(f"no job of {name} holds the deduplication id {dedup_id!r}")
-    with admin_for(invocation, name) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, name) as admin:
         if release:
             if not admin.queue(name).release_deduplication(dedup_id):
                 raise unheld

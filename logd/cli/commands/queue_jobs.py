@@ -162,7 +162,6 @@ def add(
     from logd_wire.words import printable
 
     from logd.cli.connection.connect import open_app
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
@@ -171,11 +170,7 @@ def add(
     arguments, exact = arguments_of(data)
     delay_s, ttl_s = seconds_of("--delay", delay), seconds_of("--ttl", ttl)
     deduplication = _deduplication(dedup, dedup_ttl, dedup_mode or [])
-    with (
-        admin_for(invocation, name) as admin,
-        watch_level(invocation, admin),
-        open_app(invocation) as client,
-    ):
+    with admin_for(invocation, name) as admin, open_app(invocation) as client:
         # An App creates a missing queue, and here the name is more likely mistyped.
         require_queue(admin, name)
         queue = client.queue(name)
@@ -369,8 +364,6 @@ def cancel(
     at: Positions = None,
     flow: Annotated[bool, typer.Option("--flow", help="Cancel each job's whole flow.")] = False,
 ) -> None:
-    from logd.cli.connection.level_watch import watch_level
-
     invocation = invocation_of(ctx)
     if not flow:
         _change_each(invocation, name, ids, at, lambda job: job.cancel(), "cancelled")
@@ -380,7 +373,7 @@ def cancel(
 
     if not (ids or at):
         raise UsageProblem("name a job of the flow by its ID, or with --at PARTITION-OFFSET")
-    with admin_for(invocation, name) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, name) as admin:
         # A wrong id or a no leaves all flows as they are.
         queue = admin.queue(name)
         jobs = [job_to_change(queue, each) for each in ids or ()] + [*map(queue.get_at, at or ())]
@@ -463,7 +456,6 @@ def _change_each(
     from logd_client import JobNotFoundError, JobStateError
 
     from logd.cli.actions.job_choice import check_unchanged, job_to_change
-    from logd.cli.connection.level_watch import watch_level
 
     if not (ids or positions):
         raise UsageProblem("name the jobs by their ID, or with --at PARTITION-OFFSET")
@@ -480,11 +472,7 @@ def _change_each(
             is_missing = isinstance(error, JobNotFoundError)
             code = code or (ExitCode.NOT_FOUND_OR_EXISTS if is_missing else ExitCode.FAILED)
 
-    with (
-        admin_for(invocation, name) as admin,
-        watch_level(invocation, admin),
-        contextlib.ExitStack() as stack,
-    ):
+    with admin_for(invocation, name) as admin, contextlib.ExitStack() as stack:
         stack.callback(line.clear)
         queue, found = admin.queue(name), {}
         wanted = [(each, False) for each in ids or ()] + [(each, True) for each in positions or ()]

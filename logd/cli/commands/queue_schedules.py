@@ -143,7 +143,6 @@ def schedule(
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_app
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
@@ -158,11 +157,7 @@ def schedule(
         **{"start": _moment("--start", start), "end": _moment("--end", end)},
         **{"phase": _phase(phase), "overlap": overlap},
     }
-    with (
-        admin_for(invocation, name) as admin,
-        watch_level(invocation, admin),
-        open_app(invocation) as client,
-    ):
+    with admin_for(invocation, name) as admin, open_app(invocation) as client:
         queue = client.queue(name)
         job = queue._schedule(schedule_name, task, arguments, options)
         # An App creates a missing queue, and here the name is more likely mistyped.
@@ -203,15 +198,10 @@ def run(
     schedule_name: Annotated[str, typer.Argument(metavar="NAME", autocompletion=schedule_names)],
 ) -> None:
     from logd.cli.connection.connect import open_app
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
-    with (
-        admin_for(invocation, name) as admin,
-        watch_level(invocation, admin),
-        open_app(invocation) as client,
-    ):
+    with admin_for(invocation, name) as admin, open_app(invocation) as client:
         require_queue(admin, name)
         job_id = client.queue(name).run_schedule(schedule_name).id
     if invocation.format is None:
@@ -238,12 +228,11 @@ def unschedule(
         bool, typer.Option("--if-exists", help="Ignore missing schedules.")
     ] = False,
 ) -> None:
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import queue_view
 
     invocation = invocation_of(ctx)
     count, code = 0, ExitCode.OK
-    with admin_for(invocation, name) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, name) as admin:
         for each in dict.fromkeys(names):
             if admin.queue(name).unschedule(each):
                 count += 1

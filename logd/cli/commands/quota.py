@@ -75,7 +75,6 @@ def set_quota(
     ] = None,
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
     scope = _scope(topic=topic, vhost=vhost, subject=subject, user=user, client_id=client_id)
@@ -90,7 +89,7 @@ def set_quota(
     if not limits:
         raise UsageProblem(f"give a limit for {scope}: {' or '.join(map(_flag, scope.measures))}")
     arguments: dict[str, Any] = {**scope.names, **limits}
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         admin.set_quota(**arguments)
         _emit(invocation, [each for each in admin.list_quotas() if each.scope == scope.names])
 

@@ -70,17 +70,10 @@ Unset = Annotated[bool, typer.Option("--unset", help="Use the registry's default
 
 
 @contextlib.contextmanager
-def _registry(
-    invocation: Invocation, local: str | None, *, stores: bool = False
-) -> Iterator[SchemaRegistry]:
+def _registry(invocation: Invocation, local: str | None) -> Iterator[SchemaRegistry]:
     from logd_client.schemas import SchemaRegistry
 
-    from logd.cli.connection.level_watch import watch_level
-
-    with (
-        admin_for(invocation, local) as admin,
-        watch_level(invocation, admin) if stores else contextlib.nullcontext(),
-    ):
+    with admin_for(invocation, local) as admin:
         yield SchemaRegistry(admin)
 
 
@@ -184,7 +177,7 @@ def add(
 
     invocation = invocation_of(ctx)
     schema = read_schema(file, kind)
-    with _registry(invocation, local, stores=True) as registry:
+    with _registry(invocation, local) as registry:
         schema = with_references(schema, references or [], registry)
         registry.register(subject, schema)
         found = registry.lookup(subject, schema)
@@ -315,7 +308,7 @@ def compatibility(
 ) -> None:
     invocation = invocation_of(ctx)
     is_change = _is_change(subject, level, unset=unset)
-    with _registry(invocation, local, stores=True) as registry:
+    with _registry(invocation, local) as registry:
         if is_change:
             registry.set_compatibility(level and level.upper(), subject)
         found = registry.compatibility(subject)
@@ -343,7 +336,7 @@ def mode(
 ) -> None:
     invocation = invocation_of(ctx)
     is_change = _is_change(subject, new, unset=unset)
-    with _registry(invocation, local, stores=True) as registry:
+    with _registry(invocation, local) as registry:
         if is_change:
             registry.set_mode(new and new.upper(), subject, force=True)
         found = registry.mode(subject)
@@ -370,10 +363,9 @@ def skip_ids(
     ] = 100_000,
 ) -> None:
     from logd.cli.actions import schema_gap
-    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
-    with admin_for(invocation, None) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, None) as admin:
         next_id = schema_gap.skip_ids(admin, count)
     emit_result(invocation, {"next_id": next_id}, str(next_id))
 
@@ -436,7 +428,7 @@ def import_schemas(
     password = _source_password(username, password_file)
     source = SchemaRegistry(url, username=username, password=password, ca_file=ca_file)
     status = StatusLine(invocation, tells=True)
-    with _registry(invocation, local, stores=True) as target:
+    with _registry(invocation, local) as target:
         try:
             done = import_registry(
                 source, target, status.write, drop_rules=drop_rules, replaces=replace

@@ -25,9 +25,7 @@ _MEANINGS = {
 
 
 def _set_mode(invocation: Invocation, local: str | None, mode: str, *, force: bool = False) -> None:
-    from logd.cli.connection.level_watch import watch_level
-
-    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, local) as admin:
         admin.set_security_mode(mode, force=force)
     invocation.say(f"the mode is {mode}: {_MEANINGS[mode]}")
     emit_escaped(invocation, {"mode": mode}, [mode])
@@ -123,7 +121,6 @@ Examples:
 
 @app.command("open", cls=LocalCommand, help=OPEN_HELP)
 def open_up(ctx: typer.Context, local: Local = None) -> None:
-
     invocation = invocation_of(ctx)
     confirm(invocation, "Give full access to anyone who can reach the cluster?")
     _set_mode(invocation, local, "open")

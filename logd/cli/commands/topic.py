@@ -87,14 +87,13 @@ def create(
     dry_run: DryRun = False,
 ) -> None:
     from logd.cli.connection.connect import open_admin
-    from logd.cli.connection.level_watch import watch_level
     from logd.cli.views import topic_view
 
     invocation = invocation_of(ctx)
     settings = parse_topic_settings(invocation.say, config)
     assignment = parse_assignment(replica_assignment)
     made = []
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         for name in names:
             try:
                 info = admin.create_topic(
@@ -262,7 +261,6 @@ def alter(
 ) -> None:
     from logd.cli.actions.retention_change import announce_deletions
     from logd.cli.connection.connect import open_admin, suggest_topic
-    from logd.cli.connection.level_watch import watch_level
 
     invocation = invocation_of(ctx)
     settings = parse_topic_settings(invocation.say, config)
@@ -271,7 +269,7 @@ def alter(
         raise UsageProblem("--replica-assignment needs -p N, the new number of partitions")
     if not settings and not delete_config and partitions is None:
         raise UsageProblem("nothing to change: give -c KEY=VALUE, --delete-config KEY or -p N")
-    with open_admin(invocation) as admin, watch_level(invocation, admin):
+    with open_admin(invocation) as admin:
         try:
             announce_deletions(
                 invocation, admin, name, settings, delete_config or (), dry_run=dry_run

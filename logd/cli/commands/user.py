@@ -96,15 +96,9 @@ def add(
     ] = False,
     local: Local = None,
 ) -> None:
-    from logd.cli.connection.level_watch import watch_level
-
     invocation = invocation_of(ctx)
     password = None if certificate and password_file is None else _new_password(password_file)
-    with (
-        admin_for(invocation, local) as admin,
-        watch_level(invocation, admin),
-        _expecting(admin, name, exists=False),
-    ):
+    with admin_for(invocation, local) as admin, _expecting(admin, name, exists=False):
         admin.create_user(name, password, super_user=super_user, certificate=certificate)
     _tell(invocation, name, f"user {name} added", password if password_file is None else None)
     if certificate:
@@ -220,12 +214,11 @@ def tag(
     tags: Annotated[list[str] | None, typer.Argument(metavar="TAG...", help="Its tags.")] = None,
     local: Local = None,
 ) -> None:
-    from logd.cli.connection.level_watch import watch_level
     from logd.model.names import MOVE_TAG
     from logd.model.vhost_access import IMPERSONATOR, MANAGING
 
     invocation, known = invocation_of(ctx), {IMPERSONATOR, MOVE_TAG, *MANAGING}
-    with admin_for(invocation, local) as admin, watch_level(invocation, admin):
+    with admin_for(invocation, local) as admin:
         existing_user(admin, name)
         admin.define_user(name, tags=tags or [])
         user = admin.describe_user(name)
@@ -253,7 +246,6 @@ def remove(
     ] = False,
     local: Local = None,
 ) -> None:
-
     invocation = invocation_of(ctx)
     confirm(invocation, f"Remove user {name} and its rights?")
     with admin_for(invocation, local) as admin, _expecting(admin, name, exists=True):

@@ -43,8 +43,8 @@ def emit_clients(invocation: Invocation, found: ClientListing) -> None:
         invocation.say(f"{counted(hidden, 'quieter connection')} not shown; --limit 0 lists all")
 
 
-def emit_totals(invocation: Invocation, found: ClientListing, limit: int) -> None:
-    """`logd cluster clients --totals`, which has asked for `limit` rows."""
+def emit_totals(invocation: Invocation, found: ClientListing) -> None:
+    """`logd cluster clients --totals`."""
     size = format_bytes if sys.stdout.isatty() else int
     rows = [
         [it.node_id, it.user or None, size(it.bytes_in), size(it.bytes_out), it.client_id or None]
@@ -56,12 +56,9 @@ def emit_totals(invocation: Invocation, found: ClientListing, limit: int) -> Non
         tables=[("totals", ("NODE", "USER", "IN", "OUT", "CLIENT"), rows)],
         names=[each.client_id for each in found.totals],
     )
-    listed, is_cut = {each.node_id for each in found.totals}, 0 < limit <= len(found.totals)
     for node in found.nodes:
         if node.connections is None:
             invocation.say(printable(node.problem))
-        elif node.connections and node.node_id not in listed and not is_cut:
-            invocation.say(f"node {node.node_id} has no totals; 0.4.0 and before keep none")
 
 
 def _row(each: ConnectionInfo, is_terminal: bool) -> list[object]:

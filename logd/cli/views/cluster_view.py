@@ -58,11 +58,6 @@ def emit_level(invocation: Invocation, found: ClusterInfo) -> None:
         ],
         names=[] if found.level is None else [str(found.level)],
     )
-    if found.level is None:
-        invocation.say(
-            f"node {found.node_id} answered, and its release keeps no versions: "
-            "they appear once an upgraded node is the controller"
-        )
 
 
 def _table(

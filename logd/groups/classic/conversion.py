@@ -33,10 +33,6 @@ from logd.model.ids import TopicPartitionId
 _STANDARD_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
 
 
-class MixingNotEnabledError(Exception):
-    """A request would mix the protocols in a group, and the cluster's level is too low for that."""
-
-
 def member_record(group_id: str, member: ClassicMember, topics: Iterable[str]) -> MemberKept:
     """A classic member as a mixed group stores it."""
     protocols = tuple(name for name, _ in member.protocols)

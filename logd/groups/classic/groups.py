@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -11,7 +11,6 @@ from logd_wire.errors import ErrorCode, InvalidGroupError, LogdError, RebalanceE
 
 from logd.groups.assignors import UNIFORM
 from logd.groups.classic.consumers import assigned
-from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.group import ClassicGroup, Seat, size_of
 from logd.groups.classic.requests import Answers, Join, Joined, MemberReply, Sender, Sync
 from logd.groups.group import Group
@@ -39,10 +38,7 @@ _TICKED_GROUPS_MAX: Final = 500
 class ClassicGroups:
     """A group is here while it has members. `others` are the empty and the node-assigned ones."""
 
-    def __init__(
-        self, settings: GroupSettings, others: Mapping[str, Group], may_mix: Callable[[], bool]
-    ) -> None:
-        self._may_mix = may_mix
+    def __init__(self, settings: GroupSettings, others: Mapping[str, Group]) -> None:
         self._settings = settings
         self._others = others
         self.groups: dict[str, ClassicGroup] = {}
@@ -188,11 +184,6 @@ class ClassicGroups:
         return records
 
     # --- changes of protocol -----------------------------------------------------------------
-
-    def check_may_mix(self) -> None:
-        """Raise MixingNotEnabledError unless every node can read the records of a mixed group."""
-        if not self._may_mix():
-            raise MixingNotEnabledError
 
     def dissolve(self, group_id: str, now_ms: int) -> None:
         """Drop a group that has become mixed."""

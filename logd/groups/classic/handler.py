@@ -52,7 +52,7 @@ class ClassicHandler:
         self._classic = classic
 
     def join(self, request: Join, fresh_id: str, ticket: int, now_ms: int) -> Decision[None]:
-        """As `ClassicGroups.join`; also raises MixingNotEnabledError."""
+        """As `ClassicGroups.join`."""
         if (group := self._node_assigned(request.group_id)) is None:
             return self._classic.join(request, fresh_id, ticket, now_ms)
         old = _named(group, request.member.member_id, request.member.instance_id)
@@ -60,7 +60,6 @@ class ClassicHandler:
         self._classic.check_member_bytes(group.group_id, size_of(said))
         member = member_record(group.group_id, said, filter(request.may_read, _topics(request)))
         self._check_admits(group, member, old)
-        self._classic.check_may_mix()
         if self._classic.promises_id(request, fresh_id, ticket):
             return Decision((), None)
         draft = Draft(group)

@@ -143,14 +143,6 @@ class ShareGroups:
             self.deadline_ms = end_ms if self.deadline_ms is None else min(self.deadline_ms, end_ms)
         return decision
 
-    def try_new(self, group_id: str, join: ShareHeartbeat | None, now_ms: int) -> Decision[None]:
-        """Raise what a new group would refuse, or its first member's join. Nothing changes."""
-        if group_id not in self.groups:
-            group = self._found_or_new(group_id)
-            if join is not None:
-                group.heartbeat(join, self._subscriptions.topics, self._settings, now_ms)
-        return Decision((), None)
-
     def _found_or_new(self, group_id: str) -> ShareGroup:
         if (group := self.groups.get(group_id)) is not None:
             return group

@@ -107,7 +107,7 @@ async def commit(
         transaction=transaction,
     )
     try:
-        stored = await call.edge.services.groups.begin_commit(call.caller, asked)
+        stored = call.edge.services.groups.begin_commit(call.caller, asked)
     except LogdError as error:
         return await refused(error)
     if request.get("retention_time_ms", -1) > 0:

@@ -85,9 +85,6 @@ def encode_heartbeat_call(sender: pb.PeerSender, call: NodeHeartbeat) -> pb.Hear
         node_id=call.node_id,
         incarnation_id=call.incarnation_id,
         applied_index=call.applied_index,
-        metadata_version=call.metadata_version,
-        kafka_address=call.kafka_address,
-        kafka_nodes=call.kafka_nodes,
         vitals=encode_vitals(call.vitals) if call.vitals else None,
         clock=encode_clock(call.clock),
     )
@@ -98,9 +95,6 @@ def decode_heartbeat_call(request: pb.HeartbeatRequest) -> NodeHeartbeat:
         values.node_id(request.node_id),
         values.id_bytes("incarnation_id", request.incarnation_id),
         values.index("applied_index", request.applied_index),
-        values.number("metadata_version", request.metadata_version),
-        values.address(request.kafka_address, what="kafka_address"),
-        tuple(map(values.node_id, request.kafka_nodes)),
         decode_vitals(request.vitals) if request.HasField("vitals") else None,
         decode_clock(request),
     )

@@ -26,7 +26,7 @@ from logd_wire.errors import ConfigError, ErrorCode, LogdError
 
 from logd.model.addresses import PeerAddress, PeerAddresses
 from logd.model.ids import ClusterId, NodeId, format_id
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL, FLOOR_RELEASE, METADATA_VERSION
 from logd.runtime.peers import Identified, Identify, PeerTransport
 from logd.runtime.ports import Clock
 from logd.runtime.waiting import Waiting
@@ -88,6 +88,7 @@ class Formation:
         """
         while True:
             answers = await self._ask(self._others)
+            _check_releases(answers)
             clusters = {answer.identity.cluster_id for answer in answers} - {None}
             cluster_id = _only(clusters, configured)
             if cluster_id is not None or (self._founds and len(answers) == len(self._others)):
@@ -134,8 +135,9 @@ class Formation:
         )
 
     async def check_cluster(self, own: ClusterId) -> None:
-        """Raise ConfigError when a peer that answers belongs to another cluster than this node."""
-        for answer in await self._ask(self._others):
+        """Raise ConfigError when a peer that answers belongs to another cluster, or is too old."""
+        answers = await self._ask(self._others)
+        for answer in answers:
             theirs = answer.identity.cluster_id
             if theirs not in (None, own):
                 raise ConfigError(
@@ -143,6 +145,12 @@ class Formation:
                     f"{answer.identity.node_id} to {format_id(theirs or own)}",
                     hint="correct cluster.peers, or use another data directory",
                 )
+        _check_releases(answers)
+
+    async def check_releases(self, peers: Iterable[PeerAddress]) -> None:
+        """Raise ConfigError when one of `peers` answers, and is too old to run beside this node."""
+        answers = await asyncio.gather(*(self._answer(*peer) for peer in peers))
+        _check_releases(filter(None, answers))
 
     async def probe(self, peers: Iterable[PeerAddress]) -> None:
         """Bring `answers` up to date for those of `peers` that answer."""
@@ -208,7 +216,17 @@ class Formation:
 
 def founding_level(formation: Formation | None) -> int:
     """The highest metadata version that this node and all its peers are known to read."""
-    return min([METADATA_VERSION, *(formation.versions.values() if formation else ())])
+    known = min([METADATA_VERSION, *(formation.versions.values() if formation else ())])
+    return max(known, FLOOR_LEVEL)
+
+
+def _check_releases(answers: Iterable[Identified]) -> None:
+    if old := sorted(it.identity.node_id for it in answers if it.metadata_version < FLOOR_LEVEL):
+        raise ConfigError(
+            f"node {old[0]} runs a release before {FLOOR_RELEASE}, too old for this one",
+            hint="stop all nodes, install this release on each, and start them; or, without "
+            f"downtime, first upgrade one node at a time to {FLOOR_RELEASE}",
+        )
 
 
 def _only(clusters: set[ClusterId | None], configured: bytes) -> ClusterId | None:

@@ -2,7 +2,7 @@
 
 begin      open the log, answer other nodes
 register   until the cluster has taken this process in, and it knows what was committed before
-serve      follow the metadata; until the controller counts on this node
+serve      follow the metadata; until the controller counts on this node, at the floor or above
 hand_over  let another voter lead, before a stop
 """
 
@@ -23,12 +23,13 @@ from logd.metadata import (
     FenceNode,
     FormCluster,
     MetadataMachine,
+    RaiseLevel,
     RegisterNode,
     SessionTiming,
 )
 from logd.model.addresses import PeerAddress
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, TopicPartitionId
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL, FLOOR_RELEASE, METADATA_VERSION
 from logd.model.node_config import NodeConfig
 from logd.model.vitals import WITNESSES
 from logd.observe.meters import RepairMeters
@@ -218,7 +219,6 @@ class Membership:
         self.session = SessionKeeper(
             node_id=self._node_id,
             incarnation_id=self.incarnation_id,
-            kafka_address=self._config.listeners.kafka_advertised,
             timing=timing,
             image=lambda: self.metadata.image,
             consensus=self.consensus,
@@ -264,7 +264,10 @@ class Membership:
         self.controller.on_access(image, index)
         voters_before, self._voters = self._voters, self.consensus.voters
         voters = self._voters
-        if before.has_same_members(image) and voters == voters_before:
+        if before.has_same_members(image) and (voters, image.level) == (
+            voters_before,
+            before.level,
+        ):
             return
         self.addresses.follow(image, voters, is_replay=not self.consensus.status().caught_up)
         self._leader_calls.share_with(len(image.nodes))
@@ -386,7 +389,6 @@ class Membership:
         incarnations = Incarnations(
             ports.transport, self.addresses, ports.clock, session_ms=config.node.session_ms
         )
-        # The other nodes check this too, unless they run an older release.
         await incarnations.check_alone(identity, former)
         if self.addresses.known and own.address != config.listeners.peer:
             await incarnations.check_alone(identity, own.address)
@@ -498,8 +500,8 @@ class Membership:
                 self._waiting(
                     "waiting for metadata that this node had before: its data directory went back "
                     "in time, or was damaged",
-                    remedy="restart the controller if it runs an older release; or stop this node, "
-                    f"run `logd node replace {self._node_id}`, and start it empty",
+                    remedy=f"stop this node, run `logd node replace {self._node_id}`, and start it "
+                    "empty",
                 )
                 return False
             self._waiting(
@@ -522,7 +524,30 @@ class Membership:
         if self._config.node.eviction:
             self._spawn(self._start_probes(), "probes")
         self.metadata.begin_to_follow(self._spawn)
+        await self._reach_floor()
         await self.session.wait_serving()
+
+    async def _reach_floor(self) -> None:
+        """Have the level raised to the floor. Raises ConfigError beside a node that is too old.
+
+        A controller of the previous release does that only while every node is in service. So
+        this node sends heartbeats and copies logs meanwhile, although it does not serve yet.
+        """
+        while self.metadata.image.level < FLOOR_LEVEL:
+            if self._formation is not None:
+                await self._formation.check_releases(self.addresses.known)
+            try:
+                await self.metadata.submit(
+                    RaiseLevel(FLOOR_LEVEL), follow=False, timeout_ms=REGISTER_TIMEOUT_MS
+                )
+            except LogdError as error:
+                self._waiting(
+                    f"waiting for the cluster to be raised to level {FLOOR_LEVEL}: {error.message}",
+                    remedy="start the nodes that are down, or remove those that are gone for good; "
+                    f"stop those that run a release before {FLOOR_RELEASE}",
+                )
+                await self._ports.clock.sleep_ms(RETRY_MS)
+        self._waiting.over()
 
     async def _start_probes(self) -> None:
         """Begin to measure once the cluster has enough nodes to spare one."""

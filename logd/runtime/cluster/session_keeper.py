@@ -15,7 +15,7 @@ from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import ClusterImage, NodeSession, SessionTiming
 from logd.model.ids import NodeId
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL
 from logd.model.vitals import Vitals
 from logd.runtime.cluster.node_removal import says_removed, stop_of_removed
 from logd.runtime.cluster.timekeeper import Timekeeper
@@ -39,7 +39,6 @@ class SessionKeeper:
         *,
         node_id: NodeId,
         incarnation_id: bytes,
-        kafka_address: str,
         timing: SessionTiming,
         image: Callable[[], ClusterImage],
         vitals: Callable[[], Vitals | None],
@@ -53,7 +52,6 @@ class SessionKeeper:
     ) -> None:
         self._node_id = node_id
         self._incarnation_id = incarnation_id
-        self._kafka_address = kafka_address
         self._timing = timing
         self._image = image
         self._vitals = vitals
@@ -80,7 +78,11 @@ class SessionKeeper:
     @property
     def serving(self) -> bool:
         """Whether the node may lead partitions and acknowledge."""
-        nodes = self._image().nodes
+        image = self._image()
+        if image.level < FLOOR_LEVEL:
+            # This release writes whatever the floor allows, without asking.
+            return False
+        nodes = image.nodes
         if len(nodes) < 2 and self._consensus.leads:
             node = nodes.get(self._node_id)
             ours = node is not None and node.incarnation_id == self._incarnation_id
@@ -140,9 +142,6 @@ class SessionKeeper:
             self._node_id,
             self._incarnation_id,
             self._consensus.applied_index,
-            METADATA_VERSION,
-            self._kafka_address,
-            tuple(node.node_id for node in self._image().nodes.values() if node.kafka_address),
             self._vitals(),
             self._timekeeper.reading(),
         )

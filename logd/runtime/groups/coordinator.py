@@ -12,8 +12,6 @@ from typing import Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from logd_wire.errors import (
-    CoordinatorLoadingError,
-    ErrorCode,
     LogdError,
     NotCoordinatorError,
     error_for,
@@ -35,7 +33,6 @@ from logd.groups import (
     StableOffsets,
     Topics,
 )
-from logd.groups.classic.conversion import MixingNotEnabledError
 from logd.groups.classic.requests import Join, Joined, Sync, Synced
 from logd.groups.mirrored import MirrorOffsets, MirrorStep, OffsetsHere
 from logd.groups.share.members import ShareHeartbeat
@@ -44,7 +41,6 @@ from logd.groups.subscriptions import MayRead
 from logd.metadata import ClusterImage, PartitionImage
 from logd.model.access import Mode, TokenGroups
 from logd.model.ids import TopicPartitionId
-from logd.model.levels import CLASSIC_LEVEL, MIXED_LEVEL, SHARE_LEVEL
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
 from logd.model.share_windows import WindowAnswer, WindowChange
@@ -64,7 +60,6 @@ from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wa
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing, paced, slices
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
-from logd.runtime.quorum.levels import require_level, wait_for_metadata
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.log_bounds import LogBounds
 from logd.runtime.records.partition import Partition
@@ -141,9 +136,7 @@ class GroupCoordinator:
         )
         self._context = MachineContext(
             noun=_TOPIC.noun,
-            new_machine=lambda: Groups(
-                settings, new_pattern=compile_pattern, may_mix=self._may_mix
-            ),
+            new_machine=lambda: Groups(settings, new_pattern=compile_pattern),
             stored=GROUP_RECORDS,
             serving=lambda: serving() and not metadata.image.is_restoring,
             disk=disk,
@@ -237,14 +230,9 @@ class GroupCoordinator:
     def new_member_id(self, prefix: str) -> str:
         return f"{prefix[:100]}-{UUID(bytes=self._rng.randbytes(16), version=4)}"
 
-    async def reach_classic_level(self) -> None:
-        """Raises LogdError (UNSUPPORTED_VERSION) that names the nodes that are in the way."""
-        await require_level(self._metadata, CLASSIC_LEVEL, "the group of a Kafka client")
-
     async def join(self, request: Join) -> Joined:
-        """Join a classic group. All its records follow from a join, which raises the level."""
+        """Join a classic group."""
         driver = self._coordinators.driver_of(request.group_id)
-        await self.reach_classic_level()
         fresh_id = self.new_member_id(request.member.instance_id or request.member.client_id)
 
         def join(groups: Groups, ticket: int, now_ms: int) -> Decision[None]:
@@ -254,26 +242,7 @@ class GroupCoordinator:
                 raise error_for(refusal.code, refusal.message, hint=refusal.hint)
             return groups.classic_handler.join(request, fresh_id, ticket, now_ms)
 
-        return await self._mixing(request.group_id, lambda: driver.answer_to(join, Joined))
-
-    def _may_mix(self) -> bool:
-        return self._metadata.image.level >= MIXED_LEVEL
-
-    async def _mixing(self, group_id: str, ask: Callable[[], Awaitable[T]]) -> T:
-        """The answer to a request. The first that mixes the protocols raises the level."""
-        with contextlib.suppress(MixingNotEnabledError):
-            return await ask()
-        what = f"group {group_id!r} cannot mix classic members with others yet"
-        try:
-            await wait_for_metadata(self._metadata, level=MIXED_LEVEL)
-        except LogdError as error:
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                raise CoordinatorLoadingError(f"{what}: {error.message}") from error
-            message = f"{what}: {error.message}"
-            raise error_for(error.code, message, hint=error.hint, retriable=False) from None
-        if not self._may_mix():
-            raise CoordinatorLoadingError(f"{what}: the cluster's level is being raised")
-        return await ask()
+        return await driver.answer_to(join, Joined)
 
     async def sync(self, request: Sync) -> Synced:
         """A classic member's assignment."""
@@ -313,26 +282,12 @@ class GroupCoordinator:
     # --- share groups ------------------------------------------------------------------------
 
     async def share_heartbeat(self, said: ShareHeartbeat) -> HeartbeatReply:
-        """All records of a share group follow from a join or a move, which raise the level."""
         driver = self._coordinators.driver_of(said.group_id)
-        if said.member_epoch == JOINING:
-            await self._reach_share_level(said.group_id, said)
         return await driver.decide(lambda groups, now_ms, _: groups.share_heartbeat(said, now_ms))
-
-    async def _reach_share_level(self, group_id: str, join: ShareHeartbeat | None = None) -> None:
-        """The level cannot be lowered, so a request that its group refuses must not raise it."""
-        if self._metadata.image.level >= SHARE_LEVEL:
-            return
-        await self.decide(
-            group_id, lambda groups, now, _: groups.shares.try_new(group_id, join, now)
-        )
-        client = f" and its client {join.client_id!r} at {join.client_host}" if join else ""
-        await require_level(self._metadata, SHARE_LEVEL, f"share group {group_id!r}{client}")
 
     async def move_share_group(self, request: Commit) -> Outcomes:
         """Set start offsets, as `commit` sets committed ones."""
         driver = self._coordinators.driver_of(request.group_id)
-        await self._reach_share_level(request.group_id)
         ends = await self._ends(request.offsets)
 
         def move(groups: Groups, _now_ms: int, _wall_ms: int) -> Decision[Outcomes]:
@@ -361,7 +316,7 @@ class GroupCoordinator:
         driver = self._coordinators.driver_of(said.group_id)
         if said.member_epoch != JOINING:
             return await driver.heartbeat(said, wait_ms)
-        return await self._mixing(said.group_id, lambda: driver.heartbeat(said, wait_ms))
+        return await driver.heartbeat(said, wait_ms)
 
     async def commit(self, request: Commit, admit: Admit) -> Outcomes:
         """Store offsets; None for each that was. None beyond the end of its partition is."""
@@ -384,8 +339,6 @@ class GroupCoordinator:
     async def restore_offsets(self, request: Commit, *, is_share: bool = False) -> None:
         """Store offsets from a backup."""
         driver = self._coordinators.driver_of(request.group_id)
-        if is_share:
-            await self._reach_share_level(request.group_id)
         await driver.decide(
             lambda groups, now, wall: groups.restore_offsets(request, now, wall, is_share=is_share)
         )

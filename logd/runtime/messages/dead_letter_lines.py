@@ -19,12 +19,11 @@ from logd_wire import WireRecord
 from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata.vhost_rights import dead_letters_spare_jobs
-from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter_targets
 from logd.model.room import Room
 from logd.model.topology import QueueRef
 from logd.model.trailers import body_bytes
-from logd.queues.lengths import never_holds, refuses
+from logd.queues.lengths import never_holds
 from logd.queues.pending_dead_letters import OffsetLine
 from logd.queues.steps import MoveTarget
 from logd.runtime.messages.producer import is_overflow
@@ -52,8 +51,6 @@ class Plan(NamedTuple):
 
     offsets: tuple[int, ...]
     targets: tuple[MoveTarget, ...]
-    #: Whether one of the letters has a further target, which gets it later.
-    is_partial: bool
 
 
 @dataclass(slots=True)
@@ -91,13 +88,6 @@ class DeadLetterLines:
         #: Letters that one target will never take. They stay failed jobs when the others have them.
         self.refused: set[int] = set()
         self.changed = asyncio.Event()
-
-    @property
-    def can_ask(self) -> bool:
-        """Whether every node answers `AskRoom`. If not, a move is repeated until it is taken."""
-        image = self._relay.image()
-        versions = (node.metadata_version for node in image.nodes.values())
-        return image.level >= LINES_LEVEL or min(versions) >= LINES_LEVEL
 
     def clear(self) -> None:
         """Forget the lines, so that all pending letters are routed again."""
@@ -150,7 +140,7 @@ class DeadLetterLines:
             if fitting:
                 targets.append(MoveTarget(queue_id, tuple(fitting)))
         if offsets:
-            return Plan(tuple(dict.fromkeys(offsets)), tuple(targets), self._is_partial(targets))
+            return Plan(tuple(dict.fromkeys(offsets)), tuple(targets))
         clock = self._relay.clock
         if unrouted or heads:
             await clock.sleep_ms(0)
@@ -169,7 +159,7 @@ class DeadLetterLines:
 
     def _route(self, records: Records) -> list[int]:
         """Put the next letters into their lines; returns those without a target."""
-        unroutable, copies, can_ask = [], 0, self.can_ask
+        unroutable, copies = [], 0
         for offset in takewhile(records.__contains__, self._pending.unrouted(len(records))):
             self._pending.mark_routed(offset)
             if not (targets := self.targets_of(offset, records[offset])):
@@ -180,18 +170,14 @@ class DeadLetterLines:
                 if offset not in line.offsets:
                     line.offsets.append(offset)
             copies += len(targets)
-            # A queue whose room is unknown may never have more than for one.
-            is_last = not can_ask and any(refuses(each.config) for each in targets)
-            if is_last or copies > _COPIES_MAX:
+            if copies > _COPIES_MAX:
                 break
         return unroutable
 
     async def _ask_targets(self) -> None:
-        lines, clock, can_ask = self._lines, self._relay.clock, self.can_ask
+        lines, clock = self._lines, self._relay.clock
         for queue_id, line in lines.items():
-            if not can_ask:
-                line.room = Room()
-            elif line.room is None and not line.is_asked:
+            if line.room is None and not line.is_asked:
                 line.is_asked = True
                 self._relay.spawn(self._ask(queue_id, line), "room for dead letters")
         deadline_ms = clock.monotonic_ms() + _WAIT_MS
@@ -264,13 +250,3 @@ class DeadLetterLines:
         line.is_late = not (fitting or refused)
         line.room, line.too_little = None, room if line.is_late else None
         return fitting, refused
-
-    def _is_partial(self, targets: Sequence[MoveTarget]) -> bool:
-        planned = {each.queue_id: each.offsets for each in targets}
-        offsets = {offset for each in targets for offset in each.offsets}
-        return any(
-            offset in line.offsets
-            for queue_id, line in self._lines.items()
-            if len(some := planned.get(queue_id, ())) < len(line.offsets)
-            for offset in offsets.difference(some)
-        )

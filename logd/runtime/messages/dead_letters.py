@@ -22,7 +22,6 @@ from logd_wire import WireRecord, decode_batch, encode_batch
 from logd_wire.errors import DataLossError, ErrorCode, LogdError, OverloadedError, StorageFullError
 
 from logd.model.delay_queues import NoDelayQueueError
-from logd.model.levels import LINES_LEVEL
 from logd.model.messages import dead_letter
 from logd.model.topology import QueueRef
 from logd.model.unroutable import dropped_letters
@@ -35,8 +34,6 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE, ROLE_HEADERS
-from logd.runtime.quorum.levels import Metadata, require_level
-from logd.runtime.records.large_level import admit_messages
 from logd.runtime.relay_frames import Append
 
 _logger = logging.getLogger("logd.jobs")
@@ -72,7 +69,6 @@ class DeadLetterMover:
         dispatcher: Dispatcher,
         relay: Relay,
         new_producer: NewProducer,
-        metadata: Metadata,
         *,
         create_delay_queue: Callable[[str], Awaitable[None]],
     ) -> None:
@@ -81,7 +77,6 @@ class DeadLetterMover:
         self._dispatcher = dispatcher
         self._state = dispatcher.queue.state
         self._relay = relay
-        self._metadata = metadata
         self._new_producer = new_producer
         self._lines = DeadLetterLines(queue_id, dispatcher, relay, self._read)
         self._progress = _Progress(is_inherited=True)
@@ -123,8 +118,6 @@ class DeadLetterMover:
         state = self._state
         if (plan := await self._lines.plan()) is None:
             return
-        if plan.is_partial:
-            await self._raise_level()
         producer_id, epoch = state.mover[0], state.mover[1] + 1
         if producer_id < 0 or epoch > EPOCH_MAX:
             producer_id, epoch = await self._new_producer()
@@ -138,9 +131,6 @@ class DeadLetterMover:
             # An operator has removed one of the letters meanwhile.
             self._lines.clear()
 
-    async def _raise_level(self) -> None:
-        await require_level(self._metadata, LINES_LEVEL, "dead letters that wait for their target")
-
     async def _run_move(self, move: Moving) -> None:
         await self._dispatcher.commit()
         records: dict[int, WireRecord | None] = {}
@@ -150,11 +140,11 @@ class DeadLetterMover:
             if each.queue_id not in self._progress.answered:
                 await self._send(move, each, records)
                 self._progress.answered.add(each.queue_id)
-        await self._finish(move, records)
+        self._finish(move, records)
 
     def _still_waiting(self, move: Moving, records: Records) -> set[int]:
         """The letters of a move that a further target is to get."""
-        if not (self._progress.is_inherited and self._lines.can_ask):
+        if not self._progress.is_inherited:
             return self._lines.waiting(move.offsets)
         sent = {(each.queue_id, offset) for each in move.targets for offset in each.offsets}
         return {
@@ -164,7 +154,7 @@ class DeadLetterMover:
             if (target.queue_id, offset) not in sent
         }
 
-    async def _finish(self, move: Moving, records: Records) -> None:
+    def _finish(self, move: Moving, records: Records) -> None:
         waiting = self._still_waiting(move, records)
         queue, taken = self._dispatcher.queue, tuple(self._progress.taken)
         reached = tuple(
@@ -172,8 +162,6 @@ class DeadLetterMover:
             for each in taken
             if (some := tuple(filter(waiting.__contains__, each.offsets)))
         )
-        if reached:
-            await self._raise_level()
         arrived = {offset for each in taken for offset in each.offsets}
         if unmoved := waiting - arrived:
             # What the narrower move leaves out stays pending.
@@ -216,7 +204,7 @@ class DeadLetterMover:
         is_first = not progress.is_inherited and to.queue_id not in progress.tried
         try:
             batch = await self._batch(move, source, target, {at: records[at] for at in to.offsets})
-            call = Append(to.queue_id, batch, True, is_repeated=lines.can_ask and not is_first)
+            call = Append(to.queue_id, batch, True, is_repeated=not is_first)
             channel = self._relay.channel_to(to.queue_id)
             progress.tried.add(to.queue_id)
             await channel.ask(call)
@@ -225,7 +213,7 @@ class DeadLetterMover:
             is_full = isinstance(error, OverloadedError | StorageFullError)
             is_unsent = error.retriable and to.queue_id not in progress.tried
             may_split = error.code is ErrorCode.BATCH_TOO_LARGE and len(to.offsets) > 1
-            if is_first and lines.can_ask and (is_full or is_unsent or may_split):
+            if is_first and (is_full or is_unsent or may_split):
                 lines.defer(to, error)
                 return
             if error.retriable:
@@ -246,7 +234,6 @@ class DeadLetterMover:
         ]
         if len(letters) < len(some):
             raise DataLossError("one of them is unreadable", retriable=False)
-        await admit_messages(self._metadata, letters)
         return encode_batch(
             [letter._replace(offset=index) for index, letter in enumerate(letters)],
             producer_id=move.producer_id,

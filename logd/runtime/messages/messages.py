@@ -288,7 +288,6 @@ class Messages:
             dispatcher,
             self._relay,
             self._new_producer,
-            self._metadata,
             create_delay_queue=self._create_delay_queue,
         )
         dispatcher.add_listener(mover)

@@ -34,8 +34,8 @@ class CheckpointWriting:
     dispatcher: Dispatcher
     #: Encodes each part when it is taken.
     parts: Iterator[bytes]
-    #: How many parts are appended together; None: all.
-    at_once: int | None
+    #: How many parts are appended together.
+    at_once: int
     #: Holds again if the checkpoint is given up.
     before: SinceCheckpoint
     #: Of the parts that are committed.

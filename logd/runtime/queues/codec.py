@@ -91,13 +91,11 @@ def decode_turn(batches: Buffer, position: int = 0) -> Turn | None:
 
 
 def encode_checkpoint(
-    pieces: Iterable[Piece], now_ms: int, part_bytes: int = PART_BYTES, *, numbered: bool = False
+    pieces: Iterable[Piece], now_ms: int, part_bytes: int = PART_BYTES
 ) -> Iterator[bytes]:
-    """Other batches may lie between `numbered` parts, which need level 18."""
+    """The parts are numbered, because other batches may lie between them."""
     parts = (
         queue_record_pb2.QueueCheckpointPart(names=[_PART], pieces=[b"%d" % number])
-        if numbered
-        else queue_record_pb2.QueueCheckpointPart()
         for number in itertools.count()
     )
     part, size = next(parts), 0

@@ -15,7 +15,6 @@ from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdEr
 from logd_wire.produced import produced_header
 
 from logd.metadata import ClusterImage
-from logd.model.levels import CONTROLS_LEVEL
 from logd.model.node_config import MetricsSection
 from logd.queues.arrivals import Options
 from logd.queues.lengths import check_room, refuses
@@ -41,7 +40,6 @@ from logd.runtime.queues.roles import (
     check_schedules,
     forwarded_roles,
     has_many_schedules,
-    level_of,
     senders_of,
 )
 from logd.runtime.queues.state_budget import UNLIMITED, StateBudget, expected_bytes
@@ -215,8 +213,6 @@ class QueueCoordinator:
         options.is_repeated = is_repeated
         if options.with_terms:
             admit_terms(options, partition.topic, admit)
-        if options.placements and self._image().level < CONTROLS_LEVEL:
-            options.placements = None
         check = self._check_roles(partition, records, options, admit) if options.is_marked else ()
         ahead = self._incoming(partition) if is_paced(options) else ()
         if check or partition in self._intake.waiting or (ahead and is_crowded(ahead)):
@@ -303,7 +299,7 @@ class QueueCoordinator:
             check_claims(driver.machine.queue.state.deduplication, options)
         state = driver.machine.queue.state if driver and driver.machine else None
         self.budget.check(partition, state, options)
-        if options.sent_by and self._image().level >= CONTROLS_LEVEL:
+        if options.sent_by:
             self.budget.place_follow_ups(options)
             # Follow-ups cannot go ahead of jobs that a worker has fetched by then.
             may_go_ahead = options.placements or self.budget.takes_only_follow_ups
@@ -322,7 +318,7 @@ class QueueCoordinator:
         elif admit is None:
             raise InvalidRecordError("only producers may set the headers of schedules and flows")
         elif has_many_schedules(records):
-            admit({}, level_of(records))
+            admit({})
             return check_schedules(records, options, context, self._context.clock.wall_ms)
         else:
             return check_produced(records, options, context, admit)

@@ -23,7 +23,6 @@ from logd_wire.errors import LogdError, UnknownTopicError
 from logd_wire.limits import MIB
 
 from logd.metadata import ClusterImage
-from logd.model.levels import COMPACT_CHECKPOINTS_LEVEL
 from logd.model.queue_config import QueueConfig
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
@@ -54,14 +53,13 @@ from logd.runtime.records.refusals import too_few_in_sync
 from logd.storage import Appended, LogView
 
 #: A checkpoint is due after this much work, which is roughly the microseconds of a replay; after
-#: more if the state is large. A plain checkpoint costs more to write, so it is written less often.
+#: more if the state is large.
 CHECKPOINT_WORK: Final = 400_000
-_COMPACT_BYTES_PER_WORK: Final = 48
-_PLAIN_BYTES_PER_WORK: Final = 8
-#: A queue that is unchanged for so long has time to spare: less work makes a compact one due.
+_STATE_BYTES_PER_WORK: Final = 48
+#: A queue that is unchanged for so long has time to spare: less work makes one due.
 _QUIET_MS: Final = 150
 _QUIET_BYTES_PER_WORK: Final = 256
-#: A compact checkpoint has one part in flight, and one more for so many bytes of state.
+#: A checkpoint has one part in flight, and one more for so many bytes of state.
 _STATE_BYTES_PER_PART: Final = 6 * MIB
 _PARTS_IN_FLIGHT_MAX: Final = 16
 _LOG_BYTES_PER_WORK: Final = 256
@@ -433,24 +431,19 @@ class QueueDriver(Leadership[Dispatcher]):
         self._alarm = None
         self.stir()
 
-    @property
-    def _is_compact(self) -> bool:
-        return self._image().level >= COMPACT_CHECKPOINTS_LEVEL
-
     def _checkpoint_due_ms(self, state: State) -> int | None:
         since = self._since
         if since.under_way or (state.work == since.work and not since.is_wanted):
             return None
         work = state.work - since.work + since.log_bytes // _LOG_BYTES_PER_WORK
-        bytes_per_work = _COMPACT_BYTES_PER_WORK if self._is_compact else _PLAIN_BYTES_PER_WORK
         by_age_ms = since.at_ms + self._checkpoint_interval_ms()
         if since.is_wanted:
             by_age_ms = min(by_age_ms, since.at_ms + state_bytes(state) // _WANTED_BYTES_PER_MS)
         if work >= CHECKPOINT_WORK:
             size = state_bytes(state)
-            if work >= size // bytes_per_work:
+            if work >= size // _STATE_BYTES_PER_WORK:
                 return since.at_ms
-            if self._is_compact and work >= size // _QUIET_BYTES_PER_WORK:
+            if work >= size // _QUIET_BYTES_PER_WORK:
                 return min(since.changed_ms + _QUIET_MS, by_age_ms)
         return by_age_ms
 
@@ -465,11 +458,9 @@ class QueueDriver(Leadership[Dispatcher]):
         state, before = dispatcher.queue.state, self._since
         self._since = SinceCheckpoint(now_ms, state.work, under_way=True, gone=_jobs_gone(state))
         self._since.follows_purge, dispatcher.purged_ms = dispatcher.purged_ms is not None, None
-        compact = self._is_compact
-        pieces = checkpoint.dump(state, compact=compact)
-        parts = encode_checkpoint(pieces, self._context.clock.wall_ms(), numbered=compact)
+        parts = encode_checkpoint(checkpoint.dump(state), self._context.clock.wall_ms())
         at_once = min(1 + state_bytes(state) // _STATE_BYTES_PER_PART, _PARTS_IN_FLIGHT_MAX)
-        self._encode(CheckpointWriting(dispatcher, parts, at_once if compact else None, before))
+        self._encode(CheckpointWriting(dispatcher, parts, at_once, before))
 
     def _encode(self, writing: CheckpointWriting) -> None:
         self._encoding = asyncio.ensure_future(self._context.disk.read(writing.next_parts))

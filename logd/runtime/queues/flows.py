@@ -64,6 +64,13 @@ class FlowContext(NamedTuple):
     partition: int
     image: ClusterImage
 
+    def level_at(self, leader_epoch: int) -> int:
+        """The cluster's level when the partition took a batch, as far as headers depend on it."""
+        early, topic_id = self.image.early_jobs, self.image.topic_ids.get(self.topic)
+        if early and early.has(topic_id, self.partition, leader_epoch):
+            return early.level
+        return self.image.level
+
     def stored(self, address: Address) -> Address:
         """With the name of the queue's topic, in place of another that it may have."""
         name = self.image.stored_name(address.queue)

@@ -171,7 +171,11 @@ def catch_up(
         if header.is_control:
             queue.pass_over(header.next_offset)
             continue
-        options = stored_options(data[position : position + header.size], queue.config, context)
+        batch, level = (
+            data[position : position + header.size],
+            context.level_at(header.leader_epoch),
+        )
+        options = stored_options(batch, queue.config, context, level)
         appended_ms = view.append_time_at(header.base_offset)
         queue.arrive(header.base_offset, options, arrival_ms(appended_ms))
     return offset

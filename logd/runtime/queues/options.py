@@ -30,7 +30,6 @@ from logd.runtime.queues.job_terms import TERM_HEADERS
 ID_BYTES_MAX: Final = 255
 PRIORITY_MAX: Final = 2**21
 _TIME_MS_MAX: Final = 2**62
-#: A node before the level `CONTROLS_LEVEL` ignores these headers, so a batch with one needs it.
 _CONTROLS: Final = (
     "open",
     "adopter",
@@ -42,8 +41,7 @@ _CONTROLS: Final = (
     "ticks",
     "amends",
 )
-CONTROL_HEADERS: Final = frozenset(f"logd-{name}" for name in _CONTROLS)
-#: A record with one of these headers may have a role, or need a level.
+#: A record with one of these headers may have a role.
 _MARKS: Final = ("kind", "children", "to", "parent", "from", "cron", "every", *_CONTROLS)
 _MARK_HEADERS: Final = frozenset(f"logd-{name}" for name in _MARKS)
 _OPTION: Final = re.compile(

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from logd_wire import Buffer, iter_records, job_headers
 from logd_wire.errors import InvalidRecordError
 
-from logd.model.levels import CONTROLS_LEVEL, FLOWS_LEVEL
+from logd.model.levels import CONTROLS_LEVEL, FLOOR_LEVEL, FLOWS_LEVEL
 from logd.model.queue_config import QueueConfig
 from logd.queues.arrivals import Amendment, Declaration, Options, Outbound, Role
 from logd.runtime.pacing import Pausing, unpaced
@@ -17,9 +17,9 @@ from logd.runtime.queues import chains, flows
 from logd.runtime.queues.fields import CHECKED_AT_ONCE, Fields
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
-from logd.runtime.queues.options import CONTROL_HEADERS, options_of
+from logd.runtime.queues.options import options_of
 from logd.runtime.queues.schedules import declaration_of, with_first_tick
-from logd.runtime.records.large_level import size_of
+from logd.runtime.records.batch_checks import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
 ROLE_HEADERS: Final = (
@@ -46,9 +46,8 @@ class Demand(NamedTuple):
     joins: bool = False
 
 
-#: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues,
-#: and which needs this cluster level.
-Admit = Callable[[Mapping[str, Demand], int], None]
+#: Raises LogdError unless a producer may add a batch with roles, whose children go to these queues.
+Admit = Callable[[Mapping[str, Demand]], None]
 
 
 def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[int, Role]:
@@ -56,8 +55,8 @@ def produced_roles(batch: Buffer, context: FlowContext, admit: Admit) -> dict[in
     records = _fields(batch)
     roles = unpaced(_produced_roles(records, context))
     demands = _demands(records[at] for at, role in roles.items() if isinstance(role, Outbound))
-    if (level := level_of(batch)) > FLOWS_LEVEL or roles:
-        admit(demands, level)
+    if roles:
+        admit(demands)
     return roles
 
 
@@ -73,8 +72,7 @@ def check_produced(
     if not (demands := _demands(each for each in records if job_headers.TO in each.values)):
         options.roles = produced_roles(batch, context, admit)
         return ()
-    is_plain = all(CONTROL_HEADERS.isdisjoint(each.values) for each in records)
-    admit(demands, FLOWS_LEVEL if is_plain else CONTROLS_LEVEL)
+    admit(demands)
 
     def steps() -> Iterator[None]:
         options.roles = yield from _produced_roles(records, context)
@@ -109,7 +107,7 @@ def admit_terms(options: Options, queue: str, admit: Admit | None) -> None:
     """Read and check a batch's deduplications and removals. Raises LogdError."""
     trimmed = read_terms(options, queue)
     if admit is not None:
-        admit(dict.fromkeys(trimmed, Demand(removes=True)), CONTROLS_LEVEL)
+        admit(dict.fromkeys(trimmed, Demand(removes=True)))
     elif not options.is_forwarded:
         raise InvalidRecordError("only producers may set the headers of deduplication and removal")
 
@@ -124,12 +122,6 @@ def senders_of(batch: Buffer) -> frozenset[bytes]:
         elif job_headers.TO not in headers:
             return frozenset()
     return frozenset(queues)
-
-
-def level_of(batch: Buffer) -> int:
-    """The cluster level that a batch with roles or control headers needs."""
-    names = (name for record in iter_records(batch) for name, _ in record.headers)
-    return FLOWS_LEVEL if CONTROL_HEADERS.isdisjoint(names) else CONTROLS_LEVEL
 
 
 def _check_produced(fields: Fields) -> None:
@@ -182,15 +174,17 @@ def forwarded_roles(batch: Buffer, context: FlowContext) -> dict[int, Role]:
     return unpaced(_roles(_fields(batch), context))
 
 
-def stored_options(batch: Buffer, config: QueueConfig, context: FlowContext) -> Options:
-    """For a batch in the log. An older node has stored any headers, as those of plain jobs."""
+def stored_options(
+    batch: Buffer, config: QueueConfig, context: FlowContext, level: int = FLOOR_LEVEL
+) -> Options:
+    """For a batch that was stored at `level`. Headers that meant nothing then still do not."""
     options = options_of(batch, config)
-    if options.with_terms and context.image.level >= CONTROLS_LEVEL:
+    if options.with_terms and level >= CONTROLS_LEVEL:
         with contextlib.suppress(InvalidRecordError):
             read_terms(options, context.topic)
-    if context.image.level < CONTROLS_LEVEL:
+    if level < CONTROLS_LEVEL:
         options.placements = None
-    if options.is_marked and context.image.level >= FLOWS_LEVEL:
+    if options.is_marked and level >= FLOWS_LEVEL:
         with contextlib.suppress(InvalidRecordError):
             options.roles = forwarded_roles(batch, context)
     return options

@@ -23,7 +23,6 @@ from logd.metadata import (
     NodeSessions,
     RegisterNode,
     Reply,
-    ReportVersion,
     SessionTiming,
     UnfenceNode,
     UpdateVoter,
@@ -31,7 +30,6 @@ from logd.metadata import (
 from logd.metadata.access_changes import AccessChanges
 from logd.metadata.voters import stale_voters
 from logd.model.ids import LogIndex, NodeId, Term
-from logd.model.levels import KAFKA_ADDRESS_LEVEL, METADATA_VERSION
 from logd.runtime.peers import NodeHeartbeat, NodeHeartbeatAnswer, PeerTransport
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -156,38 +154,11 @@ class Controller:
         answer = sessions.heartbeat(
             call.node_id, call.incarnation_id, call.applied_index, arrived_ms, behind_ms
         )
-        due = (
-            answer.unfence if answer.fenced else self._dropped_here(call) or self._dropped_at(call)
-        )
+        due = answer.unfence if answer.fenced else None
         if due is not None and due.node_id not in self._deciding:
             self._deciding[due.node_id] = None
             self._spawn(self._decide_for_node(due), f"unfence {due.node_id}")
         return NodeHeartbeatAnswer(answer.fenced or call.node_id in verdict.unaware, behind_ms)
-
-    def _dropped_here(self, call: NodeHeartbeat) -> ReportVersion | None:
-        """An older release drops newer fields from registrations that it decides or snapshots."""
-        node = self._metadata.image.nodes.get(call.node_id)
-        version, address = call.metadata_version, call.kafka_address
-        if node is None or (
-            version <= node.metadata_version and address in ("", node.kafka_address)
-        ):
-            return None
-        return ReportVersion(call.node_id, call.incarnation_id, version, address)
-
-    def _dropped_at(self, call: NodeHeartbeat) -> ReportVersion | None:
-        """Repeat a Kafka address that the caller lacks although it has followed the whole log."""
-        if (
-            call.node_id == self._node_id
-            or call.metadata_version < KAFKA_ADDRESS_LEVEL
-            or call.applied_index < self._consensus.applied_index
-        ):
-            return None
-        for node in self._metadata.image.nodes.values():
-            if node.kafka_address and not node.fenced and node.node_id not in call.kafka_nodes:
-                return ReportVersion(
-                    node.node_id, node.incarnation_id, node.metadata_version, node.kafka_address
-                )
-        return None
 
     async def roll_call(self) -> None:
         """Wait until every other process in service has sent another heartbeat, or is fenced.
@@ -228,17 +199,12 @@ class Controller:
             self._sessions = NodeSessions(self._timing, image, index, now_ms)
         return self._sessions
 
-    async def _decide_for_node(self, command: UnfenceNode | ReportVersion) -> None:
+    async def _decide_for_node(self, command: UnfenceNode) -> None:
         try:
             await self._decide(command)
         except LogdError as error:
             # It asks again with its next heartbeat.
-            _logger.info(
-                "%s of node %d is not decided yet: %s",
-                type(command).__name__,
-                command.node_id,
-                error,
-            )
+            _logger.info("node %d is not unfenced yet: %s", command.node_id, error)
         finally:
             del self._deciding[command.node_id]
 
@@ -275,7 +241,7 @@ class Controller:
         if own is not None and ours and self._may_serve:
             # A leader is in touch with itself.
             index = self._consensus.applied_index
-            self.heartbeat(NodeHeartbeat(own.node_id, own.incarnation_id, index, METADATA_VERSION))
+            self.heartbeat(NodeHeartbeat(own.node_id, own.incarnation_id, index))
         for node in sessions.silent(now_ms):
             self._spawn(self._look_for(node, sessions), f"look for {node.node_id}")
         for fence in sessions.due(now_ms):

@@ -10,7 +10,6 @@ from logd_wire.errors import LogdError
 
 from logd.consensus.log_types import Role
 from logd.metadata.commands import EvictNode
-from logd.metadata.records import NodeEvicted
 from logd.metadata.triage import Triage, Verdict
 from logd.model.ids import NodeId, Term
 from logd.model.vitals import Vitals, sickness_in_words
@@ -86,8 +85,7 @@ class Evictor:
         causes |= {each.node_id: each.cause for each in self.verdict.due}
         if (cause := causes.get(self._node_id)) and self._hand_over(cause, now_ms):
             return
-        # A fault must not raise the level, which would rule out a rollback.
-        if self.verdict.due and image.level >= NodeEvicted.version and not self._is_deciding:
+        if self.verdict.due and not self._is_deciding:
             self._is_deciding = True
             self._spawn(self._decide(self.verdict.due[0]), "eviction")
 

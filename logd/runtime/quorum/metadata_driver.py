@@ -49,7 +49,6 @@ from logd.metadata import (
 )
 from logd.metadata.disk_room import DiskRoom, TooMany
 from logd.metadata.levels import controller_too_old
-from logd.metadata.topic_levels import UNKNOWN_SETTINGS
 from logd.model.disk_space import LogsDeferredError
 from logd.model.ids import LogIndex, NodeId, Term
 from logd.model.levels import level_notice
@@ -295,9 +294,7 @@ class MetadataDriver:
             return await self._leader.submit(command, timeout_ms=timeout_ms)
         except InvalidRequestError as error:
             if UNKNOWN_COMMAND in error.message:
-                raise controller_too_old(self._image, self._consensus.leader_id) from error
-            if lacks := UNKNOWN_SETTINGS.get(error.message):
-                raise controller_too_old(self._image, self._consensus.leader_id, lacks) from error
+                raise controller_too_old(self._consensus.leader_id) from error
             raise
 
     async def decide(

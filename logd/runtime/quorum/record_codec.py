@@ -16,6 +16,7 @@ from logd_proto.v1 import record_pb2 as pb
 from logd_wire.errors import ErrorCode, InvalidRequestError, LogdError
 
 from logd.metadata.records import (
+    EarlyJobs,
     GroupConfigured,
     LevelRaised,
     MemoryQueueDeclared,
@@ -29,7 +30,7 @@ from logd.metadata.replay import InconsistentLogError
 from logd.metadata.schema_records import SchemaIdRetired
 from logd.model import schemas
 from logd.model.access import Secret
-from logd.model.ids import ID_BYTES, NO_NODE, NodeId
+from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
 from logd.model.levels import METADATA_VERSION
 from logd.model.topology import Arguments
 from logd.runtime.by_type import Converter, OneOf, Schema, scalar, snake_case_names, unchecked
@@ -79,7 +80,7 @@ _SCHEMA: Final = Schema(
     },
     numbered=(PartitionImage,),
 )
-#: The message of `LevelRaised` is empty: the level is the record's version.
+#: The message of `LevelRaised` has no level: that is the record's version.
 _RECORDS: Final = OneOf[MetadataRecord](
     _SCHEMA, snake_case_names(kind for kind in get_args(MetadataRecord) if kind is not LevelRaised)
 )
@@ -90,6 +91,10 @@ def encode_metadata_record(record: MetadataRecord) -> bytes:
     message = pb.MetadataRecord(version=record.version)
     if isinstance(record, LevelRaised):
         message.level_raised.SetInParent()
+        if early := record.early_jobs:
+            message.level_raised.early_level = early.level
+            for topic_id, epochs in early.epochs:
+                message.level_raised.early_queues.add(topic_id=topic_id, leader_epochs=epochs)
     else:
         _RECORDS.write(message, record)
     return message.SerializeToString(deterministic=True)
@@ -109,7 +114,13 @@ def decode_metadata_record(data: bytes) -> MetadataRecord:
     if not 1 <= message.version <= METADATA_VERSION:
         raise _unsupported(f"has version {message.version}")
     if message.HasField("level_raised"):
-        return LevelRaised(message.version)
+        raised = message.level_raised
+        epochs = tuple(
+            (TopicId(_id("topic_id", each.topic_id)), tuple(each.leader_epochs))
+            for each in raised.early_queues
+        )
+        early = EarlyJobs(raised.early_level, epochs) if epochs else None
+        return LevelRaised(message.version, early)
     try:
         record = _RECORDS.read(message)
     except InvalidRequestError as error:

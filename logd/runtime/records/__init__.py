@@ -4,7 +4,7 @@ Start with `partition`, which serves producers and consumers over a `replica`. `
 one writer of the data directory. `fetch_session` and `fetch_once` each serve one reader, and
 `waiting_readers` lets them share their work.
 
-appending    `batch_checks`, `record_ages`, `record_faults`, `control_types`, `large_level`,
+appending    `batch_checks`, `record_ages`, `record_faults`, `control_types`,
              `budget`, `free_space`, `queued_marker`, `gathered_run`, `acknowledgements`,
              `compressor`
 the writer   `disk_operations`, `disk_queue`, `disk_rounds`, `disk_writing`, `work_apart`,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from logd_wire import BatchHeader, iter_keys, verify_batch, verify_produced_batch
+from logd_wire import BatchHeader, RecordView, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
 from logd_wire.produced import produced_header
 from logd_wire.records import Buffer
@@ -71,3 +71,9 @@ def check_records(name: str, config: TopicConfig, batch: Buffer) -> None:
     except LogdError as error:
         error.message = f"batch for {name}: {error.message}"
         raise
+
+
+def size_of(record: RecordView) -> int:
+    """Key, value and headers together."""
+    size = len(record.key or b"") + len(record.value or b"")
+    return size + sum(len(name.encode()) + len(value or b"") for name, value in record.headers)

@@ -16,7 +16,6 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 
 from logd.metadata import AllocateProducerIds, PartitionImage, ProducerIdPool, RaiseLevel
 from logd.model.ids import NodeId, TopicPartitionId
-from logd.model.levels import TRANSACTIONS_LEVEL
 from logd.model.names import TRANSACTION_TOPIC, TRANSACTION_TOPIC_ID
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import (
@@ -172,13 +171,12 @@ class TransactionCoordinator:
             )
 
     async def find(self, transactional_id: str) -> PartitionImage:
-        """The partition whose leader coordinates the id. The first call raises the cluster's level
-        or names the nodes in the way, and makes the topic."""
+        """The partition whose leader coordinates the id. The first call makes the topic."""
         if not self.is_in_use:
             self.check_available()
             if self._metadata.image.is_restoring:
                 raise CoordinatorLoadingError("this cluster is being restored from a backup")
-            await wait_for_metadata(self._metadata, level=TRANSACTIONS_LEVEL)
+            await wait_for_metadata(self._metadata)
         state = await self._coordinators.find(transactional_id)
         if not self.is_in_use:
             self.check_available()

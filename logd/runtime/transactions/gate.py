@@ -17,7 +17,6 @@ from logd_wire.errors import InvalidRecordError, InvalidRequestError, LogdError,
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId, TopicPartitionId
-from logd.model.levels import TRANSACTIONS_LEVEL
 from logd.model.mirror_source import being_mirrored
 from logd.model.node_config import NodeConfig
 from logd.model.transactions import Marker, Serial, Transactional
@@ -65,7 +64,6 @@ class TransactionGate:
         self._logs = logs
         self._cluster = cluster
         self._clock = clock
-        self._spawn = spawn
         self._coordinators = CoordinatorClient(coordinator, cluster, self._own_id, spawn)
         self._hanging = HangingTransactions(logs, self._coordinators)
         self.admissions = Admissions(
@@ -76,14 +74,7 @@ class TransactionGate:
             clock=clock,
             spawn=spawn,
         )
-        self._sweeps = False
-        self.follow(cluster.image)
-
-    def follow(self, image: ClusterImage) -> None:
-        """Begin to look for leftovers once the cluster can have any."""
-        if not self._sweeps and image.level >= TRANSACTIONS_LEVEL:
-            self._sweeps = True
-            self._spawn(self._sweep_loop(), "transaction leftovers")
+        spawn(self._sweep_loop(), "transaction leftovers")
 
     async def _sweep_loop(self) -> None:
         while True:

@@ -366,7 +366,7 @@ def _filtered(found: Found, verdicts: list[bool], horizon_ms: int | None) -> byt
             verify=False,
         )
         if found.header.size <= BASE_BATCH_BYTES_MAX < len(batch):
-            # It compresses worse than it came, and the cluster may be below level 11.
+            # It compresses worse than it came, and a reader may take no larger batch.
             raise RecordTooLargeError(f"the rest of it has more than {BASE_BATCH_BYTES_MAX} bytes")
     except LogdError as error:
         raise _unreadable(found, error) from error

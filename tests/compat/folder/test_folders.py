@@ -9,6 +9,7 @@ import pytest
 from logd_wire import WireRecord, decode_batch, iter_headers
 
 from logd.app import running_node
+from logd.model.levels import FLOOR_LEVEL
 from logd.node.broker import Broker
 from tests.compat.folder.make import (
     CODECS,
@@ -29,6 +30,15 @@ def test_there_is_a_folder_of_every_release() -> None:
     assert RELEASES == ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"]
 
 
+def unpack(release: str, folder: Path, archives: Path = HERE) -> None:
+    with tarfile.open(next(archives.glob(f"{release}.tar.*"))) as archive:
+        # The first releases of 3.11 know no filters yet; the archive is ours.
+        if hasattr(tarfile, "data_filter"):
+            archive.extractall(folder, filter="data")
+        else:
+            archive.extractall(folder)
+
+
 async def _read(broker: Broker, topic_id: bytes, partition: int, offset: int) -> list[WireRecord]:
     records: list[WireRecord] = []
     while True:
@@ -45,15 +55,10 @@ async def _read(broker: Broker, topic_id: bytes, partition: int, offset: int) ->
 async def test_a_folder_opens_with_everything_in_it(
     release: str, state: str, tmp_path: Path
 ) -> None:
-    with tarfile.open(HERE / f"{release}.tar.gz") as archive:
-        # The first releases of 3.11 know no filters yet; the archive is ours.
-        if hasattr(tarfile, "data_filter"):
-            archive.extractall(tmp_path, filter="data")
-        else:
-            archive.extractall(tmp_path)
+    unpack(release, tmp_path)
     async with running_node(config_for(tmp_path / state)) as node:
         broker = node.broker
-        assert list(broker.image.topic_ids) == [TOPIC]
+        assert (broker.image.level, list(broker.image.topic_ids)) == (FLOOR_LEVEL, [TOPIC])
         topic = broker.image.topic_named(TOPIC)
         assert len(topic.partitions) == PARTITIONS
         assert topic.config == {

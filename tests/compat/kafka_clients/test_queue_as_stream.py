@@ -1,16 +1,14 @@
 """Kafka's clients and logd's oldest release read the jobs of a worked-off queue, and no more."""
 
 import random
-import subprocess
 
 import pytest
 from logd_client import Admin
 
 from logd.storage.dump import dump_file
 from tests.compat.kafka_clients.programs import HEAVY, LIGHT, running
-from tests.support.nodes import RealNode, installed_environment
+from tests.support.nodes import RealNode
 from tests.support.quorum import wait_for
-from tests.support.releases import install_release
 from tests.support.worked_queue import add_and_settle
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("kafka-clients")]
@@ -64,11 +62,3 @@ def test_a_kafka_client_reads_every_job_once_and_has_no_lag(worked, name, isolat
         wait_for("the group has read all", lambda: client.ask("consumed").split() == sorted(jobs))
         client.expect("leave", "ok")
     assert [each.records for each in admin.group_lag(group)] == [0]
-
-
-def test_the_oldest_release_reads_every_job_once(worked, tmp_path):
-    logd = install_release("6619831", tmp_path).with_name("logd")
-    command = [logd, "consume", "q", "-o", "start", "-e", "-b", worked[0].address]
-    assert (
-        subprocess.check_output(command, env=installed_environment(), timeout=60).split() == VALUES
-    )

@@ -202,7 +202,11 @@ def stored() -> dict[str, Any]:
     """The levels of the imported logd, and the settings and policy keys that it can read."""
     settings = (*ALL_TOPIC_SETTINGS, *GROUP_SETTINGS.values())
     return {
-        "levels": {name: value for name, value in vars(levels).items() if name.isupper()},
+        "levels": {
+            name: value
+            for name, value in vars(levels).items()
+            if name.endswith(("_LEVEL", "_VERSION"))
+        },
         "policy_keys": sorted(POLICY_KEYS),
         "settings": {
             each.name: {"level": each.level, "bounds": [each.minimum, each.maximum]}

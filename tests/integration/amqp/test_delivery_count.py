@@ -3,8 +3,8 @@
 import pytest
 
 from logd.model.amqp_properties import encode_properties, headers_of
-from logd.model.levels import METADATA_VERSION
 from logd.node.caller import Caller
+from tests.compat.folder.test_folders import unpack
 from tests.support.amqp_edge import amqp_node, publishing
 
 PUBLISHED = {"id": "7"}
@@ -55,21 +55,18 @@ async def counting_queues(edge):
 
 
 @pytest.mark.parametrize(
-    ("choice", "counting"), [("auto", AS_IN_RABBITMQ), ("always", set(QUEUES))]
+    ("choice", "counting"), [({}, AS_IN_RABBITMQ), ({"amqp.delivery_count": "always"}, set(QUEUES))]
 )
 async def test_a_new_cluster_counts_as_rabbitmq_does(tmp_path, choice, counting):
-    async with amqp_node(tmp_path, {"amqp.delivery_count": choice}) as edge:
+    async with amqp_node(tmp_path, choice) as edge:
         assert await counting_queues(edge) == counting
 
 
-@pytest.mark.founded_at(20)
-@pytest.mark.parametrize(
-    ("choice", "counting"), [("auto", set(QUEUES)), ("rabbitmq", AS_IN_RABBITMQ)]
-)
-async def test_an_upgraded_cluster_counts_everywhere_at_any_level(tmp_path, choice, counting):
-    async with amqp_node(tmp_path, {"amqp.delivery_count": choice}) as edge:
-        await edge.node.services.cluster.raise_level(Caller(""), METADATA_VERSION)
-        assert await counting_queues(edge) == counting
+async def test_an_upgraded_cluster_counts_as_rabbitmq_does(tmp_path):
+    unpack("0.5.0", tmp_path)
+    async with amqp_node(tmp_path / "clean") as edge:
+        assert "orders" in edge.node.broker.image.topic_ids
+        assert await counting_queues(edge) == AS_IN_RABBITMQ
 
 
 async def test_a_consumer_follows_a_new_delivery_limit(tmp_path):

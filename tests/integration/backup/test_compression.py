@@ -25,15 +25,3 @@ def test_a_restore_keeps_whether_the_codec_is_enforced(backups, way):
             assert found == [True, way == "-c"]
 
     run(scenario)
-
-
-@pytest.mark.founded_at(19)
-def test_a_codec_for_a_restored_topic_does_not_raise_the_level(backups):
-    async def scenario(cluster):
-        await cluster.create_topic("t")
-        await backups.create(cluster)
-        await cluster.admin().delete_topic("t")
-        await backups.restore_topic(cluster, "t", config=LZ4)
-        assert image_of(cluster).level == 19
-
-    run(scenario)

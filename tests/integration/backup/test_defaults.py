@@ -3,8 +3,6 @@
 import pytest
 
 from logd.backups.defaults import kept_settings, notes_on_defaults
-from logd.model.levels import METADATA_VERSION
-from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing import run
 from tests.integration.backup.rig import image_of, new_cluster
 from tests.support.simulated_backups import SimulatedBackups
@@ -49,20 +47,3 @@ def test_other_differences_and_unknown_defaults_are_named():
     assert notes == ["topic_defaults.validate was header, and is records here"]
     (note,) = notes_on_defaults(backup._replace(topic_defaults=()), [{}])
     assert "saved no topic_defaults" in note
-
-
-@pytest.mark.parametrize(("founded_at", "defaults_level"), [(20, 0), (21, 21)])
-def test_a_cluster_s_defaults_outlast_its_level_a_snapshot_and_a_restore(
-    backups, monkeypatch, founded_at, defaults_level
-):
-    async def scenario(old):
-        await old.create_topic("t")
-        monkeypatch.undo()
-        await old.admin().raise_level(METADATA_VERSION)
-        assert decode_image(encode_image(image_of(old))).defaults_level == defaults_level
-        await backups.create(old)
-        async with backups.restored() as new:
-            assert image_of(new).defaults_level == defaults_level
-
-    monkeypatch.setattr("logd.runtime.cluster.formation.METADATA_VERSION", founded_at)
-    run(scenario)

@@ -188,8 +188,7 @@ def test_groups_resume_at_once_without_old_members_and_epochs(backups):
     run(scenario)
 
 
-@pytest.mark.founded_at(6)
-def test_a_restore_raises_the_level_for_schedules_and_flows_and_they_go_on(backups):
+def test_schedules_and_flows_go_on_after_a_restore(backups):
     async def scenario(old):
         queues = await Queues(old).create("a", "b", "ticks")
         await queues.add(
@@ -201,7 +200,7 @@ def test_a_restore_raises_the_level_for_schedules_and_flows_and_they_go_on(backu
         await backups.create(old)
         async with backups.restored() as new:
             queues = Queues(new)
-            assert (image_of(new).level, await queues.work("b")) == (12, ["y"])
+            assert await queues.work("b") == ["y"]
             assert await queues.state("a/0/p") == "waiting"
             assert [child.result for child in await queues.children("a/0/p")] == [b"X", b"Y"]
             await asyncio.sleep(30)

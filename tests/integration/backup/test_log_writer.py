@@ -3,7 +3,6 @@
 from functools import partial
 
 from logd_client._transport import methods
-from logd_proto.v1 import admin_pb2
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire import stamp
 
@@ -23,7 +22,6 @@ def copies_at(batch, offsets, end):
 
 async def marked_topic(calls, name, backup_id):
     topic_id = calls.new_id()
-    await calls.anywhere(methods.RAISE_LEVEL, admin_pb2.RaiseLevelRequest(level=18))
     request = pb.RestoreTopicRequest(
         backup_id=backup_id,
         topic_id=topic_id,

@@ -11,18 +11,20 @@ from logd.backups.calls import Progress
 from logd.backups.choosing import Choice
 from logd.backups.folder import BackupTooNewError
 from logd.backups.restoring import restore_cluster
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from logd.testing import run
 from tests.integration.backup.rig import (
     ROOT,
     Interrupted,
     Watched,
     at_call,
+    image_of,
     new_cluster,
     numbered,
     stored,
     write,
 )
+from tests.support.levels import NEXT, as_next_release
 
 
 async def save_with_both_releases(backups, cluster):
@@ -65,15 +67,20 @@ def test_the_newer_backup_is_named_and_not_passed_over(backups):
     run(scenario)
 
 
-def test_a_cluster_of_an_older_release_is_told_of_earlier_backups(backups, monkeypatch):
+def test_a_restore_names_the_level_that_it_needs_and_raises_none(backups, monkeypatch):
     async def scenario(old):
         await old.create_topic("t")
+        await old.admin().raise_level(NEXT)
         await backups.create(old)
-        for module in ("formation", "membership", "session_keeper"):
-            monkeypatch.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 20)
-        monkeypatch.setattr("logd.runtime.quorum.controller.METADATA_VERSION", 20)
-        with pytest.raises(LogdError, match="upgrade the nodes, or choose a backup from before"):
+        await old.admin().delete_topic("t")
+        monkeypatch.setattr("logd.runtime.cluster.formation.METADATA_VERSION", FLOOR_LEVEL)
+        with pytest.raises(LogdError, match=f"needs cluster level {NEXT}.*--raise-to {NEXT}"):
             async with backups.restored():
                 pass
+        async with new_cluster() as new:
+            with pytest.raises(LogdError, match=f"--raise-to {NEXT}"):
+                await backups.restore_topic(new, "t")
+            assert (image_of(new).level, "t" in image_of(new).topic_ids) == (FLOOR_LEVEL, False)
 
+    as_next_release(monkeypatch)
     run(scenario)

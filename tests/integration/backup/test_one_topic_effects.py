@@ -11,7 +11,6 @@ from logd_wire.errors import TopicExistsError
 from logd.backups.calls import Progress
 from logd.backups.choosing import Choice
 from logd.backups.restoring import restore_cluster
-from logd.backups.topic_restoring import LevelTooLow
 from logd.backups.topic_schemas import SchemaConflictError
 from logd.model.schemas import Reference
 from logd.testing import run, serve
@@ -53,7 +52,6 @@ def test_missing_schemas_come_along_with_their_ids(backups, subject):
 
 @pytest.mark.parametrize("subject", ["t-value", "shop.Visit"])
 @pytest.mark.parametrize("second", [avro("User"), VISIT, None], ids=["id", "reference", "future"])
-@pytest.mark.founded_at(16)
 def test_records_that_would_get_another_schema_are_refused(backups, subject, second):
     async def scenario(old):
         await save_visits(old, backups, subject)
@@ -64,7 +62,7 @@ def test_records_that_would_get_another_schema_are_refused(backups, subject, sec
             before = image_of(new)
             with pytest.raises(SchemaConflictError, match="schema id 2"):
                 await backups.restore_topic(new, "t")
-            assert (image_of(new).level, image_of(new).topics) == (before.level, before.topics)
+            assert image_of(new).topics == before.topics
             await backups.restore_topic(new, "t", ignore_schemas=True)
             assert (stored(new, "t"), image_of(new).schemas) == (stored(old, "t"), before.schemas)
 
@@ -93,19 +91,6 @@ def test_refused_records_are_copied_through_an_empty_node(tmp_path):
         decoded = spare.out("consume", "t", "-e", "--decode", "-J")
         live.out("produce", "t", "-J", "--schema", "t-value", stdin=decoded)
         assert live.out("consume", "t", "-e", "--decode") == b'{"page":"/a"}\n'
-
-
-@pytest.mark.founded_at(16)
-def test_the_level_stays_without_consent(backups):
-    async def scenario(cluster):
-        await saved_and_deleted(cluster, backups)
-        async with new_cluster() as new:
-            level = image_of(new).level
-            with pytest.raises(LevelTooLow, match=f"from {level} to"):
-                await backups.restore_topic(new, "t", may_raise_level=False)
-            assert (image_of(new).level, "t" in image_of(new).topic_ids) == (level, False)
-
-    run(scenario)
 
 
 def test_groups_get_offsets_in_the_copy_of_a_live_topic_unless_declined(backups):

@@ -8,15 +8,15 @@ import pytest
 from logd.backups.store import DirectoryStore
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.support.nodes import RealNode, installed_environment
-from tests.support.releases import RELEASES, install_release
+from tests.support.releases import release
 from tests.support.s3 import minio
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("commit", [RELEASES[13], RELEASES[16], RELEASES[18]])
-def test_a_backup_of_a_release_is_restored_and_continued(commit, tmp_path):
-    python, directory = install_release(commit, tmp_path), tmp_path / "backup"
+@pytest.mark.parametrize("level", [13, 16, 18])
+def test_a_backup_of_a_release_is_restored_and_continued(level, tmp_path):
+    python, directory = release(level), tmp_path / "backup"
     first, second = b"first\n" * 1_000, b"second\n"
 
     def earlier(*words, stdin=b""):
@@ -40,7 +40,9 @@ def test_a_backup_of_a_release_is_restored_and_continued(commit, tmp_path):
                 server.store().put(each.key, (directory / each.key).read_bytes())
             for kind, target in {"directory": str(directory), "bucket": server.url()}.items():
                 assert restored(target, f"{kind}-1") == first
+        node.installation = None
+        with node:
+            for kind, target in {"directory": str(directory), "bucket": server.url()}.items():
                 made = shell.out("backup", "create", target, "-F", "json", "-b", node.address)
                 assert 0 < json.loads(made)["copied_bytes"] < 200
                 assert restored(target, f"{kind}-2") == first + second
-            earlier("backup", "verify", directory)

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import pytest
 
 from logd.consensus.log_types import Entry, HardState, Identity, Voters
-from logd.metadata import AddVoter, ReportVersion
+from logd.metadata import AddVoter
 from logd.model.ids import ClusterId, DirectoryId, LogIndex, NodeId, Term
 from logd.runtime.quorum.raft_store import RaftStore
 from logd.storage import RealFiles
@@ -110,23 +110,22 @@ def test_cluster_info_is_what_the_controller_knows(logd: Shell) -> None:
 
 
 def test_cluster_level(cluster: Cluster, logd: Shell) -> None:
-    def upgrade(number: int) -> None:
-        report = ReportVersion(NodeId(number), number.to_bytes(16, "big"), 7)
-        asyncio.run_coroutine_threadsafe(cluster.controller.submit(report), cluster.loop).result(20)
+    def upgrade(number: int, address: str) -> None:
+        cluster.do(lambda: cluster.controller.register(number, address, rack="new", reads=24))
 
     logd.environ["LOGD_BOOTSTRAP"] = f"127.0.0.1:{cluster.nodes[0].port}"
-    upgrade(1)
-    upgrade(2)
+    for number, node in enumerate(cluster.nodes, 1):
+        upgrade(number, f"127.0.0.1:{node.port}")
     lines = logd.out("cluster", "level").decode().splitlines()
-    assert {"level\t6", "2\tvoter\tin service\t7", "3\tobserver\tfenced\t6"} <= set(lines)
-    refused = logd.run("cluster", "level", "--raise-to", "7")
-    assert refused.returncode != 0 and "at 6: node 3 reads" in said(refused)
-    cluster.do(lambda: cluster.controller.register(3, "127.0.0.1:9"))
-    upgrade(3)
-    assert document(logd, "cluster", "level", "--raise-to", "7")["level"] == 7
+    assert {"level\t23", "2\tvoter\tin service\t24", "3\tobserver\tfenced\t23"} <= set(lines)
+    refused = logd.run("cluster", "level", "--raise-to", "24")
+    assert refused.returncode != 0 and "at 23: node 3 reads" in said(refused)
+    upgrade(3, "127.0.0.1:9")
+    raised = logd.run("cluster", "level", "--raise-to", "24")
+    assert raised.returncode == 0 and "level is raised to 24 from 23" in said(raised)
     lower = logd.run("cluster", "level", "--raise-to", "6")
-    assert lower.returncode == 0 and "already 7, and cannot be lowered" in said(lower)
-    assert document(logd, "cluster", "level", "--raise-to", "1")["level"] == 7
+    assert lower.returncode == 0 and "already 24, and cannot be lowered" in said(lower)
+    assert document(logd, "cluster", "level", "--raise-to", "1")["level"] == 24
 
 
 def test_cluster_nodes(cluster: Cluster, logd: Shell) -> None:

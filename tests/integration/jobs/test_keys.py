@@ -145,17 +145,6 @@ async def test_an_option_that_the_node_does_not_know_asks_for_an_upgrade(cluster
         await queue.add("t")
 
 
-@pytest.mark.founded_at(17)
-@pytest.mark.parametrize("name", ["old", "new"])
-@pytest.mark.parametrize("options", [{"fair": True}, {"rate_per_key": "2/s"}])
-@in_memory
-async def test_each_setting_raises_the_level(cluster, name, options):
-    await cluster.app().queue("old", per_key=1).add("t", key="a")
-    assert (await cluster.admin().describe_cluster()).level == 17
-    await cluster.app().queue(name, **options).add("t")
-    assert (await cluster.admin().describe_cluster()).level == 18
-
-
 @pytest.mark.parametrize("partitions", [1, 4])
 @in_memory
 async def test_a_small_customer_overtakes_a_flood_that_is_being_worked_off(cluster, partitions):

@@ -8,8 +8,7 @@ from logd_wire.errors import RETRIABLE_CODES, error_for
 
 from logd.kafka.errors import Code, code_of
 from logd.model.ids import TopicPartitionId
-from logd.node.topics import TopicService
-from tests.integration.kafka.test_admin import DELETE, create, edit, listed, own_settings
+from tests.integration.kafka.test_admin import create, listed
 from tests.integration.kafka.test_groups import column, commit, until_coordinating
 from tests.support.kafka import batch, producing
 
@@ -88,12 +87,3 @@ async def test_any_text_names_a_group(client, group_id):
     assert [each["group_id"] for each in (await client.call("ListGroups", 0))["groups"]] == [
         group_id
     ]
-
-
-async def test_during_an_upgrade_settings_without_effect_are_dropped(client, monkeypatch, caplog):
-    monkeypatch.setattr(TopicService, "stores_ignored_settings", False)
-    ignored = {"segment.jitter.ms": "1", "compression.type": "lz4"}
-    await create(client, configs=listed({"retention.ms": "5", **ignored}))
-    assert await own_settings(client, "new") == {"retention.ms": "5"}
-    assert all(name in caplog.text for name in ignored)
-    assert await edit(client, DELETE, "flush.ms") == Code.NONE

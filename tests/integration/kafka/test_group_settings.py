@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from logd_wire.errors import InvalidConfigError, LogdError
+from logd_wire.errors import InvalidConfigError
 
 from logd.kafka.errors import Code
 from logd.testing import run
@@ -38,7 +38,6 @@ async def beat(cluster, **fields):
     return await kafka(cluster, ROOT, "ConsumerGroupHeartbeat", **me, **fields)
 
 
-@pytest.mark.founded_at(6)
 def test_settings_are_set_replaced_and_deleted_and_refusals_change_nothing():
     async def scenario(cluster):
         for bad in (
@@ -52,7 +51,7 @@ def test_settings_are_set_replaced_and_deleted_and_refusals_change_nothing():
         assert await alter(cluster, {SESSION: "55s"}, operation=2) == Code.INVALID_CONFIG
         assert not await alter(cluster, {SESSION: "55s"}, validate_only=True)
         assert not await alter(cluster, {SESSION: None, "x": None}, operation=1)
-        assert (await described(cluster), broker(cluster, 1).image.level) == (DEFAULTS, 6)
+        assert await described(cluster) == DEFAULTS
         assert not await alter(cluster, {SESSION: "55s"})
         assert not await alter(cluster, {INTERVAL: "23s"})
         assert await described(cluster) == {SESSION: ("55000", 8), INTERVAL: ("23000", 8)}
@@ -81,17 +80,9 @@ def test_a_member_lives_by_the_settings_of_its_group(seconds, is_running):
     run(scenario)
 
 
-@pytest.mark.founded_at(6)
-def test_settings_wait_for_the_upgrade_reach_every_node_and_survive_restarts(monkeypatch):
+def test_settings_reach_every_node_and_survive_restarts():
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 13)
-            await cluster.restart(3)
-            with pytest.raises(LogdError, match="node 3 reads metadata versions up to 13"):
-                await cluster.admin().configure_group("g", {SESSION: "1m"})
-        await cluster.restart(3)
         for node in (1, 2, 3):
             await cluster.admin(node=node).configure_group(f"g{node}", {SESSION: "1m"})
         await cluster.restart(2)

@@ -160,12 +160,10 @@ async def test_an_empty_group_changes_its_kind_and_keeps_its_offsets(client):
     assert await committed(client) == [6]
 
 
-@pytest.mark.founded_at(6)
-async def test_the_first_mixed_group_raises_the_level_and_shows_both_kinds(kafka, client):
+async def test_a_mixed_group_shows_both_kinds(kafka, client):
     me = await member(client)
-    assert kafka.node.broker.image.level == 8
     told = await client.call("ConsumerGroupHeartbeat", 1, **MODERN, member_id="new")
-    assert (told["error_code"], kafka.node.broker.image.level) == (0, 14)
+    assert told["error_code"] == 0
     assert await commit(client, 5, **me) == [0]
     assert await commit(client, 6, **me | {"generation_id": 99}) == [Code.ILLEGAL_GENERATION]
     (group,) = (await client.call("ConsumerGroupDescribe", 1, group_ids=["g"]))["groups"]

@@ -1,7 +1,5 @@
 """The throttle rates of brokers, which reassignment tools set, read back and delete."""
 
-import pytest
-
 from logd.kafka.errors import Code
 from logd.model.throttle_rates import THROTTLE_RATES
 from logd.runtime.quorum.image_codec import decode_image, encode_image
@@ -62,12 +60,3 @@ async def test_a_bad_request_changes_nothing(kafka):
     ]:
         assert await alter(client, broker, {LEADER: "1"} | rates, operation) == code
     assert not kafka.node.broker.image.throttle_rates
-
-
-@pytest.mark.founded_at(20)
-async def test_a_rate_never_raises_the_level(kafka, caplog):
-    client = await kafka.connect()
-    assert not await alter(client, "1", {LEADER: "7"})
-    assert not await alter(client, "1", {LEADER: None}, DELETE)
-    assert kafka.node.broker.image.level == 20
-    assert "it is not stored below level 21" in caplog.text

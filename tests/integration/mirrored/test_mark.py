@@ -6,14 +6,12 @@ from types import SimpleNamespace
 import pytest
 from logd_wire.errors import InvalidConfigError, InvalidRequestError, LogdError, TopicExistsError
 
-from logd.mirror.target import Target
 from logd.model.mirror_source import LEASE_MS, LEASED_TOPICS_MAX, MIRROR_SETTINGS, Lease
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of, stored, write
 from tests.integration.backup.test_transactions import commit
 from tests.integration.mirrored.rig import REFUSAL, SOURCE, batch, mirrored, offsets
 from tests.support.rights import ROOT, errors_in, rpc
-from tests.unit.metadata.test_topic_levels import machine_that_reads
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
@@ -165,11 +163,3 @@ def test_invalid_requests_change_nothing():
         assert image_of(cluster) is before
 
     run(scenario)
-
-
-async def test_an_older_node_is_named_before_anything_is_sent():
-    async def connect():
-        return machine_that_reads(18).image
-
-    with pytest.raises(LogdError, match=r"needs cluster level 19.*node 1 reads"):
-        await Target(SimpleNamespace(connect=connect)).connect()

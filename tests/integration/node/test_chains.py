@@ -24,12 +24,11 @@ async def unstarted(queues):
     return await queues.ids("q", "waiting") + await queues.ids("q", "delayed")
 
 
-@pytest.mark.founded_at(6)
 def test_of_the_links_that_replace_one_schedule_only_the_first_counts():
     async def scenario(cluster):
         queues = await Queues(cluster).create("q")
         first, _ = [await add(queues, each) for each in "ab"]
-        assert (queues.broker.image.level, await unstarted(queues)) == (15, ["a"])
+        assert await unstarted(queues) == ["a"]
         second, _ = [await add(queues, each, replaces=first, withdraws="true") for each in "cd"]
         third = await add(queues, "c", replaces=second, withdraws="true")
         fourth = await add(queues, "e", replaces=third, ticks=9)

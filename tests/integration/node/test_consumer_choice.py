@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from logd.metadata.commands import AlterTopic, RaiseLevel
+from logd.metadata.commands import AlterTopic
 from logd.model.queue_config import CONSUMER_TIMEOUT
 from logd.testing import run
 from tests.integration.node.test_message_options import Publisher
@@ -92,25 +92,18 @@ def test_the_first_declared_timeout_holds_at_every_node(durable):
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(17)
-def test_a_declared_timeout_raises_no_level_and_is_stored_after_the_upgrade():
+def test_a_declared_timeout_holds_on_every_node():
     async def scenario(cluster):
-        broker = Client(cluster).broker
-        assert await declare(cluster, 5_000) == [5_000, None, None]
-        assert broker.image.level == 17
-        await broker.submit(RaiseLevel(18))
         assert await declare(cluster, 5_000) == [5_000] * 3
 
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(17)
-def test_an_operators_setting_raises_the_level_and_outlasts_declarations():
+def test_an_operators_setting_outlasts_declarations():
     async def scenario(cluster):
         broker = Client(cluster).broker
         await declare(cluster, 5_000)
         await broker.submit(AlterTopic("q", {CONSUMER_TIMEOUT: "-1"}))
-        assert broker.image.level == 18
         assert await declare(cluster, 5_000) == [None] * 3
 
     run(scenario, nodes=3)

@@ -8,7 +8,6 @@ import pytest
 
 from logd.metadata.topology import ChangeBinding, DeleteQueue
 from logd.model.topology import Binding
-from logd.runtime.messages.dead_letter_lines import DeadLetterLines
 from logd.testing import run
 from tests.support.message_client import TO_DEAD, Client, values
 from tests.support.samples import sampled
@@ -44,25 +43,21 @@ async def take(client, queue, count, window=50):
 
 
 @pytest.mark.parametrize("limit", [{}, {"max_length": 10**6}, {"max_length.bytes": 10**6}])
-@pytest.mark.founded_at(17)
 def test_a_target_with_room_gets_whole_batches(limit):
     async def scenario(cluster):
         client, sent = Client(cluster), numbered(600)
         dead = await client.declare("dead", REFUSES | limit)
         queue = await client.declare("q", TO_DEAD | AT_ONCE)
-        level = client.broker.image.level
         await client.send(queue, *sent)
         await asyncio.sleep(2)
         assert await client.drain(dead) == sent
         assert (await state_of(cluster, queue)).mover[1] < 10, "each move has an epoch"
-        assert client.broker.image.level == level
 
     run(scenario, nodes=3)
 
 
 @pytest.mark.parametrize(("nodes", "in_memory"), [(1, True), (3, False)])
 @pytest.mark.parametrize("limit", FIVE)
-@pytest.mark.founded_at(17)
 def test_a_full_target_holds_back_only_its_own_letters(limit, nodes, in_memory):
     async def scenario(cluster):
         client, sent = Client(cluster), numbered(600)
@@ -75,7 +70,6 @@ def test_a_full_target_holds_back_only_its_own_letters(limit, nodes, in_memory):
         await asyncio.sleep(5)
         assert state.turn == turn, "waiting writes nothing"
         assert await client.messages.counts(full) == (5, 0)
-        assert client.broker.image.level == 18
         assert await take(client, full, 600) == sent
         await asyncio.sleep(1)
         assert (len(state.failed), await client.drain(free)) == (0, [])
@@ -128,22 +122,6 @@ def test_letters_pass_one_that_never_fits_and_follow_a_target_that_is_replaced()
         await asyncio.sleep(1)
         assert len((await state_of(cluster, queue)).failed) == 1
 
-    run(scenario)
-
-
-@pytest.mark.founded_at(17)
-def test_beside_an_older_node_each_letter_waits_for_all_its_targets(monkeypatch):
-    async def scenario(cluster):
-        client, sent = Client(cluster), numbered(12)
-        full, free = await client.declare("a", REFUSES | FIVE[0]), await client.declare("b")
-        queue, level = await fanning_out(client, full, free), client.broker.image.level
-        await client.send(queue, *sent)
-        await asyncio.sleep(2)
-        assert await client.messages.counts(full) == (5, 0)
-        assert await take(client, full, 12) == await take(client, free, 12) == sent
-        assert client.broker.image.level == level
-
-    monkeypatch.setattr(DeadLetterLines, "can_ask", False)
     run(scenario)
 
 

@@ -4,13 +4,12 @@ import asyncio
 import re
 
 import pytest
-from logd_wire.errors import InvalidRecordError, LogdError, RecordTooLargeError
+from logd_wire.errors import InvalidRecordError, RecordTooLargeError
 
 from logd.queues.steps import Kind
 from logd.runtime.messages.forwarder import Forwarder
 from logd.testing import run
-from tests.integration.node.test_job_control import make_older
-from tests.support.flows import Queues, flow, node, record, schedule, stall_a_move
+from tests.support.flows import Queues, flow, node, record, stall_a_move
 from tests.support.queue_metrics import queue_samples
 
 P = "a/0/p"
@@ -236,23 +235,3 @@ def test_a_flow_for_a_queue_that_cannot_take_it_adds_nothing():
         assert (await queues.add("a", record())).base_offset == 0
 
     run(scenario)
-
-
-@pytest.mark.founded_at(6)
-def test_a_producer_raises_the_level_or_learns_which_node_is_too_old(monkeypatch):
-    async def scenario(cluster):
-        queues = await Queues(cluster).create("a")
-        producer, declared = cluster.producer(), schedule(every=60_000)
-        with monkeypatch.context() as older:
-            await make_older(cluster, older, old := queues.leader("a") % 3 + 1)
-            with pytest.raises(LogdError, match=f"level 12.*node {old} reads"):
-                await producer.send_and_wait("a", b"", headers=list(declared.headers))
-            with pytest.raises(LogdError, match=f"level 12.*node {old} reads"):
-                await queues.add("a", declared)
-        await cluster.restart(old)
-        await producer.send_and_wait("a", b"", headers=list(declared.headers))
-        assert [job.offset for job in await queues.jobs("a", "scheduled")] == [0]
-        broker = cluster.processes[queues.leader("a")].node.broker
-        assert (broker.image.level, broker.budgets["produce"].held) == (12, 0)
-
-    run(scenario, nodes=3)

@@ -1,14 +1,10 @@
-"""Cancel, reschedule and throttle on real nodes, and the cluster level that they need."""
+"""Cancel, reschedule and throttle on real nodes."""
 
 import asyncio
-
-import pytest
-from logd_wire.errors import LogdError
 
 from logd.model.work import JobFailure, JobProgress, JobRetry
 from logd.testing import run
 from tests.support.flows import Queues, flow, node
-from tests.support.loops import until
 from tests.support.message_client import Client
 from tests.support.raw_queue import ME, Raw, values
 
@@ -19,14 +15,6 @@ async def change(raw, action, *offsets, **terms):
 
 async def job(raw, offset):
     return await raw.queues.job(ME, "q", 0, offset, history=False)
-
-
-async def make_older(cluster, monkeypatch, old):
-    for module in ("membership", "session_keeper"):
-        monkeypatch.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 11)
-    await cluster.restart(old)
-    brokers = [process.node.broker for process in cluster.processes.values()]
-    await until(lambda: all(each.image.nodes[old].reads == 11 for each in brokers))
 
 
 def test_a_cancel_a_priority_and_a_throttle_outlive_a_checkpoint_and_the_leader():
@@ -65,26 +53,6 @@ def test_a_worker_hears_of_a_cancel_only_after_it_has_the_job():
     run(scenario)
 
 
-@pytest.mark.founded_at(6)
-def test_a_change_names_the_node_that_is_too_old_and_changes_nothing(monkeypatch):
-    async def scenario(cluster):
-        raw = await Raw(cluster).create()
-        await raw.add(b"a")
-        with monkeypatch.context() as older:
-            await make_older(cluster, older, old := raw.leader % 3 + 1)
-            for action in ("prepare", "cancel", "reschedule", "throttle"):
-                with pytest.raises(LogdError, match=f"level 12.*node {old} reads"):
-                    await change(raw, action, 0, delay_ms=1_000)
-            with pytest.raises(LogdError, match="level 12"):
-                await raw.queues.report(ME, "q", 0, JobProgress(0, b"1"))
-        assert await raw.counts() == (1, 0, 0, 0, 0)
-        await cluster.restart(old)
-        await change(raw, "prepare")
-        assert raw.node.broker.image.level == 12
-
-    run(scenario, nodes=3)
-
-
 def test_a_report_on_a_waiting_job_outlives_the_leader_and_goes_with_the_job():
     async def scenario(cluster):
         raw = await Raw(cluster).create()
@@ -116,3 +84,14 @@ def test_an_amqp_consumer_gets_no_held_job_and_no_cancelled_one_again():
         assert [each.reason for each in await queues.children("q/0/p")] == ["", "cancelled"]
 
     run(scenario, nodes=3)
+
+
+def test_the_preparations_of_the_previous_release_s_clients_succeed_and_change_nothing():
+    async def scenario(cluster):
+        raw = await Raw(cluster).create()
+        await raw.add(b"a")
+        for action in ("prepare", "prepare_controls", "prepare_work"):
+            assert await change(raw, action) == 0
+        assert await raw.counts() == (1, 0, 0, 0, 0)
+
+    run(scenario)

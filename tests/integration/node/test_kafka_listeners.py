@@ -96,12 +96,11 @@ async def test_the_loopback_address_includes_ipv6(tmp_path):
         (await greeted(node.config.listeners.kafka.replace("127.0.0.1", "::1"))).close()
 
 
-@pytest.mark.founded_at(6)
 async def test_an_address_comes_changes_and_goes_with_restarts(tmp_path):
     for address in ("", free(), free(), ""):
         async with running_node(configured(tmp_path, kafka=address)) as node:
             image = node.broker.image
-            assert (image.nodes[1].kafka_address, image.level) == (address, 6)
+            assert image.nodes[1].kafka_address == address
 
 
 async def test_listeners_share_the_limit_and_the_metrics_and_stop_together(tmp_path):

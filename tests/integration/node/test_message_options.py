@@ -5,13 +5,12 @@ import asyncio
 import pytest
 from logd_wire.limits import MIB
 
-from logd.metadata.commands import RaiseLevel
 from logd.model.amqp_properties import encode_properties, handling_of
 from logd.model.messages import Message
 from logd.model.topology import DELAYED, Binding
 from logd.node.caller import Caller, ForbiddenError
+from logd.node.quorum_queues import QuorumQueues
 from logd.testing import run
-from tests.support.loops import until
 from tests.support.message_client import TO_DEAD, Client, values
 
 DAY_S = 86_400
@@ -78,12 +77,10 @@ def test_a_delay_counts_towards_no_ttl_and_no_length(in_memory, overflow):
     run(scenario)
 
 
-@pytest.mark.founded_at(6)
 def test_a_confirmed_delayed_message_outlasts_its_leader():
     async def scenario(cluster):
         client = Publisher(cluster)
         queue = await client.behind_delay("q")
-        assert client.broker.image.level == 11
         assert not await client.publish("q", b"next year", 365 * DAY_S)
         victim, clock = client.leader(delay_queue(client)), asyncio.get_running_loop().time
         client, started = Publisher(cluster, victim % 3 + 1), clock()
@@ -153,39 +150,16 @@ def test_a_dead_letter_is_delayed_by_its_exchange():
     run(scenario)
 
 
-@pytest.mark.parametrize("level", [10, 11])
-@pytest.mark.founded_at(6)
-def test_a_queue_of_an_older_release_gets_priorities_and_raises_no_level_before(level):
+def test_a_stored_queue_gets_priorities_when_it_is_declared_as_a_quorum_queue():
     async def scenario(cluster):
         client = Publisher(cluster)
         queue = await client.declare("q")
-        await client.broker.submit(RaiseLevel(level))
         assert await client.order_of(queue, 1, 9) == [1, 9]
-        await client.session.quorum_queues.declared(queue, is_new=False)
+        await QuorumQueues(client.broker).declared(queue, "quorum", is_new=False)
         await client.publish("q", b"\0")
-        assert client.broker.image.level == level
-        publisher = client if level == 10 else Publisher(cluster, 2)
-        assert await publisher.order_of(queue, 1, 9) == [9, 1, 0]
-        assert client.broker.image.level == 11
+        assert await Publisher(cluster, 2).order_of(queue, 1, 9) == [9, 1, 0]
 
     run(scenario, nodes=3)
-
-
-@pytest.mark.founded_at(6)
-def test_a_quorum_queue_works_while_the_level_cannot_rise_and_gets_priorities_afterwards(caplog):
-    async def scenario(cluster):
-        client = Publisher(cluster)
-        queue = await client.declare("q")
-        await cluster.stop(3)
-        await until(lambda: 3 not in client.broker.image.nodes_in_service)
-        await client.session.quorum_queues.declared(queue, is_new=True)
-        assert await client.order_of(queue, 1, 9) == [1, 9]
-        await cluster.restart(3)
-        await asyncio.sleep(60)
-        assert await client.order_of(queue, 1, 9) == [9, 1]
-
-    run(scenario, nodes=3)
-    assert caplog.text.count("quorum queue 'q' has no priorities yet") == 1
 
 
 def test_priorities_outlast_a_checkpoint_and_are_listed():

@@ -17,7 +17,6 @@ async def outcomes(queues):
 
 @pytest.mark.parametrize("is_sent", [False, True])
 @pytest.mark.parametrize("kind", [Kind.CHILD, Kind.REPORT])
-@pytest.mark.founded_at(6)
 def test_adopted_children_run_and_report_once_through_a_failover(monkeypatch, kind, is_sent):
     async def scenario(cluster):
         queues = await Queues(cluster).create("a", "b", queue__keep_done="0")
@@ -29,7 +28,6 @@ def test_adopted_children_run_and_report_once_through_a_failover(monkeypatch, ki
         assert ran + await queues.work("b") == ["x", "y"]
         await asyncio.sleep(1)
         assert await outcomes(queues) == [(b"x", "done", b"X"), (b"y", "done", b"Y")]
-        assert queues.broker.image.level == 15
 
     run(scenario, nodes=3)
 

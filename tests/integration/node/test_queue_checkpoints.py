@@ -1,19 +1,15 @@
-"""How a leader appends a checkpoint while jobs arrive, on both sides of level 18."""
+"""How a leader appends a checkpoint while jobs arrive."""
 
 import asyncio
 from functools import partial
 
-import pytest
-
-from logd.model.levels import METADATA_VERSION
 from logd.runtime.queues import driver, loading
 from logd.testing import run
 from tests.integration.node.test_queue_load import drivers_of, leader_process
 from tests.support.raw_queue import Raw
 
 
-@pytest.mark.parametrize("is_compact", [True, False])
-def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_compact):
+def test_a_checkpoint_lets_jobs_between_its_parts(monkeypatch):
     on_encoded, writings = driver.QueueDriver._on_encoded, []
 
     def later(owner, writing, encoding):
@@ -24,8 +20,6 @@ def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_c
     monkeypatch.setattr(
         driver, "encode_checkpoint", partial(driver.encode_checkpoint, part_bytes=200)
     )
-    if not is_compact:
-        monkeypatch.setattr(driver, "COMPACT_CHECKPOINTS_LEVEL", METADATA_VERSION + 1)
 
     async def scenario(cluster):
         raw = await Raw(cluster).create(retention__ms="1000")
@@ -37,9 +31,9 @@ def test_only_a_compact_checkpoint_lets_jobs_between_its_parts(monkeypatch, is_c
                 await queue.add_many(jobs[-1:])
                 await asyncio.sleep(0.1)
         first, *between, last = writings[0].offsets
-        assert (last - first > len(between) + 1) == is_compact
+        assert last - first > len(between) + 1
         names = {name for name, _ in loading._pieces(leader.partition.view, first, last + 1)}
-        assert any(name.endswith(".frames") for name in names) == is_compact
+        assert any(name.endswith(".frames") for name in names)
         await raw.fail_over()
         assert all(added.deduplicated for added in await queue.add_many(jobs))
         assert sum(await raw.counts()) == len(jobs)

@@ -1,15 +1,15 @@
-"""Amendments, notes and placements on real nodes, and the cluster level that they need."""
+"""Amendments, notes and placements on real nodes."""
 
 import asyncio
 
 import pytest
 from logd_wire import decode_batch
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import InvalidRequestError
 
 from logd.model.work import JobNote, JobProgress, JobRetry
 from logd.queues.history import EVENTS_MAX
 from logd.testing import run
-from tests.integration.node.test_job_control import change, job, make_older
+from tests.integration.node.test_job_control import change, job
 from tests.support.flows import Queues, record
 from tests.support.raw_queue import ME, Raw, values
 
@@ -47,22 +47,6 @@ def test_a_worker_gets_the_present_priority():
         assert dict(delivered.headers) == {"logd-priority": b"2"}
 
     run(scenario)
-
-
-@pytest.mark.founded_at(6)
-def test_beside_an_older_node_a_place_is_ignored_and_an_amendment_refused(monkeypatch):
-    async def scenario(cluster):
-        raw = await Raw(cluster).create()
-        await make_older(cluster, monkeypatch, old := raw.leader % 3 + 1)
-        await raw.add(b"a")
-        await raw.add(b"b", place="front")
-        await raw.attach(window=1)
-        await raw.say(retried=(JobRetry(0),), notes=(JobNote(0, b"why", "back"),))
-        assert values(await raw.say(window=2, pull=2)) == [b"a", b"b"]
-        with pytest.raises(LogdError, match=f"level 15.*node {old} reads"):
-            await amend(raw, 0, b"new")
-
-    run(scenario, nodes=3)
 
 
 def test_a_delay_ends_at_its_due_time_unless_the_producers_clock_is_wrong():

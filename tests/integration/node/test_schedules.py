@@ -79,14 +79,12 @@ def test_start_end_and_limit_bound_the_ticks_and_retention_keeps_the_schedules()
         ({"every": 999}, "logd-every takes decimal digits from 1000"),
     ],
 )
-@pytest.mark.founded_at(6)
 def test_a_bad_schedule_is_refused_with_its_batch(headers, text):
     async def scenario(cluster):
         queues = await Queues(cluster).create("q")
         with pytest.raises(InvalidRecordError, match=f"record 1 of the batch .*{text}"):
             await queues.add("q", record(), schedule(**headers))
         assert (await queues.add("q", record())).base_offset == 0
-        assert queues.broker.image.level < 12
 
     run(scenario)
 

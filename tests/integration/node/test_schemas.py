@@ -91,20 +91,9 @@ def test_a_node_without_a_controller_serves_ids_and_references_and_denies_nothin
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(6)
-def test_the_first_schema_waits_for_the_upgrade_of_every_node(monkeypatch):
+def test_a_schema_survives_a_restart():
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 15)
-            await cluster.restart(3)
-            with pytest.raises(
-                LogdError, match=r"level 16.*node 3 reads metadata versions up to 15"
-            ):
-                await at(cluster).register(ROOT, "s", avro())
-            assert await at(cluster).subjects(ROOT) == []
-        await cluster.restart(3)
         first = await at(cluster).register(ROOT, "s", avro())
         await cluster.restart(2)
         assert await at(cluster, 2).get(ROOT, "s") == first

@@ -5,7 +5,6 @@ import contextlib
 import sys
 from functools import partial
 
-import pytest
 from logd_wire.errors import InvalidRecordError, LogdError, OutcomeUnknownError
 
 from logd.model.work import WorkAttach, WorkRequest
@@ -42,9 +41,8 @@ async def test_many_batches_reach_the_broker_in_slices_and_in_order(cluster):
     assert {await results.get() for _ in sent} == {0}
 
 
-@pytest.mark.founded_at(6)
 @in_memory
-async def test_a_large_flow_raises_the_level_and_keeps_its_place(cluster):
+async def test_a_large_flow_keeps_its_place(cluster):
     await Queues(cluster).create("q")
     results = asyncio.Queue()
     writer = writer_of(cluster, ROOT, lambda sent, it: results.put_nowait((sent.id, it)))

@@ -13,7 +13,7 @@ from logd.metadata import SetUser
 from logd.node.writer import Batch
 from logd.observe import RequestMeters
 from logd.testing import run
-from tests.support.flows import Queues, batch_of, record, schedule
+from tests.support.flows import Queues, batch_of, flow, node, record
 from tests.support.kafka import batch
 from tests.support.rights import ANN, PASSWORD, ROOT, secure, services_of
 
@@ -44,20 +44,22 @@ def test_an_answer_that_raises_is_an_incident_and_stops_nothing(caplog):
 
 
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.GZIP])
-@pytest.mark.founded_at(6)
-def test_jobs_start_at_once_and_a_schedule_waits_for_its_level_behind_them(compression):
+def test_jobs_start_at_once_and_a_flow_waits_for_its_queue_with_those_behind_it(compression):
     async def scenario(cluster):
         await Queues(cluster).create("q")
         results = asyncio.Queue()
         writer = writer_of(cluster, ROOT, lambda *answer: results.put_nowait(answer))
         job = batch_of([record(name="task", priority=1)])
-        timed = encode_batch([schedule(value=bytes(999), every=60_000)], compression=compression)
-        sent = [Batch(0, writer.topic_id("q"), 0, -1, -1, each) for each in (job, job, timed)]
+        lost = encode_batch(flow(node("q/0/p", node("missing/0/x"))), compression=compression)
+        sent = [Batch(0, writer.topic_id("q"), 0, -1, -1, each) for each in (job, job, lost, job)]
         assert [writer.start([each]) for each in sent[:2]] == [None, None]
         assert [each.records for each in sent[:2]] == [b"", b""]
-        await writer.start(sent[2:])
-        offsets = dict([await results.get() for _ in sent])
-        assert sorted(sent, key=lambda each: offsets[each].base_offset) == sent
+        rest = writer.start(sent[2:])
+        assert all(each.records for each in sent[2:]), "they wait for the controller's metadata"
+        await rest
+        found = dict([await results.get() for _ in sent])
+        assert "does not exist" in str(found.pop(sent.pop(2)))
+        assert sorted(sent, key=lambda each: found[each].base_offset) == sent
 
     run(scenario)
 

@@ -15,7 +15,6 @@ def placed(info):
     return [(each.leader, list(each.replicas), list(each.isr)) for each in info.partitions]
 
 
-@pytest.mark.founded_at(6)
 def test_partitions_are_where_they_were_assigned():
     async def scenario(cluster):
         for node in NODES:
@@ -27,7 +26,6 @@ def test_partitions_are_where_they_were_assigned():
             assert placed(grown) == [(each[0], each, each) for each in ([3, 1], [3, 2], [2, 3])]
         async with cluster.producer() as producer:
             assert (await producer.send_and_wait("t1", b"v", partition=2)).replicas == 2
-        assert cluster.processes[1].node.broker.image.level == 6
 
         await cluster.stop(3)
         await until(lambda: 3 not in cluster.processes[1].node.broker.image.nodes_in_service)

@@ -446,7 +446,6 @@ def test_a_topic_made_on_a_full_disk_is_there_once_there_is_room(
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-@pytest.mark.founded_at(6)
 def test_a_late_word_of_an_earlier_process_does_not_put_a_node_out_of_service(nodes: int) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         for node in range(1, nodes + 1):

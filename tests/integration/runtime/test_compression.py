@@ -18,13 +18,11 @@ from logd_wire.compression import compress
 from logd_wire.errors import CorruptBatchError, LogdError, NotLeaderError, RecordTooLargeError
 from logd_wire.limits import MIB
 
-from logd.metadata import topics
 from logd.model.transactions import Marker
 from logd.runtime.records.compressor import GROWTH_BYTES_MAX
 from logd.testing import run
 from tests.sim.sick.faults import stall
 from tests.sim.watch import read_segments
-from tests.support.cluster_metadata import formed
 from tests.support.replicated_topic import all_alike, copy_on, created, until
 
 NONE, GZIP, SNAPPY, LZ4, ZSTD = Compression
@@ -224,29 +222,3 @@ def test_a_backlog_leaves_the_budget_to_other_topics():
         assert {each.compression for each in headers(cluster, partition)} == {GZIP}
 
     run(scenario, config={"limits.produce_bytes": "16MiB"})
-
-
-@pytest.mark.founded_at(19)
-def test_described_settings_can_be_sent_back_to_an_older_controller(monkeypatch):
-    name, received, canonical = "compression.enforced", set(), topics.canonical_topic_config
-    for module in ("membership", "session_keeper"):
-        monkeypatch.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 19)
-    monkeypatch.setattr(topics, "check_topic_setting_name", received.add)
-    monkeypatch.setattr(
-        topics, "canonical_topic_config", lambda given: received.update(given) or canonical(given)
-    )
-
-    async def scenario(cluster):
-        await formed(cluster, 1, 2, 3)
-        admin = cluster.admin()
-        await admin.create_topic("t", config={"compression.type": "lz4"})
-        described = (await admin.describe_topic("t")).config
-        assert described[name] == "false"
-        await admin.create_topic("copy", config=described)
-        await admin.alter_topic_config("t", described)
-        await admin.alter_topic_config("t", dict.fromkeys(described))
-        assert described.keys() - received == {name}
-        with pytest.raises(LogdError, match="reads metadata versions up to 19"):
-            await admin.alter_topic_config("copy", {name: "true"})
-
-    run(scenario, nodes=3)

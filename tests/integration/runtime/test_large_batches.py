@@ -12,7 +12,6 @@ from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire import WireRecord
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, MIB
 
-from logd.model.levels import METADATA_VERSION
 from logd.model.work import SessionOptions
 from logd.testing import run
 from tests.support.cluster_metadata import broker, formed
@@ -27,13 +26,6 @@ TEN_BY_DEFAULT = {"topic_defaults.max.message.bytes": "10MiB"}
 async def values(cluster, count, topic="t"):
     consumer = cluster.consumer(topic, auto_offset_reset="earliest")
     return [(await consumer.getone()).value for _ in range(count)]
-
-
-async def make_older(cluster, monkeypatch, node):
-    for module in ("membership", "session_keeper"):
-        monkeypatch.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 10)
-    await cluster.restart(node)
-    await until(lambda: all(broker(cluster, n).image.nodes[node].reads == 10 for n in (1, 2, 3)))
 
 
 def test_a_large_record_is_replicated_and_survives_a_crash_of_its_leader():
@@ -80,25 +72,6 @@ def test_a_refused_batch_in_parts_leaves_the_stream_in_order():
         assert await values(cluster, 2) == [b"next", LARGE]
 
     run(scenario)
-
-
-@pytest.mark.founded_at(6)
-def test_a_large_batch_needs_the_level_even_if_no_topic_says_so(monkeypatch):
-    async def scenario(cluster):
-        await formed(cluster, 1, 2, 3)
-        await cluster.create_topic("t")
-        producer = cluster.producer()
-        with monkeypatch.context() as older:
-            await make_older(cluster, older, 3)
-            await producer.send_and_wait("t", bytes(7 * MIB))
-            with pytest.raises(RecordTooLargeError, match=r"level 11.*node 3 reads"):
-                await producer.send_and_wait("t", LARGE)
-        await cluster.restart(3)
-        assert broker(cluster, 1).image.level < 11
-        await producer.send_and_wait("t", LARGE)
-        await until(lambda: broker(cluster, 1).image.level == 11)
-
-    run(scenario, nodes=3, config=TEN_BY_DEFAULT)
 
 
 def test_a_consumer_that_names_no_limit_stops_before_a_large_batch(monkeypatch):
@@ -156,27 +129,6 @@ def test_large_jobs_wait_for_memory_and_run():
         assert large.held == broker(cluster, 1).budgets["fetch"].held == 0
 
     run(scenario)
-
-
-@pytest.mark.founded_at(6)
-def test_a_job_above_one_mebibyte_needs_the_level(monkeypatch):
-    app, measure = measuring_app()
-
-    async def scenario(cluster):
-        await formed(cluster, 1, 2, 3)
-        cluster.connect(app)
-        with monkeypatch.context() as older:
-            await make_older(cluster, older, 3)
-            with pytest.raises(RecordTooLargeError):
-                await measure.send("x" * 2 * MIB)
-        await cluster.restart(3)
-        brokers = [broker(cluster, n) for n in (1, 2, 3)]
-        await until(lambda: all(it.image.nodes[3].reads == METADATA_VERSION for it in brokers))
-        assert broker(cluster, 1).image.level == 10
-        await measure.send("x" * 2 * MIB)
-        await until(lambda: broker(cluster, 1).image.level == 11)
-
-    run(scenario, nodes=3, config=TEN_BY_DEFAULT)
 
 
 def test_a_job_fails_with_its_reason_at_a_worker_that_names_no_limit(monkeypatch):

@@ -1,4 +1,4 @@
-"""The cluster's level on whole nodes; `tests/acceptance/test_upgrade.py` has an older release."""
+"""The cluster's level on whole nodes; `tests/acceptance/test_upgrade.py` has older releases."""
 
 from __future__ import annotations
 
@@ -6,17 +6,22 @@ import asyncio
 from dataclasses import replace
 
 import pytest
-from logd_proto.v1 import peer_pb2, record_pb2
+from logd_proto.v1 import peer_pb2
 from logd_wire.errors import ErrorCode, InvalidConfigError, LogdError
 
-from logd.metadata import AlterTopic, RaiseLevel
+from logd.metadata import AlterTopic, RaiseLevel, levels
 from logd.metadata.records import TopicConfigured
-from logd.metadata.replay import _Draft
-from logd.model import topic_config
-from logd.model.levels import METADATA_VERSION
+from logd.model.ids import TopicPartitionId
+from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from logd.node.node import remedy_for
+from logd.runtime.cluster.peer_service import PeerService
+from logd.runtime.queues.coordinator import QueueCoordinator
+from logd.runtime.records.disk_operations import reply_to
 from logd.testing import MemoryCluster, run
+from logd.testing.process import ProcessDiedError
 from tests.support.cluster_metadata import broker, formed, same_image
+from tests.support.flows import Queues, batch_of, record, schedule
+from tests.support.levels import NEXT, as_next_release, at_level
 from tests.support.loops import until
 
 
@@ -25,75 +30,135 @@ async def versions(cluster: MemoryCluster) -> tuple[int | None, list[int | None]
     return found.level, [member.metadata_version for member in found.members]
 
 
+async def restart_each(cluster: MemoryCluster) -> None:
+    for node in cluster.processes:
+        await cluster.restart(node)
+    await formed(cluster, *cluster.processes)
+    await until(same_image(cluster, *cluster.processes))
+
+
 @pytest.mark.parametrize("nodes", [1, 3])
-@pytest.mark.founded_at(6)
-def test_the_level_rises_on_request_and_survives_a_restart(nodes: int) -> None:
+def test_above_the_floor_the_level_rises_only_on_request(nodes, monkeypatch) -> None:
+    command = AlterTopic("t", {"retention.ms": "60000"})
+
     async def scenario(cluster: MemoryCluster) -> None:
         await formed(cluster, *cluster.processes)
-        assert await versions(cluster) == (6, [METADATA_VERSION] * nodes)
-        assert await cluster.admin(node=nodes).raise_level(7) == 7
+        await cluster.create_topic("t")
+        as_next_release(monkeypatch)
+        monkeypatch.setattr(TopicConfigured, "version", NEXT)
+        await restart_each(cluster)
+        with pytest.raises(LogdError, match=f"logd cluster level --raise-to {NEXT}"):
+            await broker(cluster, nodes).submit(command)
+        assert await versions(cluster) == (FLOOR_LEVEL, [NEXT] * nodes)
+        assert await cluster.admin(node=nodes).raise_level(NEXT) == NEXT
+        await broker(cluster, nodes).submit(command)
         await cluster.restart()
-        assert broker(cluster, 1).image.level == 7
+        assert broker(cluster, 1).image.level == NEXT
 
     run(scenario, nodes=nodes)
 
 
-@pytest.mark.founded_at(6)
-def test_a_record_type_only_has_to_declare_its_version(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(TopicConfigured, "version", 7)
-    command = AlterTopic("t", {"retention.ms": "60000"})
+def test_a_killed_node_does_not_count_while_its_session_lasts(monkeypatch) -> None:
+    async def scenario(cluster: MemoryCluster) -> None:
+        as_next_release(monkeypatch)
+        await restart_each(cluster)
+        controller = await formed(cluster, 1, 2, 3)
+        await cluster.crash(killed := controller % 3 + 1)
+        assert broker(cluster, controller).image.nodes_in_service == {1, 2, 3}
+        with pytest.raises(LogdError, match=f"node {killed} is out of service"):
+            await broker(cluster, controller).submit(RaiseLevel(NEXT))
+
+    run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize("started", [(1, 2, 3), (2, 3)])
+def test_a_stopped_upgrade_reaches_the_floor_with_any_majority(started, monkeypatch) -> None:
+    async def start(cluster: MemoryCluster, node: int) -> int:
+        await cluster.restart(node)
+        return broker(cluster, node).image.level
 
     async def scenario(cluster: MemoryCluster) -> None:
         await formed(cluster, 1, 2, 3)
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 0)
-            await cluster.restart(3)
-            await cluster.create_topic("t")
-            with pytest.raises(LogdError, match="at 6: node 3 reads metadata versions up to 6"):
-                await broker(cluster, 2).submit(command)
-        await cluster.restart(3)
-        start = broker(cluster, 1).quorum.end_index
-        await broker(cluster, 2).submit(command)
+        assert await versions(cluster) == (20, [20] * 3)
+        await asyncio.gather(*map(cluster.crash, (1, 2, 3)))
+        monkeypatch.undo()
+        assert {*await asyncio.gather(*(start(cluster, it) for it in started))} == {FLOOR_LEVEL}
+        await cluster.restart(1)
+        await formed(cluster, 1, 2, 3)
         await until(same_image(cluster, 1, 2, 3))
-        assert broker(cluster, 3).image.level == 7
-        stored = await broker(cluster, 1).read_raft_log(start, entries_max=99, bytes_max=2**20)
-        written = [
-            map(record_pb2.MetadataRecord.FromString, each.entry.payloads) for each in stored
-        ]
-        assert [("level_raised", 7), ("topic_configured", 7)] in [
-            [(each.WhichOneof("kind"), each.version) for each in entry] for entry in written
-        ]
+        assert await versions(cluster) == (FLOOR_LEVEL, [METADATA_VERSION] * 3)
 
+    at_level(monkeypatch, 20, reads=20)
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(6)
-def test_a_killed_node_does_not_count_while_its_session_lasts() -> None:
-    async def scenario(cluster: MemoryCluster) -> None:
-        assert await formed(cluster, 1, 2, 3) == 1
-        await cluster.crash(3)
-        assert broker(cluster, 1).image.nodes_in_service == {1, 2, 3}
-        with pytest.raises(LogdError, match="node 3 is out of service"):
-            await broker(cluster, 1).submit(RaiseLevel(7))
-
-    run(scenario, nodes=3)
-
-
-@pytest.mark.founded_at(6)
-def test_heartbeats_restore_versions_that_were_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("logd.runtime.cluster.membership.METADATA_VERSION", 0)
+def test_a_node_serves_nothing_until_the_controller_has_raised_the_level(monkeypatch) -> None:
+    """A controller of the previous release refuses that while a node is down."""
 
     async def scenario(cluster: MemoryCluster) -> None:
-        def registered() -> set[tuple[int, int]]:
-            return {
-                (each.node_epoch, each.reads) for each in broker(cluster, 2).image.nodes.values()
-            }
+        monkeypatch.undo()
+        monkeypatch.setattr(levels, "_obstacle", lambda *_: "node 9 is out of service")
+        starting = asyncio.ensure_future(cluster.restart(1))
+        await until(lambda: "node 9 is out" in cluster.process.node.waiting.words)
+        member = cluster.process.node._membership
+        await until(lambda: member.metadata.image.nodes_in_service == {1})
+        assert not (starting.done() or member.session.serving)
+        monkeypatch.undo()
+        await starting
+        assert (member.metadata.image.level, member.session.serving) == (FLOOR_LEVEL, True)
 
-        await until(lambda: registered() == {(epoch, METADATA_VERSION) for epoch in (1, 2, 3)})
-        assert await cluster.admin().raise_level(7) == 7
+    at_level(monkeypatch, 20)
+    run(scenario)
 
+
+@pytest.mark.parametrize("says", [0, 20])
+def test_a_node_does_not_start_beside_one_before_the_previous_release(says, monkeypatch) -> None:
+    identified = PeerService._identified
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        await formed(cluster, 1, 2, 3)
+        monkeypatch.undo()
+        monkeypatch.setattr(
+            PeerService, "_identified", lambda it: replace(identified(it), metadata_version=says)
+        )
+        with pytest.raises(ProcessDiedError, match=r"node 1 runs a release before 0\.6\.0") as end:
+            await cluster.restart(3)
+        assert end.value.__cause__.hint.startswith("stop all nodes")
+        assert broker(cluster, 1).image.level == 20
+
+    at_level(monkeypatch, 20, reads=20)
     run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize(("level", "scheduled"), [(10, 0), (13, 1)])
+def test_the_headers_of_jobs_that_no_turn_has_seen_keep_their_meaning(
+    nodes, level, scheduled, monkeypatch
+) -> None:
+    def old_records():
+        return [schedule(every=3_600_000), record(dedup="same"), record(dedup="same")]
+
+    async def scenario(cluster: MemoryCluster) -> None:
+        queues = await Queues(cluster).create("q")
+        leader = broker(cluster, queues.leader("q"))
+        key = TopicPartitionId(leader.image.topic_ids["q"], 0)
+        await until(lambda: not leader.is_opening(leader.image.topic_named("q"), 0))
+        stored = asyncio.get_running_loop().create_future()
+        leader.writable(key).submit(batch_of(old_records()), -1, -1, reply_to(stored))
+        await stored
+        await asyncio.gather(*map(cluster.crash, list(cluster.processes)))
+        monkeypatch.undo()
+        await asyncio.gather(*map(cluster.restart, list(cluster.processes)))
+        queues = Queues(cluster)
+        assert len(await queues.jobs("q", "scheduled")) == scheduled
+        assert len(await queues.jobs("q", "waiting")) == 3 - scheduled
+        await queues.add("q", *old_records())
+        assert len(await queues.jobs("q", "scheduled")) == 1
+        assert len(await queues.jobs("q", "waiting")) == 4 - scheduled
+
+    at_level(monkeypatch, level, reads=level)
+    monkeypatch.setattr(QueueCoordinator, "led", lambda *_: None)
+    run(scenario, nodes=nodes)
 
 
 def test_a_controller_without_the_command_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -110,33 +175,6 @@ def test_a_controller_without_the_command_is_named(monkeypatch: pytest.MonkeyPat
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(6)
-def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
-    register = _Draft._register
-
-    async def scenario(cluster):
-        def addresses():
-            images = (broker(cluster, number).image for number in cluster.processes)
-            return {each.kafka_address for image in images for each in image.nodes.values()}
-
-        assert await formed(cluster, 1, 2, 3) == 1
-        assert addresses() == {"kafka:9092"}
-        # Node 3 loses all addresses, as from an old snapshot, and the controller loses that of 3.
-        monkeypatch.setattr(
-            _Draft,
-            "_register",
-            lambda draft, node: register(draft, replace(node, kafka_address="")),
-        )
-        await cluster.restart(3)
-        assert "" in addresses()
-        await until(lambda: addresses() == {"kafka:9092"})
-        end = broker(cluster, 1).quorum.end_index
-        await asyncio.sleep(3)
-        assert (broker(cluster, 1).quorum.end_index, broker(cluster, 1).image.level) == (end, 6)
-
-    run(scenario, nodes=3, config={"listeners.kafka": "kafka:9092", "security.insecure": "true"})
-
-
 @pytest.mark.parametrize(
     ("failure", "remedy"),
     [
@@ -149,27 +187,3 @@ def test_heartbeats_restore_kafka_addresses_on_every_node(monkeypatch):
 def test_only_a_storage_error_blames_the_disk(failure: Exception, remedy: str) -> None:
     assert remedy in remedy_for(failure)
     assert ("disk" in remedy_for(failure)) == isinstance(failure, OSError)
-
-
-def test_a_controller_that_lacks_a_setting_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def scenario(cluster: MemoryCluster) -> None:
-        await formed(cluster, 1, 2, 3)
-        await cluster.create_topic("t")
-        leader = broker(cluster, 1).quorum.leader_id
-        monkeypatch.delitem(topic_config._BY_NAME, "preallocate")
-        with pytest.raises(LogdError, match=f"node {leader}, runs an older .* have preallocate"):
-            await broker(cluster, leader % 3 + 1).submit(AlterTopic("t", {"preallocate": "true"}))
-
-    run(scenario, nodes=3)
-
-
-@pytest.mark.founded_at(6)
-def test_the_controller_logs_a_rise_that_nobody_asked_for(caplog: pytest.LogCaptureFixture) -> None:
-    async def scenario(cluster: MemoryCluster) -> None:
-        await cluster.create_topic("jobs", config={"queue": "true"})
-        await cluster.create_topic("more", config={"queue": "true"})
-
-    with caplog.at_level("INFO", "logd.metadata"):
-        run(scenario)
-    [line] = [each for each in caplog.messages if "level is raised" in each]
-    assert "to 10 from 6" in line and line.endswith("(CreateTopic)")

@@ -12,18 +12,16 @@ from logd.testing import run
 from tests.support.open_transactions import OLDEST, completed, left_open, transaction_samples
 
 
-@pytest.mark.founded_at(6)
-def test_looking_at_a_cluster_does_not_raise_its_level():
+def test_looking_at_a_cluster_without_transactions_creates_nothing():
     async def scenario(cluster):
         admin = cluster.admin()
-        level = cluster.process.node.broker.image.level
         assert await admin.list_transactions() == []
         for call in (admin.describe_transaction, admin.abort_transaction):
             with pytest.raises(TransactionNotFoundError):
                 await call("billing-1")
             with pytest.raises(ConfigError):
                 await call(None)
-        assert cluster.process.node.broker.image.level == level < 13
+        assert not cluster.process.node.broker.image.topics
 
     run(scenario)
 

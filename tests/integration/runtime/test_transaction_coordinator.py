@@ -185,7 +185,6 @@ def test_an_overdue_transaction_is_aborted_and_an_idle_coordinator_rests(monkeyp
     run(scenario, config={"transactional.id.expiration.ms": "10000"})
 
 
-@pytest.mark.founded_at(6)
 def test_the_calls_over_grpc():
     async def scenario(cluster):
         async def call(method, **fields):
@@ -194,7 +193,6 @@ def test_the_calls_over_grpc():
         x = {"transactional_id": "x"}
         assert errors_in(await call("DescribeTransaction", **x)) == {"UNKNOWN_TRANSACTIONAL_ID"}
         assert not (await call("ListTransactions")).transactions
-        assert cluster.process.node.broker.image.level == 6
         scene = await Scene(cluster).begin()
         await scene.add(2, 0)
         [listed] = (await call("ListTransactions", only_open=True)).transactions
@@ -243,22 +241,10 @@ def test_many_new_ids_at_once_get_distinct_producer_ids_and_outlive_a_restart():
     run(scenario)
 
 
-@pytest.mark.founded_at(6)
-def test_the_first_call_names_an_old_node_and_then_raises_the_level(monkeypatch):
+def test_the_first_call_makes_the_topic_and_other_nodes_name_the_coordinator():
     async def scenario(cluster):
         broker, service = cluster.process.node.broker, services_of(cluster).transactions
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 12)
-            await cluster.restart(3)
-            await until(lambda: broker.image.nodes[3].reads == 12)
-            error = await refusal(service.find(ROOT, "x"))
-        assert error.code is ErrorCode.UNSUPPORTED_VERSION and not error.retriable
-        assert "node 3 reads metadata versions up to 12" in error.message
-        assert (broker.image.level, broker.image.topics) == (6, {})
-        await cluster.restart(3)
         leader = (await service.find(ROOT, "x")).leader_id
-        assert broker.image.level == 13
         assert broker.image.topic_named(TRANSACTION_TOPIC).replication_factor == 3
         await asyncio.sleep(1)
         error = await refusal(services_of(cluster, leader % 3 + 1).transactions.abort(ROOT, "x"))
@@ -267,17 +253,14 @@ def test_the_first_call_names_an_old_node_and_then_raises_the_level(monkeypatch)
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(6)
 def test_transactions_can_be_switched_off():
     async def scenario(cluster):
         error = await refusal(services_of(cluster).transactions.find(ROOT, "x"))
         assert "transactions.enabled" in error.hint
-        assert cluster.process.node.broker.image.level == 6
 
     run(scenario, config={"transactions.enabled": "false"})
 
 
-@pytest.mark.founded_at(6)
 def test_a_users_topic_of_that_name_stays_theirs_until_they_delete_it():
     async def scenario(cluster):
         broker, services = cluster.process.node.broker, services_of(cluster)
@@ -299,7 +282,7 @@ def test_a_users_topic_of_that_name_stays_theirs_until_they_delete_it():
         assert [each.name for each in await admin.list_topics()] == [TRANSACTION_TOPIC]
         assert may_read() and not broker.find(key, -1).uses_reserve
         error = await refusal(services.transactions.find(ROOT, "x"))
-        assert "a user's topic has that name" in error.message and broker.image.level < 13
+        assert "a user's topic has that name" in error.message
 
         await admin.delete_topic(TRANSACTION_TOPIC)
         await services.transactions.find(ROOT, "x")

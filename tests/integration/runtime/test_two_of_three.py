@@ -8,13 +8,13 @@ import pytest
 
 from logd.model.levels import METADATA_VERSION
 from logd.reports.health import cluster_health, health_document
-from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.quorum.controller import Controller
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from logd.testing import run
 from tests.integration.node.test_schemas import ROOT, avro
 from tests.integration.runtime import test_recovery as recovery
 from tests.support.cluster_metadata import broker, formed
+from tests.support.levels import NEXT, as_next_release
 from tests.support.loops import until
 from tests.support.rights import services_of
 
@@ -62,25 +62,6 @@ def test_a_new_cluster_has_the_highest_level(nodes):
     run(scenario, nodes=nodes)
 
 
-@pytest.mark.parametrize(("says", "level"), [(0, 6), (12, 12)])
-def test_the_oldest_founder_sets_the_level_and_restarts_keep_it(monkeypatch, says, level):
-    identified = PeerService._identified
-
-    def older(service):
-        answer = identified(service)
-        return replace(answer, metadata_version=says) if answer.identity.node_id == 3 else answer
-
-    async def scenario(cluster):
-        await formed(cluster, 1, 2, 3)
-        monkeypatch.undo()
-        for node in (3, 2, 1):
-            await cluster.restart(node)
-        assert broker(cluster, 1).image.level == level
-
-    monkeypatch.setattr(PeerService, "_identified", older)
-    run(scenario, nodes=3)
-
-
 @pytest.mark.parametrize(("node", "replaced"), [(3, False), (1, False), (3, True), (1, True)])
 def test_every_first_use_works_and_ends_with_three_replicas(node, replaced):
     async def scenario(cluster):
@@ -93,8 +74,7 @@ def test_every_first_use_works_and_ends_with_three_replicas(node, replaced):
     run(scenario, nodes=3)
 
 
-@pytest.mark.founded_at(6)
-def test_an_upgraded_cluster_keeps_its_level_and_its_durability(monkeypatch):
+def test_what_is_made_during_a_replacement_ends_with_three_replicas(monkeypatch):
     async def scenario(cluster):
         await formed(cluster, 1, 2, 3)
         await cluster.create_topic("before")
@@ -105,7 +85,6 @@ def test_an_upgraded_cluster_keeps_its_level_and_its_durability(monkeypatch):
         await cluster.add(3, peers=(1, 2, 3))
         await cluster.create_topic("before-its-vote")
         await assert_fully_durable(cluster, 3)
-        assert broker(cluster, 1).image.level == 6
 
     run(scenario, nodes=3)
 
@@ -151,12 +130,13 @@ async def advised(admin):
     return " ".join(each["message"] for each in health_document(health).get("advice", ()))
 
 
-@pytest.mark.founded_at(16)
-def test_health_advises_an_upgraded_cluster_to_raise_its_level():
+def test_health_advises_an_upgraded_cluster_to_raise_its_level(monkeypatch):
     async def scenario(cluster):
+        as_next_release(monkeypatch)
+        await cluster.restart()
         admin = cluster.admin()
-        assert f"logd cluster level --raise-to {METADATA_VERSION}" in await advised(admin)
-        await admin.raise_level(METADATA_VERSION)
+        assert f"logd cluster level --raise-to {NEXT}" in await advised(admin)
+        await admin.raise_level(NEXT)
         assert await advised(admin) == ""
 
     run(scenario)

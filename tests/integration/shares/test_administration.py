@@ -9,7 +9,6 @@ from logd_client import Offset, TopicPartition
 from logd_wire.errors import GroupNotEmptyError, InvalidConfigError, InvalidGroupError
 
 from logd.kafka.errors import Code
-from logd.model.levels import SHARE_LEVEL
 from logd.testing import run
 from tests.integration.shares.rig import begin, position
 from tests.support.rights import ANN, ROOT, secure
@@ -192,33 +191,3 @@ def test_a_bad_setting_is_refused_by_its_name(name, value):
             await configure(cluster, **{name: value})
 
     run(scenario)
-
-
-@pytest.mark.founded_at(20)
-def test_settings_that_are_sent_back_raise_no_level():
-    async def scenario(cluster):
-        admin, timeout = cluster.admin(), "consumer.session.timeout.ms"
-        described = {name: it.value for name, it in (await admin.group_config("g")).items()}
-        await admin.configure_group("g", described | {timeout: "60000"})
-        assert (await admin.group_config("g"))[timeout].value == "60000"
-        assert (await admin.describe_cluster()).level == 20
-        await admin.configure_group("g", described | {"share.auto.offset.reset": "earliest"})
-        assert (await admin.describe_cluster()).level == SHARE_LEVEL
-
-    run(scenario)
-
-
-@pytest.mark.founded_at(20)
-def test_only_a_member_that_gets_in_raises_the_level_and_the_log_names_it(caplog):
-    async def scenario(cluster):
-        admin = cluster.admin()
-        await cluster.create_topic("t")
-        await admin.alter_group_offsets("billing", {TopicPartition("t", 0): 0}, dry_run=False)
-        assert (await Member(cluster, group="billing").heartbeat(0))["error_code"]
-        assert (await admin.describe_cluster()).level == 20
-        await Member(cluster).join()
-        assert (await admin.describe_cluster()).level == SHARE_LEVEL
-
-    with caplog.at_level("INFO", "logd.metadata"):
-        run(scenario)
-    assert f"level to {SHARE_LEVEL} for share group {GROUP!r} and its client" in caplog.text

@@ -62,6 +62,7 @@ from logd.metadata import (
 )
 from logd.metadata.records import (
     ClusterFormed,
+    DefaultsChosen,
     NodeFenced,
     NodeRemoved,
     NodeUnfenced,
@@ -338,7 +339,7 @@ def _record(record: MetadataRecord) -> list[str]:  # noqa: C901, PLR0912 - dispa
             return [_voters(record.voters)]
         case RequestDone():
             return [f"{_text(record.request_id)} {_text(record.topic_id)}"]
-        case LevelRaised():
+        case LevelRaised() | DefaultsChosen():
             return [f"level {record.level}"]
         case _:
             assert_never(record)

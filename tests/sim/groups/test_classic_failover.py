@@ -15,8 +15,8 @@ from logd.kafka.errors import Code
 from logd.kafka.framing import decode_request
 from logd.node.logins.origin import Origin
 from logd.testing import run
-from tests.integration.kafka.test_groups import JOIN, ME, MODERN, column, committing
-from tests.support.cluster_metadata import broker, formed
+from tests.integration.kafka.test_groups import JOIN, ME, column, committing
+from tests.support.cluster_metadata import formed
 from tests.support.kafka import frame
 from tests.support.loops import until
 from tests.support.samples import sampled
@@ -214,52 +214,6 @@ def test_no_assignment_is_given_before_it_is_committed():
         ]
         answers = await asyncio.gather(*syncs, ask("JoinGroup", **JOIN))
         assert [each["error_code"] for each in answers] == [Code.NOT_COORDINATOR] * 3
-
-    run(scenario, nodes=3)
-
-
-@pytest.mark.founded_at(6)
-def test_classic_groups_wait_until_every_node_reads_their_record(monkeypatch, caplog):
-    async def scenario(cluster):
-        async def join():
-            node = await coordinator(cluster, random.Random(0))
-            await asyncio.sleep(1)
-            joined = await call_at(cluster, node, "JoinGroup", 3, **JOIN)
-            return joined["error_code"], broker(cluster, node).image.level
-
-        await formed(cluster, *NODES)
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 7)
-            await cluster.restart(3)
-            assert await join() == (Code.NOT_COORDINATOR, 6)
-        assert "node 3 reads metadata versions up to 7" in caplog.text
-        await cluster.restart(3)
-        assert await join() == (0, 8)
-
-    run(scenario, nodes=3)
-
-
-@pytest.mark.founded_at(6)
-def test_a_group_is_mixed_only_when_every_node_reads_its_records(monkeypatch, caplog):
-    async def scenario(cluster):
-        async def ask(api, **fields):
-            node = await coordinator(cluster, random.Random(0))
-            await asyncio.sleep(1)
-            answer = await call_at(cluster, node, api, 0, **fields)
-            return answer["error_code"], broker(cluster, node).image.level
-
-        await formed(cluster, *NODES)
-        with monkeypatch.context() as older:
-            for module in ("membership", "session_keeper"):
-                older.setattr(f"logd.runtime.cluster.{module}.METADATA_VERSION", 13)
-            await cluster.restart(3)
-            assert await ask("ConsumerGroupHeartbeat", **MODERN) == (0, 6)
-            assert await ask("JoinGroup", **JOIN) == (Code.NOT_COORDINATOR, 8)
-        assert "group 'g' cannot mix classic members with others yet" in caplog.text
-        assert "node 3 reads metadata versions up to 13" in caplog.text
-        await cluster.restart(3)
-        assert await ask("JoinGroup", **JOIN) == (0, 14)
 
     run(scenario, nodes=3)
 

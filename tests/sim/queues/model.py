@@ -17,7 +17,7 @@ from unittest.mock import patch
 from logd_wire import encode_batch, read_header
 from logd_wire.errors import LogdError
 
-from logd.model.levels import CONTROLS_LEVEL
+from logd.model.levels import FLOOR_LEVEL
 from logd.model.node_config import load_node_config
 from logd.model.queue_config import parse_queue_config
 from logd.queues import decisions, jobs, key_search
@@ -127,12 +127,11 @@ class World:
         )
         steady = SteadyClock(CalendarClock(self.clock), MemoryFiles())
         context = LeaderContext("queue", lambda: True, log, self.clock, steady)
-        is_old = seed % 3 == 0 and not (config.fair or config.rate_per_key)
-        level = CONTROLS_LEVEL if is_old else driver.COMPACT_CHECKPOINTS_LEVEL
         image = SimpleNamespace(
             topics={log.id.topic_id},
-            topic_ids={log.topic},
-            level=level,
+            topic_ids={log.topic: log.id.topic_id},
+            level=FLOOR_LEVEL,
+            early_jobs=None,
             cluster_id=None,
             is_restoring=False,
         )

@@ -37,7 +37,7 @@ OWN = (
     "trim",
 )
 #: These are no acts. `compaction` adds a compacted topic, and `few_epochs` makes 3 the last epoch.
-#: `first_use` lets faults begin before the level is raised. `lost_marker` drops the markers of
+#: `first_use` lets faults begin before the first transaction. `lost_marker` drops the markers of
 #: the last transaction, and `lost_marker_alone` leaves their repair to the leaders' sweep.
 #: `single_copy` adds a topic with one replica, and with `slow_clients` many transactions time out.
 CONDITIONS = (

@@ -159,7 +159,7 @@ class OlderProducer:
         )
 
         async def send(node: Node, _: int) -> None:
-            (refusal,) = await (await node.services.groups.begin_commit(ROOT, commit))
+            (refusal,) = await node.services.groups.begin_commit(ROOT, commit)
             if refusal is not None:
                 raise refusal
 

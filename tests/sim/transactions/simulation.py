@@ -414,8 +414,6 @@ def _sized(plan: Plan) -> Iterator[None]:
             topic = replace(module._TOPIC, partitions=plan.coordinators, config=config)
             stack.enter_context(patch.object(module, "_TOPIC", topic))
         stack.enter_context(patch.object(hanging, "COORDINATOR_PARTITIONS", plan.coordinators))
-        if "first_use" in plan.conditions:
-            stack.enter_context(patch("logd.runtime.cluster.formation.METADATA_VERSION", 6))
         defaults = Transactions.__init__.__kwdefaults__
         stack.enter_context(patch.dict(defaults, epoch_last=plan.epoch_last))
         yield

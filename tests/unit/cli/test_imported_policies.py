@@ -1,14 +1,11 @@
 """An import leaves each queue and exchange with the policy that RabbitMQ gives it."""
 
-from dataclasses import replace
-
 import pytest
 
 from logd.definitions.document import BadDefinitions, Document
 from logd.definitions.plan import Plan
 from logd.definitions.policies import plan_policies
 from logd.metadata import ClusterImage
-from logd.model.levels import ORIGINALS_LEVEL, POLICY_LEVEL
 from logd.model.policies import checked_policy, choose_policy
 
 TARGETS = ("classic", "quorum", "exchange")
@@ -19,19 +16,16 @@ class Policies(list):
         self.append(checked_policy(vhost, name, pattern, definition, **options))
 
 
-def imported(first, names, level=ORIGINALS_LEVEL):
+def imported(first, names):
     second = {"vhost": "/", "name": "b", "pattern": "", "definition": {"message-ttl": 1}}
     queues = [{"vhost": "/", "name": name} for name in names]
     document = Document({"policies": [second, second | {"name": "a"} | first], "queues": queues})
-    plan_policies(
-        found := Policies(), replace(ClusterImage(), level=level), document, plan := Plan()
-    )
+    plan_policies(found := Policies(), ClusterImage(), document, plan := Plan())
     for change in plan.changes:
         change.make()
     return found
 
 
-@pytest.mark.parametrize("level", [POLICY_LEVEL, ORIGINALS_LEVEL])
 @pytest.mark.parametrize(
     ("first", "winners"),
     [
@@ -44,8 +38,8 @@ def imported(first, names, level=ORIGINALS_LEVEL):
         ({"pattern": r"^(.)\1"}, "bbb"),
     ],
 )
-def test_no_other_policy_takes_over(first, winners, level):
-    policies = imported(first, [name := "tee für-2.*", "tea"], level)
+def test_no_other_policy_takes_over(first, winners):
+    policies = imported(first, [name := "tee für-2.*", "tea"])
     assert "".join(choose_policy(policies, each, name).name for each in TARGETS) == winners
 
 

@@ -15,7 +15,6 @@ from logd.metadata import (
     FormCluster,
     MetadataMachine,
     MetadataSettings,
-    RegisterNode,
     RemoveUser,
     SetMode,
     SetUser,
@@ -86,7 +85,7 @@ def machine():
 
 
 def test_a_snapshot_keeps_the_secrets_and_no_repr_shows_them(machine):
-    assert (machine.image.level, machine.image.access.mode) == (9, Mode.ENFORCED)
+    assert machine.image.access.mode is Mode.ENFORCED
     for start in (0, 300):
         do(machine, ChangeAcls(tuple(rule(f"READ topic {start + n}") for n in range(300))))
     newer = (replace(PASSWORD[0], iterations=8_192),)
@@ -135,13 +134,6 @@ def test_a_removed_user_is_allowed_nothing(machine):
     assert list(do(machine, RemoveUser("ann")).rules) == kept
 
 
-def test_an_older_node_holds_the_first_user_back():
-    machine = founded()
-    do(machine, RegisterNode(1, ID, ID, "n:1", metadata_version=8))
-    with pytest.raises(LogdError, match=r"needs cluster level 9.* node 1 reads"):
-        do(machine, SetUser("ann"))
-
-
 @pytest.mark.parametrize(
     "make",
     [
@@ -170,9 +162,8 @@ def test_an_invalid_value_cannot_exist(make):
         SetVhost(VirtualHost("shop")),
     ],
 )
-def test_what_comes_from_rabbitmq_needs_level_18(machine, command):
+def test_no_repr_shows_the_secrets_of_what_comes_from_rabbitmq(machine, command):
     assert "hush" not in repr((command, do(machine, command)))
-    assert machine.image.level == 18
 
 
 def test_an_imported_hash_does_not_take_over_a_super_user(machine):

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from logd_wire.errors import LogdError, UnknownTopicError
+from logd_wire.errors import UnknownTopicError
 
 from logd.metadata import AlterTopic
 from logd.metadata.records import PartitionsAdded
@@ -17,7 +17,6 @@ from logd.model.topology import Binding
 from logd.model.vhosts import full_name, split_name
 from logd.runtime.quorum.image_codec import decode_image, encode_image
 from tests.support.topologies import Declarer
-from tests.unit.metadata.samples import fence
 
 TEXTS = st.lists(st.sampled_from(["amq.vhost/", "/", "%", "%2F", "2F", "*", "a"]), max_size=4)
 
@@ -41,13 +40,9 @@ def bind_built_in(world):
         bind_built_in,
     ],
 )
-def test_a_host_needs_level_11_and_survives_a_snapshot(declare):
+def test_a_host_survives_a_snapshot(declare):
     world = Declarer(1, 2, 3)
     world.queue("a:b", node=None)
-    fence(world.machine, 3)
-    with pytest.raises(LogdError, match="level 11"):
-        declare(world)
-    world.start(3)
     declare(world)
     assert decode_image(encode_image(world.machine.image)).topology == world.topology
 

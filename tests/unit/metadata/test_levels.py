@@ -7,36 +7,46 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from logd_proto.v1 import record_pb2 as pb
-from logd_wire.errors import ErrorCode, LogdError, StaleEpochError
+from logd_wire.errors import ErrorCode, LogdError
 
 from logd.metadata import (
+    AlterTopic,
     ClusterLevel,
     InconsistentLogError,
     LevelRaised,
     MetadataMachine,
     MetadataRecord,
     RaiseLevel,
-    ReportVersion,
     image_records,
+    topic_levels,
+)
+from logd.metadata.commands import Outcome
+from logd.metadata.levels import within_level
+from logd.metadata.records import (
+    DefaultsChosen,
+    EarlyJobs,
+    MemoryQueueDeclared,
+    TopicConfigured,
+    TopicCreated,
 )
 from logd.model.ids import NodeId
-from logd.model.levels import METADATA_VERSION
+from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from logd.runtime.quorum.image_codec import decode_image, encode_image
-from logd.runtime.quorum.record_codec import encode_metadata_record
+from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
 from tests.unit.metadata.samples import (
     NOW_MS,
     create,
     fence,
-    id_of,
     machine_with_nodes,
     records,
     refused,
     registration,
     run,
+    topic_id,
     unfence,
 )
 
-N2 = NodeId(2)
+NEXT = FLOOR_LEVEL + 1
 
 
 def start(machine: MetadataMachine, node: int, version: int, incarnation: str = "1") -> None:
@@ -61,15 +71,6 @@ def test_records_that_every_release_has_are_written_as_version_6(record: Metadat
     assert written_version(record) == 6
 
 
-def test_a_snapshot_needs_a_newer_release_only_once_the_level_is_raised() -> None:
-    machine = reading(7, 7)
-    create(machine, "t")
-    assert set(map(written_version, image_records(machine.image))) == {6}
-    assert run(machine, RaiseLevel(7)) == ClusterLevel(7)
-    assert max(map(written_version, image_records(machine.image))) == 7
-    assert decode_image(encode_image(machine.image)) == machine.image
-
-
 def test_a_snapshot_above_this_release_is_refused() -> None:
     later = METADATA_VERSION + 1
     machine = reading(later)
@@ -78,70 +79,114 @@ def test_a_snapshot_above_this_release_is_refused() -> None:
         decode_image(encode_image(machine.image))
 
 
+def stored_at(level: int, *versions: int) -> MetadataMachine:
+    """As an earlier release has left a cluster with a topic and a queue."""
+    machine = reading(*[FLOOR_LEVEL] * len(versions))
+    create(machine, "t")
+    create(machine, "q", config={"queue": "true"})
+    nodes = {
+        node_id: replace(node, metadata_version=version)
+        for (node_id, node), version in zip(machine.image.nodes.items(), versions, strict=True)
+    }
+    machine.reset(replace(machine.image, level=level, nodes=nodes))
+    return machine
+
+
 def test_a_refusal_names_every_node_that_lacks_the_version() -> None:
-    error = refused(reading(0, 8, 7), RaiseLevel(8))
+    error = refused(reading(FLOOR_LEVEL, NEXT, FLOOR_LEVEL), RaiseLevel(NEXT))
     assert (error.code, error.retriable) == (ErrorCode.UNSUPPORTED_VERSION, False)
     assert error.message == (
-        "this needs cluster level 8, and the cluster is at 6: "
-        "node 1 reads metadata versions up to 6; node 3 reads metadata versions up to 7"
+        f"this needs cluster level {NEXT}, and the cluster is at {FLOOR_LEVEL}: "
+        f"node 1 reads metadata versions up to {FLOOR_LEVEL}; "
+        f"node 3 reads metadata versions up to {FLOOR_LEVEL}"
     )
 
 
 def test_a_level_that_no_release_has_is_blamed_on_no_node() -> None:
-    error = refused(reading(7, METADATA_VERSION), RaiseLevel(999))
+    error = refused(reading(METADATA_VERSION), RaiseLevel(999))
     assert (error.code, error.retriable) == (ErrorCode.UNSUPPORTED_VERSION, False)
     assert error.message.endswith(f"has level 999: the highest is {METADATA_VERSION}")
     assert error.hint.startswith("check the number")
 
 
 def test_a_node_that_goes_back_holds_the_level_down_from_its_stop_on() -> None:
-    machine = reading(7, 7)
+    machine = reading(NEXT, NEXT)
     fence(machine, 2)
-    assert "node 2 is out of service" in refused(machine, RaiseLevel(7)).message
-    assert refused(machine, RaiseLevel(7)).hint.startswith("start these nodes")
-    start(machine, 2, 0, "older")
-    assert isinstance(refused(machine, ReportVersion(N2, id_of("inc-1"), 7)), StaleEpochError)
-    assert "node 2 reads metadata versions up to 6" in refused(machine, RaiseLevel(7)).message
+    assert "node 2 is out of service" in refused(machine, RaiseLevel(NEXT)).message
+    assert refused(machine, RaiseLevel(NEXT)).hint.startswith("start these nodes")
+    start(machine, 2, FLOOR_LEVEL, "older")
+    assert "node 2 reads metadata versions up to" in refused(machine, RaiseLevel(NEXT)).message
 
 
-@pytest.mark.parametrize("level", [6, 7])
+@pytest.mark.parametrize("level", [6, NEXT])
 def test_a_level_that_is_reached_needs_nobody_and_is_never_lowered(level: int) -> None:
-    machine = reading(7, 7)
-    run(machine, RaiseLevel(7))
+    machine = reading(NEXT, NEXT)
+    run(machine, RaiseLevel(NEXT))
     fence(machine, 2)
     outcome = machine.handle(RaiseLevel(level), NOW_MS)
-    assert (outcome.records, outcome.reply) == ((), ClusterLevel(7))
-    with pytest.raises(InconsistentLogError, match=f"from 7 to {level}"):
+    assert (outcome.records, outcome.reply) == ((), ClusterLevel(NEXT))
+    with pytest.raises(InconsistentLogError, match=f"from {NEXT} to {level}"):
         machine.replay(LevelRaised(level))
 
 
 @pytest.mark.parametrize("node", [1, 2], ids=["known", "new"])
 def test_a_node_below_the_level_cannot_register(node: int) -> None:
-    machine = reading(7)
-    run(machine, RaiseLevel(7))
-    error = refused(machine, registration(node, "older"))
-    assert "versions up to 6, and the cluster is at level 7" in error.message
+    machine = reading(NEXT)
+    run(machine, RaiseLevel(NEXT))
+    error = refused(machine, replace(registration(node, "older"), metadata_version=FLOOR_LEVEL))
+    assert f"up to {FLOOR_LEVEL}, and the cluster is at level {NEXT}" in error.message
     assert not error.retriable
 
 
-def test_a_reported_version_changes_nothing_else() -> None:
-    machine = reading(7, 0)
-    create(machine, "t", replication_factor=2)
-    before = machine.image
-    report = ReportVersion(N2, id_of("inc-1"), 7)
-    run(machine, report)
-    completed = replace(before.nodes[N2], metadata_version=7)
-    assert machine.image == replace(before, nodes={**before.nodes, N2: completed})
-    assert decode_image(encode_image(machine.image)) == machine.image
-    assert machine.handle(report, NOW_MS).records == ()
+@pytest.mark.parametrize("version", [0, 20])
+def test_a_node_below_the_floor_cannot_register_at_any_level(version: int) -> None:
+    error = refused(stored_at(6, 20), replace(registration(1, "again"), metadata_version=version))
+    assert "node 1 runs a release before 0.6.0" in error.message
+    assert error.hint.startswith("install") and not error.retriable
 
 
-def test_a_reported_version_does_not_unfence() -> None:
-    machine = reading(7, 0)
+@pytest.mark.parametrize(
+    "record",
+    [
+        TopicCreated(topic_id("t"), "t", (), (("later", "1"),)),
+        TopicConfigured(topic_id("t"), (("later", "1"),)),
+        MemoryQueueDeclared(topic_id("t"), "t", NodeId(1), (("later", "1"),)),
+    ],
+)
+def test_no_request_raises_the_level_above_the_floor(record, monkeypatch) -> None:
+    monkeypatch.setitem(topic_levels._SETTING_LEVELS, "later", NEXT)
+    machine, outcome = reading(NEXT), Outcome((record,), None)
+    with pytest.raises(LogdError, match=f"run `logd cluster level --raise-to {NEXT}`"):
+        within_level(machine.image, outcome)
+    run(machine, RaiseLevel(NEXT))
+    assert within_level(machine.image, outcome) == outcome
+
+
+@pytest.mark.parametrize("command", [RaiseLevel(21), AlterTopic("t", {"retention.ms": "1"})])
+def test_any_rise_below_the_floor_goes_to_the_floor(command) -> None:
+    machine = stored_at(20, FLOOR_LEVEL, FLOOR_LEVEL)
+    run(machine, command)
+    assert (machine.image.level, machine.image.early_jobs) == (FLOOR_LEVEL, None)
+
+
+def test_only_an_older_node_in_service_keeps_a_cluster_below_the_floor() -> None:
+    machine = stored_at(20, FLOOR_LEVEL, 20)
+    assert "node 2 reads metadata versions up to 20" in refused(machine, RaiseLevel(23)).message
     fence(machine, 2)
-    assert machine.handle(ReportVersion(N2, id_of("inc-1"), 7), NOW_MS).records == ()
+    assert run(machine, RaiseLevel(FLOOR_LEVEL)) == ClusterLevel(FLOOR_LEVEL)
 
 
-def test_a_registration_that_an_older_controller_took_may_be_repeated() -> None:
-    again = replace(registration(2), metadata_version=7)
-    assert reading(7, 0).handle(again, NOW_MS).records == ()
+@pytest.mark.parametrize("is_led", [True, False])
+def test_the_rise_notes_which_batches_of_queues_are_older_and_snapshots_keep_it(is_led) -> None:
+    machine = stored_at(10, FLOOR_LEVEL)
+    if not is_led:
+        fence(machine, 1)
+    (record,) = machine.handle(RaiseLevel(FLOOR_LEVEL), NOW_MS).records
+    assert decode_metadata_record(encode_metadata_record(record)) == record
+    machine.replay(record)
+    assert machine.image.early_jobs == EarlyJobs(10, ((topic_id("q"), (0 if is_led else 2,)),))
+    assert decode_image(encode_image(machine.image)) == machine.image
+
+
+def test_a_snapshot_keeps_the_mark_by_which_the_previous_release_chooses_its_defaults() -> None:
+    assert DefaultsChosen(FLOOR_LEVEL) in image_records(reading().image)

@@ -32,6 +32,8 @@ from logd.metadata import (
 from logd.metadata.image import DELETIONS_KEPT
 from logd.metadata.records import (
     ClusterFormed,
+    DefaultsChosen,
+    LevelRaised,
     PartitionsAdded,
     ProducerIdsAllocated,
     TopicConfigured,
@@ -58,7 +60,7 @@ from tests.unit.metadata.samples import (
 def test_a_cluster_is_formed_once() -> None:
     machine = MetadataMachine(MetadataSettings())
     outcome = machine.handle(FormCluster(CLUSTER), NOW_MS)
-    assert outcome.records == (ClusterFormed(CLUSTER),)
+    assert outcome.records == (ClusterFormed(CLUSTER), LevelRaised(23), DefaultsChosen(23))
     assert machine.image.cluster_id is None, "deciding changes nothing"
     machine.replay(*outcome.records)
     again = machine.handle(FormCluster(CLUSTER), NOW_MS)

@@ -3,18 +3,16 @@
 from dataclasses import replace
 
 import pytest
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import InvalidRequestError
 
-from logd.metadata import AlterTopic, ClusterImage, CreateTopic, RaiseLevel
+from logd.metadata import AlterTopic, ClusterImage, CreateTopic
 from logd.metadata.replay import replay
 from logd.metadata.snapshot import image_records
 from logd.metadata.topology import DeletePolicy, SetPolicy
 from logd.model import declarations
-from logd.model.levels import POLICY_LEVEL
 from logd.model.policies import Policy, checked_policy
 from logd.rpc.peers.commands import decode_command, encode_command
 from tests.support.topologies import Declarer
-from tests.unit.metadata.samples import registration, unfence
 
 QUORUM = {"x-queue-type": "quorum"}
 
@@ -35,7 +33,6 @@ class Operator(Declarer):
 @pytest.fixture
 def cluster():
     cluster = Operator()
-    cluster.run(RaiseLevel(POLICY_LEVEL))
     yield cluster
     image = cluster.machine.image
     assert replay(ClusterImage(), image_records(image)) == image
@@ -120,25 +117,15 @@ def test_unknown_arguments_are_kept_unless_they_are_oversized(cluster):
 
 def test_a_queue_from_before_level_18_keeps_its_declaration_when_it_is_altered():
     cluster = Operator()
-    cluster.queue("q", declared := {"x-message-ttl": 9, "team": "a"}, node=None)
-    cluster.exchange("e", other_arguments=declarations.kept_arguments({"team": "a"}))
-    assert cluster.machine.image.level < POLICY_LEVEL
+    declared = {"x-message-ttl": 9, "team": "a"}
+    # A declaration of that time kept no arguments.
+    assert not cluster.queue("q", {"x-message-ttl": 9}, node=None).declaration
     for ttl in "12":
         cluster.run(AlterTopic("q", {"queue.ttl.ms": ttl, "queue.auto_delete": "true"}))
     cluster.redeclare("q", declared)
     cluster.redeclare("q", {"x-message-ttl": 2})
     with pytest.raises(InvalidRequestError, match="received none but current is '9'"):
         cluster.redeclare("q", {})
-
-
-def test_an_older_node_prevents_policies_but_no_alteration():
-    cluster = Operator()
-    cluster.queue("q", node=None)
-    cluster.run(replace(registration(2), metadata_version=17))
-    unfence(cluster.machine, 2)
-    cluster.run(AlterTopic("q", {"queue.ttl.ms": "1"}))
-    with pytest.raises(LogdError, match="needs cluster level 18"):
-        cluster.policy("p", "", {"max-length": 1})
 
 
 @pytest.mark.parametrize(

@@ -1,22 +1,18 @@
 """A queue's kind follows from how it was created, whatever its settings are."""
 
-from dataclasses import replace
-
 import pytest
-from logd_wire.errors import InvalidConfigError, LogdError
+from logd_wire.errors import InvalidConfigError
 
-from logd.metadata import AlterTopic, ClusterImage, CreateTopic, RaiseLevel
+from logd.metadata import AlterTopic, ClusterImage, CreateTopic
 from logd.metadata.records import DeclarationKept
 from logd.metadata.replay import replay
 from logd.metadata.restore import Restore, RestoreStep
 from logd.metadata.snapshot import image_records
 from logd.model.declarations import DECLARED, queue_kind
-from logd.model.levels import POLICY_LEVEL, QUEUE_KIND_LEVEL, QUEUE_LEVEL
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
 from logd.model.setting_origins import with_origins
 from logd.model.topic_config import topic_config_entries
 from logd.model.topology import Declaration
-from tests.unit.metadata.samples import registration, unfence
 from tests.unit.metadata.test_policies import Operator
 
 LIKE_AMQP = {**DECLARED, "queue.keep_failed": "500"}
@@ -49,17 +45,13 @@ def kind(cluster):
 
 @pytest.mark.parametrize("config", [{}, LIKE_AMQP, {**DECLARED, "queue.dead_letter.exchange": "x"}])
 def test_a_created_queue_is_a_job_queue_with_any_settings(cluster, config):
-    cluster.run(RaiseLevel(POLICY_LEVEL))
     create(cluster, config)
     assert kind(cluster) == "job"
     cluster.run(AlterTopic("q", LIKE_AMQP))
     assert kind(cluster) == "job"
-    assert cluster.machine.image.level == POLICY_LEVEL
 
 
-@pytest.mark.parametrize("level", [QUEUE_LEVEL, POLICY_LEVEL])
-def test_a_declared_queue_stays_one_when_it_is_altered(cluster, level):
-    cluster.run(RaiseLevel(level))
+def test_a_declared_queue_stays_one_when_it_is_altered(cluster):
     cluster.queue("q", node=None)
     assert kind(cluster) == "amqp"
     cluster.run(AlterTopic("q", {"queue.losses.max": "3"}))
@@ -69,17 +61,21 @@ def test_a_declared_queue_stays_one_when_it_is_altered(cluster, level):
 
 
 def test_a_job_queue_can_grow_with_any_settings(cluster):
-    cluster.run(RaiseLevel(POLICY_LEVEL))
     create(cluster, LIKE_AMQP)
     cluster.run(AlterTopic("q", partitions=2))
     with pytest.raises(InvalidConfigError, match="cannot have 2 partitions"):
         cluster.run(AlterTopic("q", AMQP))
 
 
+def run_below_level_18(cluster, command):
+    records = cluster.machine.handle(command, 0).records
+    cluster.machine.replay(*(each for each in records if not isinstance(each, DeclarationKept)))
+
+
 def test_an_old_job_queue_keeps_its_kind_until_an_operator_corrects_it(cluster):
-    create(cluster, LIKE_AMQP)
-    assert cluster.machine.image.level == QUEUE_LEVEL
-    cluster.run(RaiseLevel(QUEUE_KIND_LEVEL))
+    run_below_level_18(
+        cluster, CreateTopic(cluster.new_id(), "q", config={"queue": "true"} | LIKE_AMQP)
+    )
     assert kind(cluster) == "amqp"
     cluster.run(AlterTopic("q", JOB))
     assert kind(cluster) == "job"
@@ -89,11 +85,10 @@ def test_an_old_job_queue_keeps_its_kind_until_an_operator_corrects_it(cluster):
 
 def test_a_declared_queue_that_was_altered_below_level_18_can_be_corrected(cluster):
     cluster.queue("q", arguments := {"x-message-ttl": 9}, node=None)
-    cluster.run(AlterTopic("q", {"queue.losses.max": "3"}))
+    run_below_level_18(cluster, AlterTopic("q", {"queue.losses.max": "3"}))
     assert kind(cluster) == "job"
     cluster.run(AlterTopic("q", AMQP))
     assert (kind(cluster), cluster.config("q").losses_max) == ("amqp", 3)
-    assert cluster.machine.image.level == QUEUE_KIND_LEVEL
     cluster.redeclare("q", arguments)
 
 
@@ -105,20 +100,9 @@ def test_a_queue_that_is_created_for_amqp_equals_a_declared_one(cluster):
     assert create(cluster, AMQP | {"queue.losses.max": "3"}, "own").config.losses_max == 3
 
 
-def test_an_older_node_prevents_only_the_setting(cluster):
-    cluster.run(replace(registration(2), metadata_version=POLICY_LEVEL))
-    unfence(cluster.machine, 2)
-    cluster.run(RaiseLevel(POLICY_LEVEL))
-    create(cluster, LIKE_AMQP)
-    with pytest.raises(LogdError, match="needs cluster level 19"):
-        cluster.run(AlterTopic("q", AMQP))
-    assert kind(cluster) == "job"
-
-
 @pytest.mark.parametrize("saved", ["amqp", "job"])
 @pytest.mark.parametrize("last_step", [RestoreStep.FINISH, RestoreStep.SERVE])
 def test_a_restored_queue_has_the_kind_of_the_backup(cluster, last_step, saved):
-    cluster.run(RaiseLevel(POLICY_LEVEL))
     backup_id, source_id = cluster.new_id(), cluster.new_id()
     if last_step is RestoreStep.FINISH:
         cluster.run(Restore(backup_id, source_id, RestoreStep.BEGIN, (), cluster.new_id()))
@@ -145,7 +129,6 @@ def test_a_bounded_job_queue_refuses_new_jobs_unless_it_is_told_to_drop(cluster,
         assert shown["queue.overflow"] == queue.config.overflow == in_force
         return in_force
 
-    cluster.run(RaiseLevel(POLICY_LEVEL))
     create(cluster, config)
     assert overflow_after({limit: "3"}) == "reject-publish"
     assert overflow_after(AMQP) == "drop-head"

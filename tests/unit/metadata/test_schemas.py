@@ -78,7 +78,6 @@ def test_equal_schemas_share_an_id_and_add_no_version(registry):
     assert [registry.add(*each) for each in ("sa", "sb", "sa", "tb", "tc")] == [1, 2, 1, 2, 3]
     assert registry.versions("s") == [(1, 1), (2, 2)]
     assert registry.versions("t") == [(1, 2), (2, 3)]
-    assert registry.machine.image.level == 16
 
 
 @pytest.mark.parametrize(

@@ -98,8 +98,6 @@ class Model:
         stored = self.stored({}, config)
         if stored is None:
             return ErrorCode.INVALID_CONFIG
-        if needs_level(stored, replicas):
-            return ErrorCode.UNSUPPORTED_VERSION
         self.topics[name] = Topic(topic_id, partitions or 2, replicas, stored)
         return None
 
@@ -117,8 +115,6 @@ class Model:
             return ErrorCode.INVALID_CONFIG
         if partitions != 0 and partitions < topic.partitions:
             return ErrorCode.INVALID_PARTITIONS
-        if needs_level(stored, topic.replicas):
-            return ErrorCode.UNSUPPORTED_VERSION
         topic.config = stored
         topic.partitions = partitions or topic.partitions
         return None
@@ -132,11 +128,6 @@ class Model:
                 return None
             result[item[0]] = value
         return result
-
-
-def needs_level(config: dict[str, str], replicas: int) -> bool:
-    """The nodes of this model are of the oldest release."""
-    return int(config.get("min.insync.replicas", "1")) > replicas
 
 
 class MetadataMachineAgainstModel(RuleBasedStateMachine):

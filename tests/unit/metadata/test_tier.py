@@ -1,7 +1,7 @@
 """The controller's decisions about tiered topics."""
 
 import pytest
-from logd_wire.errors import InvalidConfigError, InvalidRequestError, LogdError, NotLeaderError
+from logd_wire.errors import InvalidConfigError, InvalidRequestError, NotLeaderError
 
 from logd.metadata import (
     AlterTopic,
@@ -20,7 +20,6 @@ from logd.metadata import (
 from logd.metadata.restore import is_portable
 from logd.metadata.tier import ClaimTier, MoveTier, RetireTier
 from logd.metadata.tier_records import TierClaimed, TierPointer, TierRetired
-from logd.model.levels import METADATA_VERSION, TIER_LEVEL
 
 ON = {"remote.storage.enable": "true"}
 OFF = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
@@ -35,10 +34,10 @@ def run(machine, command):
     return outcome.reply
 
 
-def cluster(location="s3://a", reads=METADATA_VERSION):
+def cluster(location="s3://a"):
     machine = MetadataMachine(MetadataSettings(tier_location=location))
     run(machine, FormCluster(b"c" * 16))
-    run(machine, RegisterNode(1, NODE, NODE, "host:1", metadata_version=reads))
+    run(machine, RegisterNode(1, NODE, NODE, "host:1"))
     run(machine, UnfenceNode(1, NODE))
     return machine
 
@@ -66,15 +65,12 @@ def test_kafka_s_rules_hold_for_a_tiered_topic_only(config, words):
     with pytest.raises(InvalidConfigError, match=words):
         run(cluster(), CreateTopic(TOPIC_ID, "t", config=ON | config, validate_only=True))
     run(machine := cluster(), CreateTopic(TOPIC_ID, "t", config=config))
-    assert machine.image.level < TIER_LEVEL and not machine.image.tier.is_used
+    assert not machine.image.tier.is_used
 
 
-def test_it_needs_a_location_and_the_level():
+def test_it_needs_a_location():
     with pytest.raises(InvalidConfigError, match="needs a bucket"):
         run(cluster(""), CreateTopic(TOPIC_ID, "t", config=ON))
-    with pytest.raises(LogdError, match=f"needs cluster level {TIER_LEVEL}"):
-        run(cluster(reads=21), CreateTopic(TOPIC_ID, "t", config=ON, validate_only=True))
-    assert tiered().image.level == TIER_LEVEL
 
 
 def test_the_location_changes_only_while_no_topic_is_tiered():

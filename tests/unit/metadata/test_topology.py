@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
-from logd_wire.errors import InvalidRequestError, LogdError, NotLeaderError, UnknownTopicError
+from logd_wire.errors import InvalidRequestError, NotLeaderError, UnknownTopicError
 
 from logd.metadata import AlterTopic, CreateTopic, DeleteTopic, InconsistentLogError, RemoveNode
 from logd.metadata.records import BindingAdded
@@ -147,11 +147,7 @@ def test_only_a_queue_of_one_partition_can_be_declared(world):
             world.queue(name)
 
 
-def test_a_node_that_is_down_hinders_only_the_first_declaration(world):
-    fence(world.machine, 3)
-    with pytest.raises(LogdError, match=r"level 10.*node 3 is out of service"):
-        world.exchange("x")
-    world.start(3)
+def test_a_node_that_is_down_hinders_no_declaration(world):
     world.exchange("x")
     before = world.topology
     fence(world.machine, 3)

@@ -28,7 +28,6 @@ from logd.metadata import (
     ReplaceNode,
     ReportDamage,
     ReportEnds,
-    ReportVersion,
     SetMode,
     SetUser,
     TransferLeader,
@@ -114,7 +113,6 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         AlterQuotas((), Scope(user="ann"), (), id_of("r")),
         ChangeAcls(),
         SetMode(Mode.OPEN, b""),
-        ReportVersion(NodeId(1), b"i" * 16, 7),
     ]
     assert {type(command) for command in commands} == set(get_args(AnyCommand)) - {FormCluster}
     for command in commands:

@@ -19,7 +19,9 @@ from tests.unit.queues.rig import Rig
 from tests.unit.queues.twin import Sent, Twin
 
 QUEUE_IDS = {"q": b"q" * 16, "other": b"o" * 16}
-PLACE = FlowContext("q", 0, SimpleNamespace(level=12, topic_ids=QUEUE_IDS, stored_name=str))
+PLACE = FlowContext(
+    "q", 0, SimpleNamespace(level=23, early_jobs=None, topic_ids=QUEUE_IDS, stored_name=str)
+)
 
 #: What a child does to its held parent, by its policy and by what is known of it.
 EFFECTS = {

@@ -106,9 +106,9 @@ class Rig:
         queue.advance(self.now_ms, self.wall_ms)
         turns, replies = queue.flush(everything=True)
         # As in the driver, the last turn has no offset yet.
-        pieces = list(self._dump()) if checkpoints else []
+        pieces = list(checkpoint.dump(queue.state)) if checkpoints else []
         assert list(self._copies[1]) == self._copies[0]
-        self._copies = pieces, self._dump() if checkpoints else ()
+        self._copies = pieces, checkpoint.dump(queue.state) if checkpoints else ()
         for turn in turns:
             batch = codec.encode_turn(turn, self.wall_ms)
             assert codec.decode_turn(batch) == turn
@@ -125,12 +125,6 @@ class Rig:
             if commits and reply.leases:
                 queue.replied(reply, self.now_ms)
         return {session.id: reply for session, reply in replies.items()}
-
-    def _dump(self):
-        """Both forms in turn, but `fair` and `rate_per_key` come with level 18."""
-        config, state = self.queue.config, self.queue.state
-        compact = bool(config.fair or config.rate_per_key or state.turn % 2)
-        return checkpoint.dump(state, compact=compact)
 
     def _write_checkpoint(self, pieces):
         parts = list(codec.encode_checkpoint(pieces, self.wall_ms, 200))

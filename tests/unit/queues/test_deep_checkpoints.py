@@ -7,8 +7,6 @@ Both files have one part per line, for the state of `backlog(1_100)`. Commit abf
 from __future__ import annotations
 
 import tracemalloc
-from collections import defaultdict
-from itertools import product
 from pathlib import Path
 
 import pytest
@@ -55,28 +53,12 @@ def restored(batches):
     return state
 
 
-def columns_of(pieces):
-    columns = defaultdict(bytes)
-    for name, piece in pieces:
-        if piece:
-            columns[name] += piece
-    return columns
-
-
 @pytest.mark.parametrize("form", ["plain", "compact"])
 def test_a_stored_checkpoint_loads(form):
     state = restored(stored(form))
     assert essence(state) == essence(backlog(1_100))
     assert (len(state.ids), state.ids[b"order-700"]) == (1_098, 700)
     assert state.timers.due_ms_of(700) == NOW_MS + 43_300
-
-
-def test_a_plain_checkpoint_has_the_columns_that_an_earlier_release_writes():
-    expected = columns_of(pieces_of(stored("plain")))
-    # That release also stores a row with the value 0 for each of the two discarded jobs.
-    for name, row in product(("expiries.offsets", "expiries.values"), (600, 3)):
-        expected[name] = expected[name][: 8 * row] + expected[name][8 * row + 8 :]
-    assert columns_of(checkpoint.dump(backlog(1_100))) == expected
 
 
 def test_turns_and_jobs_may_lie_between_numbered_parts():
@@ -100,9 +82,9 @@ def test_a_snapshot_copies_no_jobs_and_a_load_makes_no_object_for_each():
     state = backlog(jobs)
     tracemalloc.start()
     try:
-        pieces = checkpoint.dump(state, compact=True)
+        pieces = checkpoint.dump(state)
         assert tracemalloc.get_traced_memory()[1] < 4 * jobs
-        parts = list(codec.encode_checkpoint(pieces, NOW_MS, numbered=True))
+        parts = list(codec.encode_checkpoint(pieces, NOW_MS))
         tracemalloc.clear_traces()
         copy = restored(parts)
         assert tracemalloc.get_traced_memory()[1] < 64 * jobs

@@ -45,8 +45,8 @@ class Deep:
         return self.queue.flush(everything=True)[1][session].offsets
 
     def fail_over(self, *, with_index=True):
-        state, pieces = State(), checkpoint.dump(self.queue.state, compact=with_index)
-        checkpoint.restore(state, pieces)
+        state, pieces = State(), checkpoint.dump(self.queue.state)
+        checkpoint.restore(state, (it for it in pieces if with_index or "by_key" not in it[0]))
         self.queue = Queue(self.queue.config, state)
         self.queue.lead(1, 1)
 

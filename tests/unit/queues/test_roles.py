@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from types import SimpleNamespace
 
 import pytest
 from logd_wire.errors import InvalidRecordError
@@ -119,7 +118,7 @@ def test_a_malformed_batch_is_refused_before_it_is_admitted(text):
 def test_a_batch_may_mix_flows_schedules_and_plain_jobs():
     demands = {}
     records = [record(), ROOT, X, Y, schedule(every=1_000), *chain(100), record()]
-    roles = produced_roles(batch_of(records), PLACE, lambda asked, _: demands.update(asked))
+    roles = produced_roles(batch_of(records), PLACE, demands.update)
     assert list(roles) == list(range(1, 105))
     assert {name: each.partition for name, each in demands.items()} == {"q": 0, "other": 1}
 
@@ -136,9 +135,8 @@ def test_a_large_flow_is_admitted_at_once_and_checked_in_steps(make):
 
 
 def test_what_an_older_node_has_stored_stays_a_plain_job():
-    older = PLACE._replace(image=SimpleNamespace(level=11))
     assert stored_options(batch_of([ROOT, X, Y]), QueueConfig(), PLACE).roles
-    assert not stored_options(batch_of([ROOT, X, Y]), QueueConfig(), older).roles
+    assert not stored_options(batch_of([ROOT, X, Y]), QueueConfig(), PLACE, 11).roles
     assert not stored_options(batch_of([ROOT, X]), QueueConfig(), PLACE).roles
 
 

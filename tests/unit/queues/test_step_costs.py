@@ -6,6 +6,7 @@ import gc
 import sys
 import tracemalloc
 from functools import cache
+from pathlib import Path
 
 import pytest
 
@@ -18,6 +19,7 @@ from logd.queues.queue import BULK_MAX, Queue
 from logd.queues.state import State
 from logd.queues.steps import JobState
 from logd.queues.work import Tries
+from logd.runtime.queues import codec
 from logd.testing.clock import WALL_START_MS as NOW
 from logd.testing.rng import SimRng
 from tests.unit.queues.rig import essence
@@ -56,9 +58,9 @@ def filled(which, depth):
     return state
 
 
-def copy_of(state, *, compact=True):
+def copy_of(state):
     copy = State()
-    checkpoint.restore(copy, checkpoint.dump(state, compact=compact))
+    checkpoint.restore(copy, checkpoint.dump(state))
     return copy
 
 
@@ -97,8 +99,7 @@ def costs(which, depth):
         "deadline": lambda: queue.wait_ms(1, NOW),
         "all are due": lambda: queue.advance(1, NOW + 5),
         # These are last, because the next change of each chunk copies it.
-        "checkpoint": lambda: checkpoint.dump(state, compact=True),
-        "plain checkpoint": lambda: checkpoint.dump(state),
+        "checkpoint": lambda: checkpoint.dump(state),
     }
     return {name: cost(operation) for name, operation in operations.items()}
 
@@ -116,19 +117,18 @@ def test_a_job_has_no_object_and_is_loaded_without_a_call(which):
     shallow, deep, more_jobs = filled(which, SHALLOW), filled(which, DEEP), DEEP - SHALLOW
     found = []
     for state in (shallow, deep):
-        pieces = list(checkpoint.dump(state, compact=True))
+        pieces = list(checkpoint.dump(state))
         found.append(cost(lambda pieces=pieces: checkpoint.restore(State(), pieces)))
     assert found[1][0] - found[0][0] < more_jobs
     assert found[1][1] - found[0][1] < 100 * more_jobs
     assert more_jobs < state_bytes(deep) - state_bytes(shallow) < 100 * more_jobs
 
 
-@pytest.mark.parametrize("compact", [False, True])
 @pytest.mark.parametrize("which", STATES)
-def test_a_checkpoint_holds_the_backlog_that_is_purged_while_it_is_packed(which, compact):
+def test_a_checkpoint_holds_the_backlog_that_is_purged_while_it_is_packed(which):
     state, restored = filled(which, SHALLOW), State()
-    queue = Queue(QueueConfig(), copy_of(state, compact=compact))
-    snapshot = checkpoint.dump(queue.state, compact=compact)
+    queue = Queue(QueueConfig(), copy_of(state))
+    snapshot = checkpoint.dump(queue.state)
     assert [queue.drop(which, SHALLOW) for _ in range(4)] == [BULK_MAX] * 3 + [SHALLOW % BULK_MAX]
     assert state_bytes(queue.state) == 0
     checkpoint.restore(restored, pieces := list(snapshot))
@@ -144,13 +144,28 @@ def test_a_checkpoint_holds_the_backlog_that_is_purged_while_it_is_packed(which,
     assert list(checkpoint.needed_by(pieces).offsets) == [*range(SHALLOW), *turns]
 
 
-@pytest.mark.parametrize("compact", [False, True])
-def test_the_log_keeps_the_record_of_a_gone_job_that_holds_an_id(compact):
+@pytest.mark.parametrize("which", STATES)
+def test_a_plain_checkpoint_of_a_backlog_loads(which):
+    """Commit dc0802f7 wrote one line for each of `STATES`, as it does below level 18."""
+    lines = Path(__file__).with_name("checkpoint_plain_backlogs.hex").read_text().split()
+    pieces = list(codec.decode_checkpoint([(bytes.fromhex(lines[STATES.index(which)]), 0)]))
+    state, restored = filled(which, 1_000), State()
+    checkpoint.restore(restored, pieces)
+    assert not any(name.endswith(".frames") for name, _ in pieces)
+    assert essence(restored) == essence(state)
+    assert restored.placements == state.placements
+    assert vars(restored.revisions) == vars(state.revisions)
+    assert list(restored.pending_dead_letters.items()) == list(state.pending_dead_letters.items())
+    needed = checkpoint.needed_by(checkpoint.dump(state)).offsets
+    assert list(checkpoint.needed_by(pieces).offsets) == list(needed)
+
+
+def test_the_log_keeps_the_record_of_a_gone_job_that_holds_an_id():
     state = State()
     state.apply(steps.Arrived(NOW, 7, 2, claims=(steps.Claim(8, b"id", NOW + 9),)))
     state.apply(steps.Leased(NOW, (7, 8), 1, 1, 1_000, 0))
     state.apply(steps.Settled(NOW, (7, 8), 1, (), kept=False))
-    assert list(checkpoint.needed_by(checkpoint.dump(state, compact=compact)).offsets) == [8]
+    assert list(checkpoint.needed_by(checkpoint.dump(state)).offsets) == [8]
 
 
 def test_a_retried_job_replaces_its_own_expired_claim():

@@ -133,9 +133,3 @@ def test_a_log_with_schedules_and_flows_gives_the_known_state():
         return stored_options(view.entries[view.index(offset)].data, QueueConfig(), PLACE).roles[0]
 
     assert (role(0).digest, role(21).flow) == (schedule.digest, parent.flow)
-
-
-def test_a_checkpoint_without_the_steps_of_level_12_has_none_of_its_columns(view):
-    stored = codec.decode_checkpoint((part.data, 0) for part in view.entries[view.index(16) :])
-    written = {name for name, data in checkpoint.dump(loaded(view)) if data}
-    assert written - {name for name, _ in stored} <= {"totals.moved", "mover"}

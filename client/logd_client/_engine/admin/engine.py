@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.message import Message
@@ -401,28 +401,6 @@ class AdminEngine:
         except LogdError as error:
             logger.info("the controller does not describe the cluster: %s", error)
         return cluster_info(answer)
-
-    async def visible_level(self, timeout_ms: float) -> int:
-        """The cluster's level; 0: the caller may not see it, or the node does not say.
-
-        Unlike `describe_cluster`, this does not retry, and does not wait for the controller.
-        """
-        # Most commands need none of these messages, and start sooner without them.
-        from logd_proto.v1 import access_pb2
-
-        ask = partial(self.cluster.ask, timeout_ms=timeout_ms)
-        me = await ask(methods.WHO_AM_I, access_pb2.WhoAmIRequest())
-        if me.mode != "open" and not me.super_user:
-            # A call without the right would appear in `logd security denied`.
-            right = access_pb2.CheckAccessRequest(
-                principal=me.principal, operation="DESCRIBE", resource="CLUSTER"
-            )
-            if (
-                me.principal == "User:ANONYMOUS"
-                or not (await ask(methods.CHECK_ACCESS, right)).allowed
-            ):
-                return 0
-        return int((await ask(methods.DESCRIBE_CLUSTER, admin_pb2.DescribeClusterRequest())).level)
 
     async def describe_quorum(self, node_id: int | None = None) -> QuorumInfo:
         """One node's part in the quorum; None: of a node that answers."""

@@ -1,1 +1,0 @@
-"""The tests of the last release, run against the product of this checkout."""
