@@ -16,8 +16,6 @@ BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime
 DEV := $(VENV)/.dev
 DOCS := $(VENV)/.docs
-# The records of tools/unless_passed.sh. An installation discards them.
-PASSED := $(VENV)/.passed
 GENERATOR := .venv-proto
 NPM := $(BIN)/python -m tools.npm
 NODE_MODULES := bullmq-logd/node_modules/.package-lock.json
@@ -41,9 +39,13 @@ ON_WINDOWS := client/logd_client client/logd_wire \
 	$(addprefix logd/,__main__.py backups buckets cli console definitions mirror platform reports tls)
 NOT_ON_WINDOWS := $(addprefix logd/cli/,local benchmark/processes console_process node_for_tests) \
 	$(addprefix logd/platform/,boot children inner_sockets polling processes resources)
-COSTS := build/test-costs
-# Arguments of pytest that choose a part of the slow tier.
+# Arguments of pytest that choose a part of the slow tests.
 PART :=
+# The long tests that a release needs: durability, failover, other systems' clients, deployment.
+RELEASE := test_few_faults[replicas] test_nothing_lost test_chaos test_backups.py tests/planted \
+	test_twenty_trials[kill test_cuts test_mixed_load test_queue_kills test_transaction_failover \
+	test_kafka_failover test_seeds_of_two_minutes[1] test_celery \
+	upgrade test_securing test_compose_cluster
 DIST ?= dist
 SEEDS ?= 0:100
 
@@ -54,7 +56,7 @@ PYTHON ?= $(shell for name in python3 python3.15 python3.14 python3.13 python3.1
 # What a change to any of these may bring is installed again; nothing else is ever upgraded.
 INPUTS := pyproject.toml setup.py client/setup.py $(wildcard client/native/* logd/native/*.[ch]) constraints.txt
 
-.PHONY: help reference docs demo cluster-test check test test-quick test-slow tiers proof proof-release release-check lint format types types-platforms layers bullmq sim bench bench-compare proto kafka-messages sync-admin dist ci clean
+.PHONY: help reference docs demo cluster-test check test test-quick test-slow test-sanitized test-long test-release lint format types types-platforms layers bullmq sim bench bench-compare proto kafka-messages sync-admin dist ci clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -66,28 +68,27 @@ cluster-test: $(RUNTIME) ## the demo on three containers, one of them killed; sk
 	$(BIN)/python -m tools.cluster_test
 
 check: lint types layers ## the inner loop: lint, types and the quick tests
-	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not proof and not whole_tree' \
+	$(PYTEST) -n $(CHECK_WORKERS) -m 'not slow and not long' \
 		--hypothesis-profile=quick $(QUICK)
 
-test: lint types layers test-quick ## every check, the cheap tests and the essential ones
+test: lint types layers test-quick ## every check, the unit tests and the essential ones, in minutes
 
 test-quick: bullmq ## those tests, without the checks of the Python source
-	$(PYTEST) -n $(TEST_WORKERS) -m 'not slow and not proof' --costs=$(COSTS)/test.jsonl
+	$(PYTEST) -n $(TEST_WORKERS) -m 'not slow and not long'
 
-test-slow: bullmq $(DOCS) ## the other tests; PART=tests/sim runs one folder
-	$(PYTEST) -n $(WORKERS) -m 'slow and not proof' --costs=$(COSTS)/test-slow.jsonl $(PART)
+test-slow: bullmq $(DOCS) ## the other tests of CI; PART=tests/sim runs one folder
+	$(PYTEST) -n $(WORKERS) -m 'slow and not long' --durations=20 $(PART)
 
-tiers: $(DEV) ## sort the tests into those two, by what they cost in their last run
-	$(BIN)/python -m tools.tiers $(wildcard $(COSTS)/*.jsonl)
+test-sanitized: $(DEV) ## the tests of the C extensions under ASan and UBSan; needs Linux and gcc
+	tools/sanitized.sh $(BIN)/python
 
-proof: $(DEV) $(NODE_MODULES) ## everything at full size, for hours; writes docs/proof.md
-	$(BIN)/python -m tools.proof $(if $(ONLY),--only $(ONLY)) $(if $(MISSING),--missing) $(if $(STALE),--stale)
+# One at a time and on a real disk, because they bound times and cut the power.
+test-long: bullmq ## the tests at full size, for over a day; ONLY='torn-tail celery' runs some
+	$(BIN)/python -m pytest -v -m 'long or hypothesis' --hypothesis-profile=long --timeout=7200 \
+		--override-ini=faulthandler_timeout=0 --only='$(ONLY)'
 
-proof-release: $(DEV) $(NODE_MODULES) ## the proofs that a release needs, in under two hours
-	$(BIN)/python -m tools.proof --release
-
-release-check: $(RUNTIME) ## which proofs and published figures a release still needs
-	@$(BIN)/python -m tools.release_check
+test-release: ## the long tests that a release needs, in a few hours
+	$(MAKE) test-long ONLY='$(RELEASE)'
 
 lint: $(DEV) ## ruff, and the formatting
 	$(BIN)/ruff check
@@ -99,9 +100,7 @@ format: $(DEV) ## let ruff mend what it can
 
 types: $(DEV) ## mypy --strict on the source, pyright on what users type
 	$(BIN)/mypy & status=0; \
-		PATH="$(CURDIR)/$(BIN):$$PATH" \
-		tools/unless_passed.sh $(PASSED)/pyright client logd tests/typing pyproject.toml -- \
-		$(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
+		PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --pythonpath $(BIN)/python || status=$$?; \
 		wait $$! && exit $$status
 
 types-platforms: $(DEV) ## mypy as macOS on the source, as Windows on the client and the commands
@@ -110,12 +109,10 @@ types-platforms: $(DEV) ## mypy as macOS on the source, as Windows on the client
 		$(foreach path,$(NOT_ON_WINDOWS),--exclude '^$(path)(/|\.py)') $(ON_WINDOWS)
 
 layers: $(DEV) ## who may import whom
-	tools/unless_passed.sh $(PASSED)/layers client logd pyproject.toml -- $(BIN)/lint-imports --no-cache
+	$(BIN)/lint-imports
 
 bullmq: $(NODE_MODULES) ## build, lint and type-check the npm package bullmq-logd
-	@test -f bullmq-logd/dist/index.js || rm -f $(PASSED)/bullmq
-	tools/unless_passed.sh $(PASSED)/bullmq proto bullmq-logd/{*.json,examples,scripts,src,test} -- \
-		$(NPM) run --silent check
+	$(NPM) run --silent check
 
 sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 	$(BIN)/python -m tests.sim.run --seeds $(SEEDS)
@@ -170,7 +167,6 @@ endef
 # uv is several times faster, but does not read pip's settings, such as a mirror: pip takes over if
 # it fails.
 define INSTALL
-	@rm -rf $(PASSED)
 	$(if $(UV),"$(UV)" pip install --python $(BIN)/python --quiet -c constraints.txt -e '$(1)' ||) \
 		$(BIN)/python $(PIP) install --quiet -c constraints.txt -e '$(1)'
 endef

@@ -194,5 +194,3 @@ nav:
       - internals/cli.md
       - internals/build-and-test.md
       - internals/bullmq-tests.md
-      - proof.md
-      - decisions/README.md

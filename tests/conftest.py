@@ -1,15 +1,13 @@
-"""What every test may use: its tier, figures for `make proof`, and how hard Hypothesis tries."""
+"""What every test may use: figures, a stopwatch, and how hard Hypothesis tries."""
 
 from __future__ import annotations
 
 import gc
-import json
 import os
 import signal
 import sys
 from collections.abc import Callable, Generator, Iterator
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,6 +19,8 @@ from tests.support import samples
 from tests.support.needs import IS_LINUX
 from tests.support.nodes import FORK_SERVER, environment
 from tests.support.stopwatch import Stopwatch
+
+pytest_plugins = ["tests.support.selection"]
 
 #: A figure is a number, or a text where a number would not say enough.
 Figure = int | float | str
@@ -38,12 +38,10 @@ _FOR_TESTS = ("LOGD_CODEC", "LOGD_REWRITE")
 for _name in [name for name in os.environ if name.startswith("LOGD_") and name not in _FOR_TESTS]:
     del os.environ[_name]
 
-#: Names the file to which figures are appended, one JSON object a line.
-FIGURES_VARIABLE = "PROOF_FIGURES"
 _PROPERTY = "figure"
 
 # `make test` must not fail by chance on an unrelated change: its examples are always the same.
-# `make check` tries fewer, `make proof` many new ones; name a profile with --hypothesis-profile.
+# `make check` tries fewer, `make test-long` many new ones; --hypothesis-profile names a profile.
 # Explaining a failure takes as long as finding it, so that is left to whoever asks for it.
 _COMMON = settings(
     deadline=None,
@@ -69,9 +67,9 @@ def _served_child(new_program: Callable[..., object], *arguments: Any) -> object
 def pytest_configure(config: pytest.Config) -> None:
     FORK_SERVER.environ = environment()
     served._child = partial(_served_child, served._child)
-    config.addinivalue_line("markers", "unforked: each node starts as a new program, as in a proof")
+    config.addinivalue_line("markers", "unforked: each node starts as a new program")
     config.addinivalue_line(
-        "markers", "each_value: CI runs each value of each parameter; other combinations are proofs"
+        "markers", "each_value: CI runs each value of each parameter; other combinations are long"
     )
 
 
@@ -120,29 +118,14 @@ def _collect_kafka_clients(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.long)])
 def stopwatch(request: pytest.FixtureRequest) -> Stopwatch:
-    """Give the test a second case, a proof, which enforces `with stopwatch.under(seconds)`."""
+    """Give the test a second, long case, which enforces `with stopwatch.under(seconds)`."""
     return Stopwatch(is_enforced=request.param == "timed")
 
 
 @pytest.fixture
-def record_figure(
-    request: pytest.FixtureRequest, record_property: Callable[[str, object], None]
-) -> Callable[[str, Figure], None]:
-    """`record_figure(name, value)` keeps a measured value; the unit is in the name.
-
-    Figures are shown at the end of the run; `tools/proof.py` collects them in docs/proof.json.
-    """
-    # One short write in append mode is whole, also beside other workers of the same run.
-    target = os.environ.get(FIGURES_VARIABLE)
-
-    def record(name: str, value: Figure) -> None:
-        record_property(_PROPERTY, (name, value))
-        if target:
-            line = json.dumps({"test": request.node.nodeid, "name": name, "value": value})
-            with Path(target).open("a") as figures:
-                figures.write(line + "\n")
-
-    return record
+def record_figure(record_property: Callable[[str, object], None]) -> Callable[[str, Figure], None]:
+    """`record_figure(name, value)` shows a measured value at the end of the run."""
+    return lambda name, value: record_property(_PROPERTY, (name, value))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -124,7 +124,7 @@ def _require_compose(environment: Mapping[str, str]) -> None:
     if "--wait" not in _run(["docker", "compose", "up", "--help"], environment, 60).stdout:
         raise CannotRunError(
             "`docker compose up --wait` is missing: install Docker's Compose plugin, "
-            "or run `.ci/install --proofs`"
+            "or run `.ci/install --long`"
         )
 
 

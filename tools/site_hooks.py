@@ -22,7 +22,7 @@ _CODE_OR_LINK: Final = re.compile(r"(`+)(?s:.+?)\1|(?<=\]\()(?P<path>[\w.][\w./-
 _NOT_SEARCHED: Final = "---\nsearch: {exclude: true}\n---\n"
 #: Factors on the search score, by the start of a page's path. The guides keep a factor of 1.
 #: A word in a title counts 1 000 times, so internals need a factor below a thousandth.
-_BOOSTS: Final = {"reference/": 0.3, "internals/": 1e-4, "decisions/": 1e-4, "proof.md": 1e-4}
+_BOOSTS: Final = {"reference/": 0.3, "internals/": 1e-4}
 
 
 def on_files(files: Files, config: MkDocsConfig) -> None:

@@ -17,7 +17,7 @@ jobs:
   # This job and the next are the steps of .ci/run.
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -31,6 +31,8 @@ jobs:
         with:
           init-shell: none
       - run: make --keep-going lint types types-platforms layers
+      - run: make test-sanitized
+        if: ${{ !cancelled() }}
       - run: .ci/lint
         if: ${{ !cancelled() }}
       - run: .ci/newest-python

@@ -13,7 +13,7 @@ import pytest
 from tests.support.chaos import NUMBERS, Chaos, why_not
 from tests.support.needs import lacking
 from tests.support.path_counter import SHIPPED, shipped_chunks
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 pytestmark = [pytest.mark.acceptance]
 
@@ -53,7 +53,7 @@ def _disturb(chaos: Chaos, fault: Fault, number: int) -> None:
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("name", [in_proof("cut off"), "power of all"])
+@pytest.mark.parametrize("name", [long_case("cut off"), "power of all"])
 def test_nothing_is_lost(chaos: Chaos, name: str, record_figure: RecordFigure) -> None:
     chaos.write()
     record_figure(f"before {name}: {SHIPPED}", shipped_chunks(*chaos.cluster.nodes.values()))

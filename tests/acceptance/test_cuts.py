@@ -15,7 +15,7 @@ from tests.support.load import Load, find_losses, read_all
 from tests.support.needs import lacking
 from tests.support.network import HERE, Switch, why_not
 from tests.support.quorum import RealCluster, wait_for
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(300)]
 
@@ -56,7 +56,7 @@ def test_the_switch_cuts_one_direction(switch: Switch) -> None:
         pass
 
 
-@pytest.mark.parametrize("direction", [in_proof("both"), "sends", in_proof("receives")])
+@pytest.mark.parametrize("direction", [long_case("both"), "sends", long_case("receives")])
 def test_the_controller_is_cut_off(switch: Switch, tmp_path: Path, direction: str) -> None:
     """Another one takes over, the one cut off serves nobody, and nothing is lost."""
     with RealCluster(tmp_path, switch=switch) as cluster:

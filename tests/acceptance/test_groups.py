@@ -2,7 +2,7 @@
 is skipped, nobody waits for long.
 
 CI runs a small storm beside other tests, and so only measures how long things take;
-`make proof` runs every kind several times, and the whole storm, and holds them to their bounds.
+`make test-long` runs every kind several times, and the whole storm, and holds them to their bounds.
 `python -m tests.acceptance.group_trials` and `... group_load` run any by hand.
 """
 
@@ -66,7 +66,7 @@ def test_a_storm_of_fifty_members(tmp_path: Path, record_figure: RecordFigure) -
     outcomes, verdict = run_storm(tmp_path, members=MEMBERS, processes=PROCESSES, seconds=SECONDS)
     record_figure(f"groups, storm of {MEMBERS} members", f"calm after {outcomes[0]}; {verdict}")
     assert wrong_of(outcomes, verdict) + late_of(outcomes, verdict) == []
-    # A proof has the machine for itself: no allowance for what others do to it.
+    # A long test has the machine for itself: no allowance for what others do to it.
     assert verdict.any_pause_s <= PAUSE_S_MAX
 
 

@@ -1,6 +1,6 @@
 """Real processes under load: killed, without power, with a disk that fails or is full.
 
-CI runs a few rounds of each; `make proof` runs them all.
+CI runs a few rounds of each; `make test-long` runs them all.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from tests.support.path_counter import (
 )
 from tests.support.power import LoopDisk, failing_disk, grow_tmpfs, small_tmpfs, why_not
 from tests.support.quorum import wait_for
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(600)]
 
@@ -104,6 +104,7 @@ def _kill_rounds(tmp_path: Path, rounds: int, record_figure: RecordFigure) -> in
     return _rounds(node, range(rounds), node.kill, record_figure)
 
 
+@pytest.mark.essential
 def test_killed_under_load(tmp_path: Path, record_figure: RecordFigure) -> None:
     assert _kill_rounds(tmp_path, 3, record_figure) > 800
 
@@ -165,7 +166,7 @@ def _freeze_in_a_checkpoint(node: RealNode) -> None:
 
 
 @pytest.mark.timeout(3_600)
-@pytest.mark.parametrize("rounds", [1, in_proof(20)])
+@pytest.mark.parametrize("rounds", [1, long_case(20)])
 def test_power_lost_in_a_checkpoint_of_many_partitions(
     disk: LoopDisk, rounds: int, record_figure: RecordFigure
 ) -> None:
@@ -191,7 +192,7 @@ def test_power_lost_in_a_checkpoint_of_many_partitions(
 TEARS = {"cut": lambda _: b"", "zeroed": bytes, "garbled": random.Random(1).randbytes}
 
 
-@pytest.mark.parametrize("rounds", [1, in_proof(30)])
+@pytest.mark.parametrize("rounds", [1, long_case(30)])
 def test_the_journal_mends_a_torn_tail(tmp_path: Path, rounds: int, record_figure) -> None:
     """The tail is cut, zeroed and garbled in turn, from any byte of the last ten batches on."""
     chance, sent, compiled = random.Random(rounds), [], 0

@@ -1,7 +1,7 @@
 """Three real nodes at three times their capacity, from hundreds of connections on all ports.
 
 CI runs two seconds beside other tests, and so with long sessions and no bound on waits.
-OVERLOAD_SECONDS in the environment shortens the proof.
+OVERLOAD_SECONDS in the environment shortens the long test.
 """
 
 from __future__ import annotations

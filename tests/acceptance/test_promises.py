@@ -136,6 +136,7 @@ def test_the_order_of_each_key_is_kept(node: RealNode) -> None:
     assert all(counts == list(range(each)) for counts in by_key.values())
 
 
+@pytest.mark.essential
 def test_offsets_are_dense_and_seeking_replays_the_same_bytes(node: RealNode) -> None:
     _create(node, "replay")
     place = TopicPartition("replay", 0)

@@ -1,6 +1,6 @@
 """Three real nodes that agree: elections, a killed controller, restarts, full disks, growth.
 
-CI runs a few rounds of each; `make proof` runs them all and measures.
+CI runs a few rounds of each; `make test-long` runs them all and measures.
 """
 
 from __future__ import annotations

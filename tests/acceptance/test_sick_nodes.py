@@ -1,6 +1,6 @@
 """Three real nodes with default settings serve on while one of them is sick.
 
-    pytest -m proof 'tests/acceptance/test_sick_nodes.py::test_trial[hung-io-2]'
+    pytest -m long 'tests/acceptance/test_sick_nodes.py::test_trial[hung-io-2]'
 
 Each test has a cluster of its own. SICK_SECONDS in the environment shortens the ten-minute runs.
 """

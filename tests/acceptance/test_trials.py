@@ -1,7 +1,7 @@
 """Trials of three real nodes: nothing is lost, and nobody waits for long.
 
 CI runs one trial with few partitions, beside other tests, and so only measures how long
-writes waited; `make proof` runs twenty of each kind with 300, and holds them to their bounds.
+writes waited; `make test-long` runs twenty of each kind with 300, and holds them to their bounds.
 `python -m tests.acceptance.trials` runs any of them by hand.
 """
 
@@ -53,6 +53,7 @@ def _check(
 
 
 @pytest.mark.timeout(240)
+@pytest.mark.essential
 def test_a_killed_controller_is_got_over(tmp_path: Path, record_figure: RecordFigure) -> None:
     kind = BY_NAME["kill-controller"]
     worst = _check(tmp_path, kind, trials=1, partitions=12, acknowledged_min=100)

@@ -6,7 +6,6 @@ import ast
 from collections.abc import Iterable, Iterator
 from types import ModuleType
 
-from tests.architecture.cache import results
 from tests.architecture.sources import PACKAGES, Source, Violation
 
 
@@ -41,7 +40,6 @@ def references(source: Source) -> Iterator[str]:
 def dead_modules(sources: Iterable[Source], entries: Iterable[str]) -> list[Violation]:
     """Modules of `sources` that nothing loads, starting from the modules in `entries`."""
     by_name = {module_name(source.path): source for source in sources}
-    loads = dict(zip(by_name, results(references, by_name.values()), strict=True))
     waiting = [name for name in entries if name in by_name]
     alive: set[str] = set()
     while waiting:
@@ -50,7 +48,7 @@ def dead_modules(sources: Iterable[Source], entries: Iterable[str]) -> list[Viol
             continue
         alive.add(name)
         waiting.extend(_parents(name, by_name))
-        waiting.extend(found for found in loads[name] if found in by_name)
+        waiting.extend(found for found in references(by_name[name]) if found in by_name)
     return [
         Violation(source.path, 0, "nothing imports this module, and it is no entry point")
         for name, source in by_name.items()

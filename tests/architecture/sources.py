@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 
@@ -72,6 +72,11 @@ class Source:
     @property
     def lines(self) -> list[str]:
         return self.text.splitlines()
+
+
+def findings(rule: Callable[[Source], Iterable[Any]], sources: Iterable[Source]) -> list[Any]:
+    """Return all that `rule` yields for the sources."""
+    return [each for source in sources for each in rule(source)]
 
 
 def report(violations: list[Violation]) -> str:

@@ -12,8 +12,7 @@ from logd import __version__
 from logd.model.levels import METADATA_VERSION
 from logd.model.node_settings import SETTINGS_BY_NAME
 from tests.architecture import documents
-from tests.architecture.cache import findings
-from tests.architecture.sources import ROOT, Source, python_files, report, text_files
+from tests.architecture.sources import ROOT, Source, findings, python_files, report, text_files
 
 
 def test_nothing_is_left_to_do() -> None:

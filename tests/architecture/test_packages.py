@@ -6,8 +6,7 @@ from types import ModuleType
 import pytest
 
 from tests.architecture import packages
-from tests.architecture.cache import findings
-from tests.architecture.sources import Source, product_files, python_files, report
+from tests.architecture.sources import Source, findings, product_files, python_files, report
 
 #: What users import. `logd.testing` is for their tests as well as for ours.
 PUBLIC = ["logd_client", "logd_client.aio", "logd_wire", "logd.testing"]

@@ -3,9 +3,8 @@ from __future__ import annotations
 import pytest
 
 from tests.architecture import purity
-from tests.architecture.cache import findings
 from tests.architecture.exceptions import OPENS_FILES
-from tests.architecture.sources import Source, product_files, python_files, report
+from tests.architecture.sources import Source, findings, product_files, python_files, report
 
 
 def test_the_runtime_touches_the_world_through_ports_only() -> None:

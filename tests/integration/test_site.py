@@ -80,7 +80,7 @@ def test_the_search_knows_the_pages(site):
     for query, (guide, _) in TASKS.items():
         first = found[query][:3]
         assert guide in first, query
-        assert not any(page.startswith(("decisions/", "internals/", "proof")) for page in first)
+        assert not any(page.startswith("internals/") for page in first)
 
 
 @pytest.mark.parametrize(("guide", "test"), TASKS.values(), ids=list(TASKS))

@@ -491,7 +491,7 @@ BUGS = (
         "logd/storage/retention.py",
         "return max(stamp_ms, moment.trusted_since_ms)",
         "return 0",
-        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         r"assert found\.keys\(\) >= |a copy is missing|has lost a record",
     ),
     Bug(
@@ -499,7 +499,7 @@ BUGS = (
         "client/logd_client/_consumer/units.py",
         "return handler",
         "return lambda each: (handler(each), handler(each))",
-        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "an order has two copies",
     ),
     Bug(
@@ -507,7 +507,7 @@ BUGS = (
         "logd/runtime/records/tail_terms.py",
         "epoch if may_read and standing.is_served else _NONE,",
         "_NONE,",
-        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "0 reads served by tails",
     ),
     Bug(
@@ -515,7 +515,7 @@ BUGS = (
         "logd/runtime/tier/uploader.py",
         "        await self.log.trim(start)\n",
         "        await self.log.trim(max(start, partition.log.start_offset))\n",
-        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "archive has lost a record",
     ),
     Bug(
@@ -523,7 +523,7 @@ BUGS = (
         "logd/groups/share/window.py",
         "RecordState.EXHAUSTED if is_over else _AVAILABLE",
         "RecordState.EXHAUSTED if is_over else _FINISHED",
-        tests("acceptance/test_soak.py", "outlast_a_kill", "-m proof"),
+        tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "the share group has skipped a record",
     ),
 )

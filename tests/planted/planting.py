@@ -60,7 +60,7 @@ def run(command: str, root: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-m", *command.split()],
         cwd=root,
-        env={**os.environ, "PYTHONPATH": path, "PROOF_FIGURES": ""},
+        env={**os.environ, "PYTHONPATH": path},
         capture_output=True,
         text=True,
         check=False,

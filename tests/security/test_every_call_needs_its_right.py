@@ -381,6 +381,7 @@ async def prepare_transaction(cluster):
 
 
 @pytest.mark.parametrize("name", [*GRPC, *KAFKA])
+@pytest.mark.essential
 def test_a_call_needs_its_rights_and_no_others(name):
     row, method = (GRPC | KAFKA)[name], name.split()[0]
 

@@ -21,7 +21,6 @@ from tests.support.nodes import RealNode
 from tests.support.quorum import PATIENCE_S, wait_for
 
 pytestmark = pytest.mark.xdist_group("real-clients")
-proof = pytest.mark.long
 
 PASSWORD = "correct-horse-battery"
 MISTAKES = (
@@ -158,7 +157,7 @@ def tls_to_plaintext(authority):
 
 def cases(names, variants, *, sample):
     pairs = [(name, variant) for name in names for variant in variants]
-    return [pytest.param(*pair, marks=() if pair in sample else proof) for pair in pairs]
+    return [pytest.param(*pair, marks=() if pair in sample else pytest.mark.long) for pair in pairs]
 
 
 LIBRARIES = ("kafkajs", "confluent-classic", "aiokafka", "java-classic")
@@ -207,7 +206,7 @@ def tool(*command):
     )
 
 
-@proof
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("case", "report"), [("right", "User:admin"), *zip(MISTAKES, REPORTS["grpcurl"], strict=True)]
 )
@@ -226,7 +225,7 @@ def s_client(attempt, port):
     return tool("openssl", "s_client", "-brief", "-x509_strict", *checks, *target)
 
 
-@proof
+@pytest.mark.long
 @pytest.mark.parametrize("port", ["address", "kafka"])
 @pytest.mark.parametrize(
     ("case", "report"),

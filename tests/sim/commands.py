@@ -73,8 +73,6 @@ class Command:
         add("--processes", type=int, default=1, help="share the seeds out")
         add("--stop", action="store_true", help="stop at the first seed that fails")
         add("--cpu-seconds", type=float, default=math.inf, help="stop after this processor time")
-        add("--at-least", type=int, default=0, metavar="N", help="seeds to run, even beyond it")
-        add("--count", type=Path, metavar="FILE", help="write the number of seeds that ran")
         add("--digest", action="store_true", help="print the hash of each seed's trace alone")
         options = parser.parse_args(arguments)
         run = partial(self.run_seed, faults=options.faults)
@@ -98,30 +96,19 @@ class Command:
         sometimes, sums = Sometimes(self.states, self.rare), Counter[str]()
         done, failed, began = 0, 0, time.perf_counter()
         left_s = options.cpu_seconds
-        # The count runs ahead, so that it includes a seed that raises or never ends.
-        _write_count(options.count, _CHUNK)
         for outcome, cpu_s in outcomes:
             done += 1
-            _write_count(options.count, done + _CHUNK)
             left_s -= cpu_s
             sometimes.add(outcome.counts)
             failed += bool(outcome.problems)
             sums.update({name: getattr(outcome, name) for name in self.sums})
             print(self.report(outcome, options.faults) if outcome.problems else outcome, flush=True)
-            if (left_s <= 0 and done >= options.at_least) or (outcome.problems and options.stop):
+            if left_s <= 0 or (outcome.problems and options.stop):
                 break
-        _write_count(options.count, done)
         summed = ", ".join(f"{sums[name]:.0f} {words}" for name, words in self.sums.items())
         print(f"{done} seeds, {failed} failed; {summed} in {time.perf_counter() - began:.0f} s")
         print(f"never reached: {', '.join(sometimes.missing()) or 'nothing'}")
         return 1 if failed else 0
-
-
-def _write_count(path: Path | None, count: int) -> None:
-    if path:
-        draft = path.with_suffix(".new")
-        draft.write_text(str(count))
-        draft.replace(path)
 
 
 def _each(run: Callable[[int], T], options: Any) -> Iterator[T]:

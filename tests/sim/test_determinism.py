@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim.seeds import parse_seeds
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 ROOT = Path(__file__).parents[2]
 
@@ -20,23 +20,23 @@ ROOT = Path(__file__).parents[2]
     ("module", "seeds"),
     [
         ("tests.sim.run", "2:3"),
-        in_proof("tests.sim.run", "100:102"),
+        long_case("tests.sim.run", "100:102"),
         ("tests.sim.raft.run", "100:105"),
-        in_proof("tests.sim.raft.run", "100:120"),
+        long_case("tests.sim.raft.run", "100:120"),
         ("tests.sim.quorum.run", "2:3"),
-        in_proof("tests.sim.quorum.run", "100:104"),
+        long_case("tests.sim.quorum.run", "100:104"),
         ("tests.sim.replicas.run", "1100000:1100001"),
-        in_proof("tests.sim.replicas.run", "1100000:1100004"),
+        long_case("tests.sim.replicas.run", "1100000:1100004"),
         ("tests.sim.groups.run", "32:33"),
-        in_proof("tests.sim.groups.run", "100:102"),
-        in_proof("tests.sim.groups.run_concurrent", "100:102"),
-        in_proof("tests.sim.transactions.run", "1000100:1000104"),
-        in_proof("tests.sim.readers.run", "100:102"),
-        in_proof("tests.sim.tier.run", "100:102"),
-        in_proof("tests.sim.queues.run", "100:130"),
-        in_proof("tests.sim.queues.run_nodes", "100:103"),
-        in_proof("tests.sim.queues.run_flows", "100:102"),
-        in_proof("tests.sim.year.run", "100:102"),
+        long_case("tests.sim.groups.run", "100:102"),
+        long_case("tests.sim.groups.run_concurrent", "100:102"),
+        long_case("tests.sim.transactions.run", "1000100:1000104"),
+        long_case("tests.sim.readers.run", "100:102"),
+        long_case("tests.sim.tier.run", "100:102"),
+        long_case("tests.sim.queues.run", "100:130"),
+        long_case("tests.sim.queues.run_nodes", "100:103"),
+        long_case("tests.sim.queues.run_flows", "100:102"),
+        long_case("tests.sim.year.run", "100:102"),
     ],
 )
 def test_a_seed_has_one_trace(module: str, seeds: str) -> None:

@@ -30,7 +30,7 @@ from tests.sim.tier import run as tier
 from tests.sim.transactions import run as transactions
 from tests.sim.year import run as year
 from tests.support.needs import compiled_only
-from tests.support.samples import chosen, in_proof
+from tests.support.samples import chosen, long_case
 
 #: The seeds of a simulation must reach every state together.
 SEEDS = {
@@ -69,7 +69,7 @@ MORE = {
     "transactions": (*range(3), FEW_FROM + 794, FEW_FROM + 1372),
 }
 
-#: The seeds of CI: a few that reach most states, and some of `MORE`. `make proof` runs the
+#: The seeds of CI: a few that reach most states, and some of `MORE`. `make test-long` runs the
 #: others. One seed of flows has only a fifth of the kills.
 SAMPLE = {
     "node": (2, 5, 23, FEW_FROM + 307),
@@ -90,6 +90,16 @@ SAMPLE = {
 }
 
 
+#: `make test` runs the first seed of the other samples, which takes only seconds.
+COSTLY = ("concurrent", "sick racks", "tier", "year")
+
+
+def marks_of(name, seed):
+    if seed not in SAMPLE[name]:
+        return pytest.mark.long
+    return pytest.mark.essential if seed == SAMPLE[name][0] and name not in COSTLY else ()
+
+
 @cache
 def outcome_of(name: str, seed: int) -> Result:
     return SEEDS[name][0].run_seed(seed)
@@ -99,7 +109,7 @@ def outcome_of(name: str, seed: int) -> Result:
 @pytest.mark.parametrize(
     ("name", "seed"),
     [
-        (name, seed) if seed in SAMPLE[name] else in_proof(name, seed)
+        pytest.param(name, seed, marks=marks_of(name, seed))
         for name, (_, seeds) in SEEDS.items()
         for seed in (*seeds, *MORE.get(name, ()))
     ],
@@ -143,7 +153,7 @@ def test_a_sick_node_fails_the_simulation_without_eviction(fault: str) -> None:
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("seed", [0, in_proof(1)])
+@pytest.mark.parametrize("seed", [0, long_case(1)])
 def test_what_stays_is_read_on_while_members_come_and_go(seed: int) -> None:
     faults = tuple(sorted(PEACEFUL))
     outcome = groups.COMMAND.run_seed(seed, faults=faults)

@@ -1,6 +1,6 @@
 """A real RabbitMQ 4 on loopback, with its management API and its shovel.
 
-`.ci/install --proofs` installs it. `RABBITMQ_PREFIX` names another conda-forge environment.
+`.ci/install --long` installs it. `RABBITMQ_PREFIX` names another conda-forge environment.
 """
 
 import base64
@@ -24,7 +24,7 @@ _PLUGINS = "rabbitmq_management,rabbitmq_shovel,rabbitmq_shovel_management"
 def rabbitmqadmin():
     """The path of version 1, a Python script that the management plugin ships."""
     path = next(_PREFIX.glob("lib/rabbitmq/plugins/*/priv/www/cli/rabbitmqadmin"), None)
-    need(path, f"there is no RabbitMQ in {_PREFIX}: run .ci/install --proofs")
+    need(path, f"there is no RabbitMQ in {_PREFIX}: run .ci/install --long")
     return path
 
 
@@ -65,7 +65,7 @@ class RabbitMQ:
 def rabbitmq(folder):
     """Run a new server with its files in `folder`."""
     scripts = _PREFIX / "lib" / "rabbitmq" / "sbin"
-    need(scripts.is_dir(), f"there is no RabbitMQ in {_PREFIX}: run `.ci/install --proofs`")
+    need(scripts.is_dir(), f"there is no RabbitMQ in {_PREFIX}: run `.ci/install --long`")
     folder.mkdir(parents=True, exist_ok=True)
     amqp, http, epmd, distribution, tools = free_ports(5)
     (folder / "rabbitmq.conf").write_text(

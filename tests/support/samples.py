@@ -1,4 +1,4 @@
-"""Split the cases of a test: CI runs a sample, and `make proof` runs the rest."""
+"""Split the cases of a test: CI runs a sample, and `make test-long` runs the rest."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ import pytest
 from hypothesis import settings
 
 
-def in_proof(*values):
-    """Return a case that only `make proof` runs."""
+def long_case(*values):
+    """Return a case that only `make test-long` runs."""
     return pytest.param(*values, marks=pytest.mark.long)
 
 
 def sampled(cases, first):
     """Return all `cases`, of which CI runs the `first` so many."""
-    return [*cases[:first], *(in_proof(case) for case in cases[first:])]
+    return [*cases[:first], *(long_case(case) for case in cases[first:])]
 
 
 def chosen(cases, in_ci):
     """Return all `cases`, of which CI runs those of `in_ci`."""
     assert all(case in cases for case in in_ci), f"{in_ci} are not all among {cases}"
-    return [case if case in in_ci else in_proof(case) for case in cases]
+    return [case if case in in_ci else long_case(case) for case in cases]
 
 
 def with_each_value(cases):
@@ -44,6 +44,6 @@ def with_each_value(cases):
 
 
 def examples(count):
-    """Return a test's own `max_examples`: `count` in `make proof`, and a part of it elsewhere."""
+    """Return a test's own `max_examples`: `count` in `make test-long`, and a part of it in CI."""
     profile = settings.get_current_profile_name()
     return {"quick": min(count, 10), "test": max(count // 4, min(count, 10))}.get(profile, count)

@@ -1,4 +1,4 @@
-"""Brokers of a real Kafka with TLS, SCRAM and ACLs, for proofs that kill some of them."""
+"""Brokers of a real Kafka with TLS, SCRAM and ACLs, for tests that kill some of them."""
 
 import os
 import shlex

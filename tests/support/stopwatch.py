@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 @dataclass
 class Stopwatch:
-    """A timer for blocks of a test. Its fixture enforces their bounds only in `make proof`."""
+    """A timer for blocks of a test. Its fixture enforces their bounds only in `make test-long`."""
 
     is_enforced: bool
     #: How long the latest block took.

@@ -1,6 +1,6 @@
 """Damage beyond the ledger at a given byte: what opening must make of it.
 
-CI samples positions, `make proof` runs every byte of a 64 KiB tail.
+CI samples positions, `make test-long` runs every byte of a 64 KiB tail.
 """
 
 from __future__ import annotations

@@ -45,7 +45,7 @@ class Kubernetes:
 
 def _command(program, options):
     flags = (f"--{name}={value}" for name, value in options.items())
-    return [need_program(program, "it with `.ci/install --proofs`"), *flags]
+    return [need_program(program, "it with `.ci/install --long`"), *flags]
 
 
 @contextmanager

@@ -14,7 +14,7 @@ from logd_client import Acl, Admin, Producer
 from tests.acceptance.quotas import clients
 from tests.acceptance.quotas.clients import PASSWORD, WORK_BYTES, Team
 from tests.support.quorum import RealCluster, wait_for
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -47,7 +47,7 @@ def cells():
             yield pytest.param(client, measure, id=f"{client.__name__}-{measure}", marks=marks)
 
 
-@pytest.fixture(scope="module", params=[1, in_proof(3)], ids=["one", "three"])
+@pytest.fixture(scope="module", params=[1, long_case(3)], ids=["one", "three"])
 def cluster(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("quotas")
     (folder / "password").write_text(PASSWORD)

@@ -1,4 +1,4 @@
-"""The proof `first-batches`: new librdkafka producers write to new topics while leaders move."""
+"""New librdkafka producers write to new topics while leaders move."""
 
 import contextlib
 import random

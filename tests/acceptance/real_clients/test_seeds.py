@@ -1,4 +1,4 @@
-"""The proof `real-clients`, and its short form for CI."""
+"""Seeds of real clients beside an operator, and a short one for CI."""
 
 import random
 import subprocess

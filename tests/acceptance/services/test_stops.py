@@ -22,7 +22,7 @@ from logd_client.sql import Database, Outbox
 
 from tests.support.nodes import RealNode, environment
 from tests.support.quorum import PATIENCE_S, wait_for
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 INPUTS, HANGS_AT = 30, 20
 CLIENTS = ("producer", "consumer", "concurrent", "worker", "relay")
@@ -163,7 +163,7 @@ CHECKS = {"producer": check_producer, "worker": check_worker, "relay": check_rel
 
 
 @pytest.mark.parametrize(
-    ("client", "stop", "cleanup"), [it if it in SAMPLE else in_proof(*it) for it in MATRIX]
+    ("client", "stop", "cleanup"), [it if it in SAMPLE else long_case(*it) for it in MATRIX]
 )
 def test_a_stop_loses_nothing_and_fails_nothing(address, tmp_path, client, stop, cleanup):
     scene = Scene(

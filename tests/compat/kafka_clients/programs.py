@@ -85,7 +85,7 @@ def kafka_broker(folder):
         processes.kill()
 
 
-#: The clients of CI, then those that `make proof` adds.
+#: The clients of CI, then those that `make test-long` adds.
 LIGHT = {
     "confluent-classic": functools.partial(python, "with_confluent", "classic"),
     "confluent-consumer": functools.partial(python, "with_confluent", "consumer"),

@@ -10,8 +10,11 @@ from tests.compat.kafka_clients.programs import HEAVY, HERE, LIGHT, running
 pytestmark = pytest.mark.xdist_group("kafka-clients")
 
 
+MARKS = {"confluent-classic": pytest.mark.essential} | dict.fromkeys(HEAVY, pytest.mark.long)
+
+
 @pytest.mark.parametrize(
-    "name", [*LIGHT, *(pytest.param(name, marks=pytest.mark.long) for name in HEAVY)]
+    "name", [pytest.param(name, marks=MARKS.get(name, ())) for name in (*LIGHT, *HEAVY)]
 )
 def test_scenario_on_logd(on_logd, name):
     with running(name, on_logd) as client:

@@ -31,6 +31,6 @@ def test_the_demo(tmp_path):
 def test_the_tests_of_make_test(tmp_path):
     # TypeScript's compiler for Linux finds its own files through /proc.
     bullmq.build()
-    options = ("-q", "-n", "2", "--dist", "loadfile", "-m", "not slow and not proof")
+    options = ("-q", "-n", "2", "--dist", "loadfile", "-m", "not slow and not long")
     output = run(tmp_path, "tools/in_memory.sh", sys.executable, "-m", "pytest", *options)
     assert "only Linux has" in output

@@ -9,6 +9,7 @@ from pathlib import Path
 import confluent_kafka
 import grpc
 import pika
+import pytest
 from logd_client import Admin, Consumer, Producer, TopicPartition
 
 from tests.support.certificates import Authority
@@ -86,6 +87,7 @@ def socket_folders(pid):
     return [folder for parent in parents for folder in parent.glob(f"logd-sockets-{pid}-*")]
 
 
+@pytest.mark.essential
 def test_the_fixture_serves_a_record_and_a_job(tmp_path):
     (tmp_path / "test_application.py").write_text(APPLICATION_TEST)
     plugin = ("--disable-plugin-autoload", "-p", "logd.testing.pytest_plugin")

@@ -64,6 +64,7 @@ def worker(node, queue, tmp_path):
         yield start
 
 
+@pytest.mark.essential
 def test_a_child_works_and_ends_with_its_program_at_the_time_limit(worker, queue):
     process = worker()
     child = queue.add("pid").result(30)

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.compat.surface import listing
 
 RELEASED = listing.read(Path(__file__).with_name("released.txt"))
 
 
+@pytest.mark.essential
 def test_what_is_missing_of_the_last_release_is_listed_as_removed():
     lines = Path(__file__).with_name("removed.txt").read_text().splitlines()
     listed = {line for line in lines if line and not line.startswith("#")}
@@ -27,6 +30,7 @@ def test_the_file_has_every_kind():
     assert RELEASED["message logd.v1.ProduceRequest"]
 
 
+@pytest.mark.essential
 def test_what_is_removed_moved_or_newly_required_is_missing():
     released = {"call gone": [], "call f": ["0:a", "1:b", "c=", "d"]}
     surface = {"call f": ["0:a=", "2:b", "c", "d", "e="], "call new": []}

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 PROGRAM = """
 import asyncio, importlib, multiprocessing, os, pkgutil, select, signal, subprocess, sys, uvicorn
 
@@ -23,11 +25,13 @@ for package in (logd.backups, logd.cli, logd.console, logd.definitions):
         if found.name.split(".")[2] not in for_local_nodes:
             importlib.import_module(found.name)
 
+import pytest
 from logd.__main__ import main
 main()
 """
 
 
+@pytest.mark.essential
 def test_every_command_loads_and_a_node_names_wsl():
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM, "dev", "status"],

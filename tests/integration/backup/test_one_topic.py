@@ -29,7 +29,7 @@ from tests.integration.backup.test_jobs import add, work
 from tests.integration.backup.test_transactions import abort, commit, values
 from tests.support.flows import Queues, flow, node, schedule
 from tests.support.rights import ROOT, rpc, services_of
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.support.schema_values import avro
 
 pytestmark = pytest.mark.usefixtures("small_steps")
@@ -220,7 +220,7 @@ def test_a_missing_chunk_shows_at_once_and_a_damaged_one_is_never_served(backups
     run(scenario)
 
 
-@pytest.mark.parametrize("stride", [7, in_proof(1)])
+@pytest.mark.parametrize("stride", [7, long_case(1)])
 def test_a_queue_starts_paused_whichever_call_is_interrupted(backups, stride):
     async def scenario(cluster):
         app = cluster.app()

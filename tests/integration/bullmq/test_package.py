@@ -67,6 +67,7 @@ def test_register_patches_the_applications_own_bullmq(node, application):
     }
 
 
+@pytest.mark.essential
 def test_node_and_python_share_queues_of_several_partitions(node, application):
     program = shutil.copy(PROGRAMS / "shared.cts", application)
     with App(node.address) as app:

@@ -19,7 +19,7 @@ from bench.workloads import WORKLOADS
 from logd.cli.benchmark.processes import bare_messages_per_second
 from tests.integration.cli.conftest import Shell
 from tests.support.needs import need_linux
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 _PROGRESS = re.compile(rb"^ *\d+ s stream$", re.MULTILINE)
 
@@ -76,7 +76,7 @@ def under_way(folder: Path) -> bool:
     [
         ("logd bench produce --records 50_000_000", signal.SIGINT),
         ("logd bench consume --everyday --records 20_000_000", signal.SIGTERM),
-        in_proof("logd bench e2e --records 1_000_000", signal.SIGINT),
+        long_case("logd bench e2e --records 1_000_000", signal.SIGINT),
         ("logd bench produce --records 10 --size 1", signal.SIGINT),
         ("bench --alone --only stream --data-dir .", signal.SIGINT),
     ],
@@ -130,7 +130,7 @@ def test_a_signal_during_the_start_of_a_child_ends_it(
 
 
 @pytest.mark.parametrize(
-    "name", ["lone", *(in_proof(each) for each in WORKLOADS if each != "lone")]
+    "name", ["lone", *(long_case(each) for each in WORKLOADS if each != "lone")]
 )
 def test_a_workload_runs_on_logd(shell: Shell, tmp_path: Path, name: str) -> None:
     need_linux("a benchmark")

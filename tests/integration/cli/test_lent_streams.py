@@ -19,7 +19,7 @@ from logd_client._io_thread import io_thread
 from logd_wire.errors import ClosedError, ConfigError, InvalidRecordError, TimeoutError
 
 from tests.support.nodes import RealNode
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.client.facades import comes_true
 
 
@@ -322,7 +322,7 @@ def is_out(client, lent):
     return lender_of(client).loan is lent
 
 
-STRIDES = [7, in_proof(1)]
+STRIDES = [7, long_case(1)]
 
 
 @pytest.mark.parametrize("stride", STRIDES)

@@ -16,7 +16,7 @@ import pytest
 from logd.cli.benchmark.processes import stop
 from tests.integration.cli.conftest import ROOT, Shell, clean_environ, start_node
 from tests.support.needs import need_linux
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tools.demo import TEN_LINES
 
 
@@ -136,7 +136,7 @@ def test_dump_and_verify(shell: Shell, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "arguments",
     [
-        in_proof("produce --records 2000"),
+        long_case("produce --records 2000"),
         "produce --records 2000 --api send_many --size 1024 --key-bytes 10 --partitions 3",
         "consume --records 2000",
         "e2e --records 500 --rate 1000",

@@ -13,7 +13,7 @@ from logd_wire import CODEC
 
 from tests.support import codec_build
 from tests.support.needs import needs_both
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 ROOT = Path(__file__).resolve().parents[3]
 OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]
@@ -22,8 +22,8 @@ OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]
 WIRE = ("tests/unit/wire", "tests/compat/wire", "--ignore-glob=*/test_compiled*")
 SELECTIONS = (
     ("--hypothesis-profile=quick", *WIRE),
-    in_proof(WIRE),
-    in_proof(("tests/unit/client",)),
+    long_case(WIRE),
+    long_case(("tests/unit/client",)),
 )
 
 

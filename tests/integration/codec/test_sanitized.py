@@ -1,4 +1,4 @@
-"""The compiled codec under gcc's address and undefined-behaviour sanitizers."""
+"""A flood of corrupt batches under the sanitizers. CI runs the rest: tools/sanitized.sh."""
 
 from __future__ import annotations
 
@@ -13,21 +13,6 @@ from tests.support import codec_build
 from tests.support.needs import need_linux, need_program
 
 ROOT = Path(__file__).resolve().parents[3]
-#: The tests that read and write everything there is; those of memory count what a sanitizer adds.
-TESTS = (
-    "tests/unit/wire/test_intake.py",
-    "tests/unit/wire/test_intake_records.py",
-    "tests/unit/wire/test_outlet.py",
-    "tests/unit/wire/test_span.py",
-    "tests/unit/wire/test_chain.py",
-    "tests/unit/wire/test_handling.py",
-    "tests/unit/wire/test_visible.py",
-    "tests/unit/client/test_record_fields.py",
-    "tests/unit/wire/test_compiled.py",
-    "tests/unit/wire/test_compiled_writing.py",
-    "tests/unit/wire/test_compiled_memory.py",
-    "tests/unit/rpc/test_replica_codec.py",
-)
 FLOOD = "from tests.unit.wire.test_compiled_memory import flood; print(flood({inputs}, {seed}))"
 
 
@@ -47,10 +32,8 @@ def test_the_sanitizers_find_nothing(
     codec_build.build(copy, flags=codec_build.SANITIZERS)
     inputs = 50_000
     used = "import logd_wire._speed as s; print(s.__file__)"
-    options = ("-q", "-p", "no:cacheprovider", "-p", "no:xdist", "-o", f"pythonpath={copy} .")
     for command in (
         ("-c", used),
-        ("-m", "pytest", *options, "-k", "not left_behind", *TESTS),
         ("-c", FLOOD.format(inputs=inputs, seed=7)),
     ):
         done = subprocess.run(

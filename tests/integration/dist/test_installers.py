@@ -1,6 +1,6 @@
 """pip, pipx and uv install the last commit from its Git URL, and the wheels of `make dist`.
 
-`PROOF_PYTHONS` lists more interpreters to install for, separated by colons.
+`INSTALL_PYTHONS` lists more interpreters to install for, separated by colons.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 URL = f"git+{ROOT.as_uri()}"
 #: A release whose `logd` depends on `logd-client`.
 EARLIER = f"{URL}@6619831"
-PYTHONS = [sys.executable, *filter(None, os.environ.get("PROOF_PYTHONS", "").split(":"))]
+PYTHONS = [sys.executable, *filter(None, os.environ.get("INSTALL_PYTHONS", "").split(":"))]
 
 
 @pytest.fixture(scope="module", params=PYTHONS, ids=lambda path: Path(path).name)

@@ -29,6 +29,7 @@ def run(python, program, address):
     return subprocess.check_output(command, text=True, timeout=PATIENCE_S)
 
 
+@pytest.mark.essential
 def test_the_program_runs_with_the_given_rights_and_the_commands_show_it(tmp_path):
     def typed(lines):
         words = (shlex.split(line, comments=True)[1:] for line in lines.splitlines())

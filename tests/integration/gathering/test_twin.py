@@ -25,7 +25,7 @@ from tests.support.logins import sasl, set_mode, set_user
 from tests.support.loops import settle, until
 from tests.support.needs import compiled_only
 from tests.support.rights import ROOT, rule
-from tests.support.samples import in_proof, sampled
+from tests.support.samples import long_case, sampled
 
 pytestmark = compiled_only
 
@@ -198,7 +198,7 @@ async def _stream_in_memory(cluster, _meters):
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
     ("connect", "api"),
-    [(_stream_in_memory, "Produce"), in_proof(kafka_in_memory, "kafka.Produce")],
+    [(_stream_in_memory, "Produce"), long_case(kafka_in_memory, "kafka.Produce")],
     ids=["stream", "kafka"],
 )
 def test_in_a_cluster_whose_leaders_change(monkeypatch, connect, api, seed):

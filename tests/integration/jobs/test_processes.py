@@ -115,6 +115,7 @@ def test_a_second_signal_gives_up_a_blocked_thread(python, queue):
     assert next(queue.take()).delivery_count == 2
 
 
+@pytest.mark.essential
 def test_the_jobs_of_a_killed_worker_reach_another(python, queue):
     """Nothing is settled before its handler has returned."""
     added = queue.add_many([queue.job("hold")] * 10)

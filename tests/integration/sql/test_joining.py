@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
 
 from tests.integration.sql.scenes import effects, query
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 
 def stored(url):
@@ -141,7 +141,7 @@ with transaction.atomic() as nothing:
 """
 
 
-@pytest.mark.parametrize("database_url", ["postgres", in_proof("sqlite")], indirect=True)
+@pytest.mark.parametrize("database_url", ["postgres", long_case("sqlite")], indirect=True)
 def test_in_a_transaction_of_django(database_url):
     if path := path_of(database_url):
         database = {"ENGINE": "django.db.backends.sqlite3", "NAME": path}

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.integration.sql.scenes import effects, query, values
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 
 
 def on(*databases):
@@ -22,26 +22,26 @@ def survive(scene, url, address, topic):
     return [f"{number}.{index}" for number in range(1, steps + 1) for index in range(2)]
 
 
-@on("sqlite", in_proof("postgres"))
+@on("sqlite", long_case("postgres"))
 def test_a_consumer_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("run", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
-@on(in_proof("sqlite"), in_proof("postgres"))
+@on(long_case("sqlite"), long_case("postgres"))
 def test_a_function_killed_at_every_step_has_each_effect_once(db, database_url, address, topic):
     inputs = survive("idempotent", database_url, address, topic)
     assert effects(db) == sorted(inputs)
 
 
-@on("postgres", in_proof("sqlite"))
+@on("postgres", long_case("sqlite"))
 def test_a_relay_killed_at_every_step_sends_once_in_order(db, database_url, address, topic):
     inputs = survive("records", database_url, address, topic)
     assert values(address, topic) == inputs
     assert query(db, "SELECT * FROM logd_outbox") == []
 
 
-@on("sqlite", in_proof("postgres"))
+@on("sqlite", long_case("postgres"))
 def test_a_relay_killed_at_every_step_adds_each_job_once(db, database_url, address, logd_prefix):
     name = f"{logd_prefix}q"
     inputs = survive("jobs", database_url, address, name)

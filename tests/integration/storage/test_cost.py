@@ -1,6 +1,6 @@
 """What finding a record and starting a log cost, counted in files and bytes, on real files.
 
-CI looks at a log of 128 MiB, `make proof` at one of 10 GiB.
+CI looks at a log of 128 MiB, `make test-long` at one of 10 GiB.
 """
 
 from __future__ import annotations

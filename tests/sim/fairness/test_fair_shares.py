@@ -8,7 +8,7 @@ from logd.fairness import SLICE_NS
 from tests.sim.fairness.world import US, Connection, World
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", [pytest.param(0, marks=pytest.mark.essential), *range(1, 20)])
 def test_a_seed(seed):
     World(seed).run()
 

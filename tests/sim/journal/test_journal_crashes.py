@@ -22,7 +22,7 @@ from tests.sim.journal.rig import (
     journal_files,
     on_virtual_time,
 )
-from tests.support.samples import in_proof, sampled
+from tests.support.samples import long_case, sampled
 
 READING = ("open", "pread", "size", "list_dir")
 HISTORIES = []
@@ -258,7 +258,7 @@ async def _started(**options):
     return rig
 
 
-@pytest.mark.parametrize("thorough", [False, in_proof(True)], ids=["sample", "all"])
+@pytest.mark.parametrize("thorough", [False, long_case(True)], ids=["sample", "all"])
 @pytest.mark.parametrize("happen", HISTORIES, ids=lambda each: each.__name__)
 @on_virtual_time
 async def test_a_crash_at_any_moment(happen, thorough):
@@ -290,6 +290,7 @@ async def _act_at_random(rig, key, rng):
         await asyncio.sleep(rng.choice((0, 0, 0.001, 0.06)))
 
 
+@pytest.mark.essential
 @pytest.mark.parametrize("seed", sampled(range(40), first=1))
 @on_virtual_time
 async def test_random_histories_of_three_logs_side_by_side(seed):

@@ -1,4 +1,4 @@
-"""The first states of every small history; `make proof` looks at many more."""
+"""The first states of every small history; `make test-long` looks at many more."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from logd.model.work import JobFailure
 from logd.queues.steps import JobState, Kind
 from logd.testing.rng import SimRng
 from tests.support.flows import flow, node, schedule
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.queues.flow_twin import EFFECTS, QUEUE_IDS, FlowRig
 
 ACTS = {"add": 2, "move": 10, "work": 4, "tick": 1, "wait": 1, "revive": 1.5}
@@ -113,7 +113,7 @@ class History:
                 assert self.rig.fields(offset).get("logd-kind") == b"report"
 
 
-@pytest.mark.parametrize("seeds", [range(3), in_proof(range(3, 300))], ids=str)
+@pytest.mark.parametrize("seeds", [range(3), long_case(range(3, 300))], ids=str)
 def test_schedules_and_flows_agree_with_their_twin_and_their_log(seeds):
     seen = Counter()
     for seed in seeds:

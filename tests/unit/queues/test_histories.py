@@ -15,7 +15,7 @@ from logd.queues.steps import JobState
 from logd.queues.timers import Timers
 from logd.testing.rng import SimRng
 from tests.sim.queues.workload import draw_options, draw_settings
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.queues.rig import Rig
 from tests.unit.queues.twin import LISTED
 
@@ -206,7 +206,7 @@ class History:
         self.unsure_ms = self.rig.wall_ms + 1_000
 
 
-@pytest.mark.parametrize("seeds", [range(12), [984], in_proof(range(12, 1_000))], ids=str)
+@pytest.mark.parametrize("seeds", [range(12), [984], long_case(range(12, 1_000))], ids=str)
 def test_the_machine_agrees_with_its_twin_and_its_log(seeds):
     for seed in seeds:
         print(f"seed {seed}")

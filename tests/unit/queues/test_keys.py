@@ -18,7 +18,7 @@ from logd.queues.queue import Queue
 from logd.queues.rate import START_MS
 from logd.queues.state import State
 from logd.testing.rng import SimRng
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.queues.rig import Rig
 
 
@@ -57,7 +57,7 @@ def test_the_backlog_of_a_busy_key_stops_no_other_key():
     assert deep.pull(8) == [0, other]
 
 
-@pytest.mark.parametrize("jobs", [5_000, in_proof(1_000_000)])
+@pytest.mark.parametrize("jobs", [5_000, long_case(1_000_000)])
 @pytest.mark.parametrize("failover", [None, {}, {"with_index": False}], ids=str)
 def test_a_sixth_key_is_among_the_next_leases(jobs, failover):
     deep = Deep(fair=True)

@@ -15,7 +15,7 @@ from logd.queues.steps import JobState, Kind
 from logd.runtime.queues.flows import FlowContext
 from logd.testing.rng import SimRng
 from tests.support.flows import adoption, node, open_flow
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.queues.flow_twin import PLACE, QUEUE_IDS, FlowRig
 from tests.unit.queues.open_flow_twin import OpenFlowTwin
 
@@ -201,7 +201,7 @@ class History:
             self.tell_twin("remove", name)
 
 
-@pytest.mark.parametrize("seeds", [range(3), in_proof(range(3, 200))], ids=str)
+@pytest.mark.parametrize("seeds", [range(3), long_case(range(3, 200))], ids=str)
 def test_open_flows_agree_with_their_twin_and_their_log(seeds):
     seen = Counter()
     for seed in seeds:
@@ -214,7 +214,7 @@ def test_open_flows_agree_with_their_twin_and_their_log(seeds):
     assert len(seeds) < 10 or all(seen[case] for case in rare)
 
 
-@pytest.mark.parametrize("seeds", [range(2), in_proof(range(2, 200))], ids=str)
+@pytest.mark.parametrize("seeds", [range(2), long_case(range(2, 200))], ids=str)
 def test_no_parent_hangs_when_calls_overtake_the_moves(seeds):
     for seed in seeds:
         print(f"seed {seed}")

@@ -18,7 +18,7 @@ from logd.runtime.queues.job_terms import check_claims, read_terms
 from logd.runtime.queues.options import options_of
 from tests.sim.queues.model_log import View
 from tests.sim.queues.workload import record_of
-from tests.support.samples import in_proof
+from tests.support.samples import long_case
 from tests.unit.queues.rig import Rig, essence, loaded, replayed
 from tests.unit.queues.terms_twin import TermsTwin
 from tests.unit.queues.test_histories import History
@@ -121,7 +121,7 @@ class TermsHistory(History):
         assert not any(0 < key.until_ms <= late_ms for key in self.twin.keys.values())
 
 
-@pytest.mark.parametrize("seeds", [range(12), in_proof(range(12, 1_000))], ids=str)
+@pytest.mark.parametrize("seeds", [range(12), long_case(range(12, 1_000))], ids=str)
 def test_the_machine_agrees_with_its_twin_and_its_log(seeds):
     seen = Counter()
     for seed in seeds:

@@ -1,4 +1,4 @@
-"""A sample of the torn tails; `make proof` runs all (`tests.support.torn_tail.run`)."""
+"""A sample of the torn tails; `make test-long` runs all (`tests.support.torn_tail.run`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The properties of the codec once more, for `make proof`: many examples, and every single bit."""
+"""The properties of the codec at full size: many examples, and every single bit."""
 
 from __future__ import annotations
 
