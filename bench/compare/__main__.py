@@ -59,6 +59,8 @@ def _run_round(arguments: argparse.Namespace, number: int, results: Results) -> 
     if number % 2:
         checkouts = dict(reversed(checkouts.items()))
     chosen = {name: each for name, each in WORKLOADS.items() if name in arguments.only}
+    if not number:
+        chosen = {name: each for name, each in chosen.items() if each.counts_calls}
     start = partial(rig.started, data_dir=arguments.data_dir, counts_calls=not number)
     turns = arguments.turns if number else min(arguments.turns, _COUNTED_TURNS)
     for nodes in sorted({each.nodes for each in chosen.values()}):

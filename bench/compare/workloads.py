@@ -19,6 +19,11 @@ class Workload(NamedTuple):
     port: str = "grpc"
 
     @property
+    def counts_calls(self) -> bool:
+        """Counting would make the creation of many partitions take minutes."""
+        return self.partitions < 1_000
+
+    @property
     def parts(self) -> tuple[str, ...]:
         """The processes that run this project's code."""
         return ("nodes", "client") if self.port == "grpc" else ("nodes",)

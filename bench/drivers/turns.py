@@ -272,7 +272,9 @@ def producers(task: Task, stack: ExitStack) -> Turn:
         KafkaWriter(crowd, some, _VALUES, idempotent=True)
         crowd.poll(0)
     crowd.connect()
-    _send_each(crowd, _PARTITIONS_OF_ONE)
+    # First batches are slow, and all at once could time out.
+    for _ in range(_PARTITIONS_OF_ONE):
+        _send_each(crowd, 1)
     return lambda: _send_each(crowd, task.records // _PRODUCERS)
 
 
