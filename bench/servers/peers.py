@@ -6,22 +6,18 @@ acknowledgement) or `default` (as the system comes). Data lies in the folder of 
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
-import time
 from base64 import urlsafe_b64encode
 from collections.abc import Mapping
-from typing import Any
-
-from logd_client import Admin
-from logd_wire.errors import LogdError
+from contextlib import closing
 
 from bench import install
 from bench.interpreters import Interpreter, own
+from bench.runs import start_driver
 from bench.servers import securing
 from tools.processes import HOST, Processes, ServerError, free_ports
-
-_UP_SECONDS = 60.0
 
 
 def start_logd(
@@ -71,28 +67,13 @@ def start_logd(
         processes.start(f"node-{number + 1}", command, python.environment())
     for port in ports[:nodes]:
         processes.wait_for_port(port)
-        _wait_in_service(processes, f"{HOST}:{port}", nodes, login)
     processes.grpc_address = ",".join(f"{HOST}:{port}" for port in ports[:nodes])
+    with closing(start_driver(python, "in_service", processes.grpc_address)) as waiting:
+        waiting.tell(json.dumps(login))
+        waiting.line(processes.check)
     if amqp:
         return ",".join(f"{HOST}:{for_clients[n]}:{for_amqp[n]}" for n in range(nodes))
     return ",".join(f"{HOST}:{port}" for port in for_clients)
-
-
-def _wait_in_service(processes: Processes, address: str, nodes: int, login: dict[str, Any]) -> None:
-    deadline = time.monotonic() + _UP_SECONDS
-    while True:
-        try:
-            with Admin(address, request_timeout_ms=2_000, **login) as admin:
-                known = admin.describe_cluster()
-            if sum(not node.fenced for node in known.nodes) == nodes:
-                return
-            missing = f"{nodes} nodes are not in service"
-        except LogdError as error:
-            missing = str(error)
-        processes.check()
-        if time.monotonic() > deadline:
-            raise ServerError(f"{address}: {missing}")
-        time.sleep(0.1)
 
 
 _JVM = (
