@@ -1,7 +1,7 @@
 # The image of a logd node. Built from the top of the source tree:
 #   docker build -f cluster/Dockerfile -t logd .
 # Run it with `docker run --init`: process 1 ignores SIGTERM until it has installed a handler.
-# The node listens beyond loopback, so it needs TLS, or -e LOGD__SECURITY__INSECURE=true.
+# The node listens beyond loopback, so it needs TLS or the setting security.insecure.
 
 ARG BASE=python:3.14-slim
 

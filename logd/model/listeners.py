@@ -89,8 +89,8 @@ LISTENER_SETTINGS: Final = (
         "listeners.peer",
         Kind.ADDRESS,
         "",
-        "Address for the other nodes; empty: a single node. Without TLS, whoever reaches it "
-        "controls the cluster.",
+        "Address for the other nodes; empty: a single node. With `security.insecure` and no TLS, "
+        "whoever reaches it controls the cluster.",
     ),
     Setting(
         "listeners.peer_advertised",
