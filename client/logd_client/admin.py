@@ -38,6 +38,7 @@ from logd_client.values import (
     CompactedPartition,
     ConfigEntry,
     ConfigValue,
+    DeletionPreview,
     PartitionInfo,
     QuorumInfo,
     RaftLogPage,
@@ -185,6 +186,23 @@ class Admin:
             assignment=replica_assignment,
         )
         return self._life.run(call, "alter_topic")
+
+    def preview_topic_change(
+        self,
+        name: str,
+        *,
+        set_config: Mapping[str, ConfigValue] | None = None,
+        delete_config: Iterable[str] = (),
+    ) -> list[DeletionPreview]:
+        """Return what `alter_topic` would delete from each partition, and change nothing.
+
+        Each leader counts with the code that deletes, for up to half of `request_timeout_ms`.
+        A partition whose leader cannot do that is `unknown`. Raises as `alter_topic`.
+        """
+        from logd_client._engine.admin import preview_admin
+
+        call = preview_admin.of_topic(self._life.use(), name, set_config or {}, delete_config)
+        return self._life.run(call, "preview_topic_change")
 
     def alter_topic_config(
         self, name: str, config: Mapping[str, ConfigValue | None], *, validate_only: bool = False
@@ -386,6 +404,31 @@ class Admin:
     def list_policies(self, vhost: str | None = None) -> list[PolicyInfo]:
         """Return the policies of one virtual host or of all, sorted by host and name."""
         return self._life.run(exchanges_of(self._life.use()).list_policies(vhost), "list_policies")
+
+    def preview_policy_change(
+        self,
+        name: str,
+        pattern: str = "",
+        definition: Mapping[str, Any] | None = None,
+        *,
+        vhost: str = "/",
+        priority: int = 0,
+        apply_to: str = "all",
+    ) -> list[DeletionPreview]:
+        """Return what `set_policy` would delete from each queue whose limits it changes; without a
+        `definition`, what `delete_policy` would. Raises LogdError if no node can count it."""
+        from logd_client._engine.admin import preview_admin
+
+        call = preview_admin.of_policy(
+            self._life.use(),
+            definition,
+            name=name,
+            pattern=pattern,
+            vhost=vhost,
+            priority=priority,
+            apply_to=apply_to,
+        )
+        return self._life.run(call, "preview_policy_change")
 
     def delete_policy(self, name: str, *, vhost: str = "/") -> bool:
         """Delete a policy, and return whether it existed."""

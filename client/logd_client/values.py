@@ -433,6 +433,38 @@ class RepairedPartition:
 
 
 @dataclass(frozen=True, slots=True)
+class DeletionPreview:
+    """What a change would delete from one partition or queue, as its leader counts it."""
+
+    topic: str
+    partition: int
+    #: Why nothing could be counted. Unless it is empty, the numbers mean nothing.
+    unknown: str = ""
+    start_offset: int = 0
+    end_offset: int = 0
+    #: Retention deletes the offsets below it by its next check, except those that a queue needs.
+    kept_from: int = 0
+    #: The same without the change.
+    kept_from_unchanged: int = 0
+    #: When the oldest records that stay are old enough; -1 if age does not decide.
+    next_in_ms: int = -1
+    #: Compaction deletes these because they have no key.
+    keyless_records: int = 0
+    #: Compaction deletes these because a later record has their key.
+    replaced_records: int = 0
+    #: What the count of compaction did not reach. It may delete more unless this is 0.
+    uncounted_offsets: int = 0
+    #: These are beyond the queue's maximum length, and fail.
+    waiting_jobs: int = 0
+    #: These are beyond `queue.keep_done`.
+    done_jobs: int = 0
+    #: These are beyond `queue.keep_failed`.
+    failed_jobs: int = 0
+    #: All jobs of a queue that the change deletes once it is unused.
+    jobs_if_unused: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class CompactedPartition:
     """The result of compacting one replica of a partition.
 

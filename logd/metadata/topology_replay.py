@@ -23,7 +23,13 @@ from logd.metadata.records import (
     PolicySet,
     TopologyRecord,
 )
-from logd.model.declarations import config_of, declaration_of, kind_defaults, queue_type
+from logd.model.declarations import (
+    config_of,
+    declaration_of,
+    implied_declaration,
+    kind_defaults,
+    queue_type,
+)
 from logd.model.edits import with_edit
 from logd.model.ids import NodeId
 from logd.model.originals import Original
@@ -58,6 +64,17 @@ def _under_policy(queue: QueueRef, candidates: Collection[Policy]) -> QueueRef:
     settings = tuple(sorted(prevailing.items()))
     config = config_of(queue.overrides + settings)
     return replace(queue, config=config, policy=policy, from_policy=settings)
+
+
+def with_settings(
+    topology: Topology, queue: QueueRef, overrides: tuple[tuple[str, str], ...]
+) -> QueueRef:
+    """The queue as it would be after an operator's change of its own settings."""
+    declaration = queue.declaration or implied_declaration(queue.overrides)
+    altered = replace(
+        queue, config=config_of(overrides), overrides=overrides, declaration=declaration
+    )
+    return _under_policy(altered, topology.policies.get(split_name(queue.name)[0], {}).values())
 
 
 class TopologyDraft:

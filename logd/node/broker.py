@@ -74,6 +74,7 @@ from logd.runtime.records.waiting_readers import WaitingReaders
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.cleaner import Cleaner
 from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.previews import LogPreviews
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.shares import Shares
 from logd.runtime.steady_clock import SteadyClock
@@ -159,6 +160,7 @@ class Broker:
         )
         self.quota_cleaning = QuotaCleaning(partitions, cleaner, ports.clock)
         self.quotas = QuotaKeeper(self, identity.node_id, ports.clock, spawn)
+        self.previews = LogPreviews(config, steady, ports)
         self.logs = self._maintenance(cleaner, repairs)
         self.messages = Messages(
             self._local_queues(spawn),

@@ -54,20 +54,20 @@ class PolicyService:
         if self._access.is_job_queue(policy_target(policy)):
             self._access.check_cluster(caller, Operation.ALTER)
         else:
-            self._check(caller, policy.vhost)
+            self.check_may_change(caller, policy.vhost)
         with self._audit.changing(caller, f"set {policy}"):
             return await self._change(SetPolicy(policy, self._id(request_id)))
 
     async def delete(self, caller: Caller, vhost: str, name: str, request_id: bytes = b"") -> bool:
         """Returns whether the policy existed."""
-        self._check(caller, vhost)
+        self.check_may_change(caller, vhost)
         what = f"deleted policy {name[:255]!r} in vhost {vhost[:255]!r}"
         with self._audit.changing(caller, what) as change:
             existed = await self._change(DeletePolicy(vhost, name, self._id(request_id)))
             change.what = what if existed else ""
         return existed
 
-    def _check(self, caller: Caller, vhost: str) -> None:
+    def check_may_change(self, caller: Caller, vhost: str) -> None:
         if not self._access.is_policymaker(caller, vhost):
             self._access.check_cluster(caller, Operation.ALTER)
 

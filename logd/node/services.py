@@ -16,6 +16,7 @@ from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.mirrors import MirrorService
 from logd.node.monitoring import MonitoringService
 from logd.node.policies import PolicyService
+from logd.node.previews import PreviewService
 from logd.node.queues import QueueService
 from logd.node.quotas import QuotaService
 from logd.node.records import RecordService
@@ -62,6 +63,7 @@ class Services:
         self.queues = QueueService(broker, access, audit)
         self.topology = TopologyService(broker, access, audit, clock)
         self.policies = PolicyService(broker, access, audit, clock)
+        self.previews = PreviewService(broker, self.topics, self.policies, clock)
         self.quotas = QuotaService(broker, access, audit)
         self.throttle_rates = ThrottleRateService(broker, access, audit, clock)
         self.messages = MessageService(broker, access, self.topology, clock)

@@ -91,6 +91,14 @@ def overflow(state: State, config: QueueConfig, at_most: int) -> list[int]:
     return offsets
 
 
+def overflow_count(state: State, config: QueueConfig) -> int:
+    """How many jobs `overflow` names in all. Only a limit on bytes needs a look at each."""
+    jobs, size = _excess(state, config)
+    if size > 0:
+        return len(overflow(state, config, len(state.waiting)))
+    return 0 if refuses(config) else max(jobs, 0)
+
+
 def check_room(
     queue: Decisions, config: QueueConfig, batch: Options, ahead: Collection[Options]
 ) -> None:

@@ -26,6 +26,7 @@ from logd.rpc.handshake import HandshakeHandlers
 from logd.rpc.offsets import OffsetHandlers
 from logd.rpc.plain import PlainHandlers
 from logd.rpc.policies import PolicyHandlers
+from logd.rpc.previews import PreviewHandlers
 from logd.rpc.produce import ProduceHandlers
 from logd.rpc.queue import QueueHandlers
 from logd.rpc.quorum import QuorumHandlers
@@ -109,12 +110,19 @@ def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:
 def _admin(edge: Edge) -> dict[str, UnaryMethod]:
     admin, quorum, exchanges = AdminHandlers(edge), QuorumHandlers(edge), ExchangeHandlers(edge)
     policies, quotas, tier = PolicyHandlers(edge), QuotaHandlers(edge), TierHandlers(edge)
+    previews = PreviewHandlers(edge)
     return {
         "CreateTopic": UnaryMethod(admin_pb2.CreateTopicRequest, admin.create_topic),
         "DeleteTopic": UnaryMethod(admin_pb2.DeleteTopicRequest, admin.delete_topic),
         "AlterTopic": UnaryMethod(admin_pb2.AlterTopicRequest, admin.alter_topic),
         "DescribeTopics": UnaryMethod(admin_pb2.DescribeTopicsRequest, admin.describe_topics),
         "CompactTopic": UnaryMethod(admin_pb2.CompactTopicRequest, admin.compact_topic),
+        "PreviewTopicChange": UnaryMethod(
+            admin_pb2.PreviewTopicChangeRequest, previews.topic_change
+        ),
+        "PreviewPolicyChange": UnaryMethod(
+            admin_pb2.PreviewPolicyChangeRequest, previews.policy_change
+        ),
         "TransferLeader": UnaryMethod(admin_pb2.TransferLeaderRequest, admin.transfer_leader),
         "ReassignPartitions": UnaryMethod(
             admin_pb2.ReassignPartitionsRequest, admin.reassign_partitions

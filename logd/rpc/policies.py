@@ -10,7 +10,7 @@ from logd.rpc.edge import Edge
 from logd.rpc.exchanges import PAGE_BYTES
 from logd.runtime.by_type import Schema
 
-_POLICY = Schema({}, {}).nested("policy", Policy)
+POLICY = Schema({}, {}).nested("policy", Policy)
 
 
 class PolicyHandlers:
@@ -22,7 +22,7 @@ class PolicyHandlers:
     async def set_policy(
         self, request: admin_pb2.SetPolicyRequest, caller: Caller
     ) -> admin_pb2.SetPolicyResponse:
-        changed = await self._policies.set(caller, _POLICY.read(request), request.request_id)
+        changed = await self._policies.set(caller, POLICY.read(request), request.request_id)
         return admin_pb2.SetPolicyResponse(changed=changed)
 
     async def delete_policy(
@@ -43,6 +43,6 @@ class PolicyHandlers:
                 response.more = True
                 break
             entry = response.policies.add(queue_count=queues[each], exchange_count=exchanges[each])
-            _POLICY.write(entry, each)
+            POLICY.write(entry, each)
             size += entry.ByteSize()
         return response

@@ -8,6 +8,8 @@ it lies behind the last append (a stamp of the future would pin the log), or so 
 first append that the segment would have been gone when it was written (old records that are
 copied here stay as long as new ones). Then the time of the last append counts. A time far behind
 the last append counts once it has come, because the append time may be the wrong one.
+A longer retention must not delete sooner, so records that were old at their append stay for at
+least as long again, up to the whole retention.
 `LogAppendTime` follows a wall clock that may have been set back, so it counts only for appends
 since `dated_since_ms`. An old one there comes from a restore or a mirror, and is the true age.
 
@@ -227,6 +229,9 @@ def _believed_ms(times: _Times, config: LogConfig, moment: Moment) -> int:
     outran_clock = append_ms + SKEW_MS_MAX < stamp_ms <= moment.now_ms + SKEW_MS_MAX
     if stamp_ms < 0 or not (is_plausible or outran_clock):
         stamp_ms = append_ms
+    elif (age_ms := first_ms - stamp_ms) > 0:
+        # A retention just below that age would keep them for so long from their append.
+        stamp_ms = max(stamp_ms, append_ms + age_ms - config.retention_ms)
     if _was_ahead(append_ms, moment):
         has_come = times.max_timestamp <= moment.now_ms + SKEW_MS_MAX
         stamp_ms = times.max_timestamp if has_come else 0

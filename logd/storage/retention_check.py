@@ -88,10 +88,21 @@ class RetentionCheck:
         segments, bounds = self._segments.all, self._bounds(limit_offset)
         return retention_status(self._context, segments, self._log.config, bounds, moment)
 
+    def preview(self, config: LogConfig, moment: Moment) -> RetentionStatus:
+        """As `status` under other settings, once all is committed and a queue needs nothing."""
+        segments, bounds = self._segments.all, self._bounds(0)
+        bounds = bounds._replace(
+            limit_offset=bounds.end_offset,
+            needed_from=math.inf,
+            is_short_of_space=False,
+            compacted_end=self._compacted_end(config),
+        )
+        return retention_status(self._context, segments, config, bounds, moment)
+
     @property
     def is_summarized(self) -> bool:
         """Whether `status` knows all that it needs without looking at the disk."""
-        if self._log.config.retention_ms >= 0 and self._compacted_end():
+        if self._log.config.retention_ms >= 0 and self._compacted_end(self._log.config):
             return False
         return all(segment.summarized or not segment.size for segment in self._segments.all)
 
@@ -104,12 +115,11 @@ class RetentionCheck:
         log = self._log
         needed_from = log.cleaning.needed.first if log.config.is_queue else math.inf
         size, is_short = self._segments.size_bytes, log.cleaning.is_short_of_space
-        start, merged_end = log.start_offset, self._compacted_end()
+        start, merged_end = log.start_offset, self._compacted_end(log.config)
         return Bounds(size, log.written_end, limit_offset, needed_from, is_short, start, merged_end)
 
-    def _compacted_end(self) -> float:
+    def _compacted_end(self, config: LogConfig) -> float:
         """Merged segments outlast a change of policy. A queue's have expired before their merge."""
-        log = self._log
-        if log.config.is_queue:
+        if config.is_queue:
             return 0
-        return math.inf if log.config.compacts else log.cleaning.mapped_end
+        return math.inf if config.compacts else self._log.cleaning.mapped_end

@@ -91,6 +91,12 @@ GRPC = {
     "Admin/VerifyTier": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
     "Admin/ClaimTier": needs("ALTER cluster", "INVALID_CONFIG"),
     "Admin/CompactTopic": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
+    "Admin/PreviewTopicChange": needs(
+        "ALTER_CONFIGS topic t", name="t", partitions=[0], set_config={"retention.ms": "1"}
+    ),
+    "Admin/PreviewPolicyChange": needs(
+        "ALTER cluster", policy={"vhost": "/", "name": "p"}, deletes=True
+    ),
     "Admin/TransferLeader": needs("ALTER cluster", name="t", node_id=1),
     "Admin/ReassignPartitions": needs("ALTER cluster", partitions=[{"name": "t", "replicas": [1]}]),
     "Admin/AddNode": needs("ALTER cluster", "INVALID_REQUEST", node_id=7),

@@ -37,6 +37,7 @@ from logd_client.values import (
     CompactedPartition,
     ConfigEntry,
     ConfigValue,
+    DeletionPreview,
     PartitionInfo,
     QuorumInfo,
     RaftLogPage,
@@ -183,6 +184,23 @@ class Admin:
             validate_only=validate_only,
             assignment=replica_assignment,
         )
+        return await self._life.arun(call)
+
+    async def preview_topic_change(
+        self,
+        name: str,
+        *,
+        set_config: Mapping[str, ConfigValue] | None = None,
+        delete_config: Iterable[str] = (),
+    ) -> list[DeletionPreview]:
+        """Return what `alter_topic` would delete from each partition, and change nothing.
+
+        Each leader counts with the code that deletes, for up to half of `request_timeout_ms`.
+        A partition whose leader cannot do that is `unknown`. Raises as `alter_topic`.
+        """
+        from logd_client._engine.admin import preview_admin
+
+        call = preview_admin.of_topic(self._life.use(), name, set_config or {}, delete_config)
         return await self._life.arun(call)
 
     async def alter_topic_config(
@@ -385,6 +403,31 @@ class Admin:
     async def list_policies(self, vhost: str | None = None) -> list[PolicyInfo]:
         """Return the policies of one virtual host or of all, sorted by host and name."""
         return await self._life.arun(exchanges_of(self._life.use()).list_policies(vhost))
+
+    async def preview_policy_change(
+        self,
+        name: str,
+        pattern: str = "",
+        definition: Mapping[str, Any] | None = None,
+        *,
+        vhost: str = "/",
+        priority: int = 0,
+        apply_to: str = "all",
+    ) -> list[DeletionPreview]:
+        """Return what `set_policy` would delete from each queue whose limits it changes; without a
+        `definition`, what `delete_policy` would. Raises LogdError if no node can count it."""
+        from logd_client._engine.admin import preview_admin
+
+        call = preview_admin.of_policy(
+            self._life.use(),
+            definition,
+            name=name,
+            pattern=pattern,
+            vhost=vhost,
+            priority=priority,
+            apply_to=apply_to,
+        )
+        return await self._life.arun(call)
 
     async def delete_policy(self, name: str, *, vhost: str = "/") -> bool:
         """Delete a policy, and return whether it existed."""

@@ -342,6 +342,81 @@ class CompactedPartition(_message.Message):
     done: bool
     def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., partition: _Optional[int] = ..., bytes_before: _Optional[int] = ..., bytes_after: _Optional[int] = ..., records_before: _Optional[int] = ..., records_after: _Optional[int] = ..., outcome: _Optional[str] = ..., done: bool = ...) -> None: ...
 
+class PreviewTopicChangeRequest(_message.Message):
+    __slots__ = ("name", "set_config", "delete_config", "partitions", "count_ms")
+    class SetConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    DELETE_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    COUNT_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    set_config: _containers.ScalarMap[str, str]
+    delete_config: _containers.RepeatedScalarFieldContainer[str]
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    count_ms: int
+    def __init__(self, name: _Optional[str] = ..., set_config: _Optional[_Mapping[str, str]] = ..., delete_config: _Optional[_Iterable[str]] = ..., partitions: _Optional[_Iterable[int]] = ..., count_ms: _Optional[int] = ...) -> None: ...
+
+class PreviewTopicChangeResponse(_message.Message):
+    __slots__ = ("partitions",)
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    partitions: _containers.RepeatedCompositeFieldContainer[DeletionPreview]
+    def __init__(self, partitions: _Optional[_Iterable[_Union[DeletionPreview, _Mapping]]] = ...) -> None: ...
+
+class PreviewPolicyChangeRequest(_message.Message):
+    __slots__ = ("policy", "deletes")
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    DELETES_FIELD_NUMBER: _ClassVar[int]
+    policy: _exchange_pb2.Policy
+    deletes: bool
+    def __init__(self, policy: _Optional[_Union[_exchange_pb2.Policy, _Mapping]] = ..., deletes: bool = ...) -> None: ...
+
+class PreviewPolicyChangeResponse(_message.Message):
+    __slots__ = ("queues",)
+    QUEUES_FIELD_NUMBER: _ClassVar[int]
+    queues: _containers.RepeatedCompositeFieldContainer[DeletionPreview]
+    def __init__(self, queues: _Optional[_Iterable[_Union[DeletionPreview, _Mapping]]] = ...) -> None: ...
+
+class DeletionPreview(_message.Message):
+    __slots__ = ("topic", "partition", "unknown", "start_offset", "end_offset", "kept_from", "kept_from_unchanged", "next_in_ms", "keyless_records", "replaced_records", "uncounted_offsets", "waiting_jobs", "done_jobs", "failed_jobs", "jobs_if_unused")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FROM_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FROM_UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_IN_MS_FIELD_NUMBER: _ClassVar[int]
+    KEYLESS_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    UNCOUNTED_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    WAITING_JOBS_FIELD_NUMBER: _ClassVar[int]
+    DONE_JOBS_FIELD_NUMBER: _ClassVar[int]
+    FAILED_JOBS_FIELD_NUMBER: _ClassVar[int]
+    JOBS_IF_UNUSED_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    partition: int
+    unknown: str
+    start_offset: int
+    end_offset: int
+    kept_from: int
+    kept_from_unchanged: int
+    next_in_ms: int
+    keyless_records: int
+    replaced_records: int
+    uncounted_offsets: int
+    waiting_jobs: int
+    done_jobs: int
+    failed_jobs: int
+    jobs_if_unused: int
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., unknown: _Optional[str] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., kept_from: _Optional[int] = ..., kept_from_unchanged: _Optional[int] = ..., next_in_ms: _Optional[int] = ..., keyless_records: _Optional[int] = ..., replaced_records: _Optional[int] = ..., uncounted_offsets: _Optional[int] = ..., waiting_jobs: _Optional[int] = ..., done_jobs: _Optional[int] = ..., failed_jobs: _Optional[int] = ..., jobs_if_unused: _Optional[int] = ...) -> None: ...
+
 class TransferLeaderRequest(_message.Message):
     __slots__ = ("name", "partition", "node_id", "request_id")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -1,19 +1,18 @@
-"""Tells what a change of retention deletes, before it is made."""
+"""Tells what a change of settings or policies deletes, before it is made."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from logd_client import Admin, TopicPartition
-from logd_wire.errors import LogdError
-from logd_wire.platform.clock import wall_ms
+from logd_client import Admin, DeletionPreview
+from logd_wire.errors import AuthError, InvalidRequestError, LogdError
 
 from logd.cli.actions.topic_trim import check_same_topic
-from logd.cli.connection.connect import open_admin, open_consumer
+from logd.cli.connection.connect import open_admin
 from logd.cli.options import Invocation, confirm, will_ask
-from logd.reports.retention import RETENTION_SETTINGS, RetentionCut
+from logd.reports.retention import DELETING_SETTINGS, TopicPreview, changes_limits, policy_in_words
 
 #: The wait for each answer of the count. A node that is down must not hold up the change.
 _PATIENCE_MS: Final = 3_000
@@ -29,49 +28,60 @@ def announce_deletions(
     dry_run: bool,
 ) -> None:
     """Say what goes, and ask at a terminal if anything does."""
-    if RETENTION_SETTINGS.isdisjoint([*settings, *deleted]):
+    if DELETING_SETTINGS.isdisjoint([*settings, *deleted]):
         return
     after = admin.alter_topic(name, set_config=settings, delete_config=deleted, validate_only=True)
+    question = f"Change the settings of {name}?"
     with open_admin(invocation, request_timeout_ms=_patience_ms(invocation)) as hasty:
         try:
-            cut = RetentionCut.of(hasty.describe_topic(name), after.config)
+            topic = hasty.describe_topic(name)
+            if not changes_limits(topic.config, after.config):
+                return
+            found = hasty.preview_topic_change(name, set_config=settings, delete_config=deleted)
         except LogdError as error:
-            invocation.say(f"This may delete records, which cannot be counted: {error.message}")
-            if not dry_run:
-                confirm(invocation, f"Change the retention of {name}?")
+            _announce(invocation, [_uncounted(error)], question, asks=not dry_run)
             return
-        if cut is None:
-            return
-        starts, lags = cut.starts(_offsets(invocation, cut)), None
+        preview, lags = TopicPreview(topic, after.config, found), None
         with suppress(LogdError):
-            lags = hasty.group_lags() if starts else {}
-    words = "\n".join(cut.in_words(starts, lags))
-    may_delete = starts or any(each.end_offset < 0 for each in cut.topic.partitions)
-    if may_delete and not dry_run and will_ask(invocation):
-        confirm(invocation, f"{words}\nChange the retention of {name}?")
-        check_same_topic(admin, cut.topic)
-    else:
-        invocation.say(words)
+            lags = hasty.group_lags() if preview.starts else {}
+    asks = preview.may_delete and not dry_run
+    if _announce(invocation, preview.in_words(lags), question, asks=asks):
+        check_same_topic(admin, topic)
+
+
+def announce_policy(
+    invocation: Invocation,
+    question: str,
+    preview: Callable[[Admin], Sequence[DeletionPreview]],
+    *,
+    dry_run: bool,
+) -> None:
+    """The same for the change of a policy."""
+    with open_admin(invocation, request_timeout_ms=_patience_ms(invocation)) as hasty:
+        try:
+            words = policy_in_words(preview(hasty))
+        except (AuthError, InvalidRequestError):
+            raise
+        except LogdError as error:
+            words = [_uncounted(error)]
+    _announce(invocation, words, question, asks=bool(words) and not dry_run)
+
+
+def _uncounted(error: LogdError) -> str:
+    return f"It is not known what this deletes: {error.message}."
+
+
+def _announce(invocation: Invocation, words: Sequence[str], question: str, *, asks: bool) -> bool:
+    """Returns whether the user was asked, and has agreed."""
+    if asks and will_ask(invocation):
+        confirm(invocation, "\n".join([*words, question]))
+        return True
+    if words:
+        invocation.say("\n".join(words))
+    return False
 
 
 def _patience_ms(invocation: Invocation) -> float:
     """The three waits of a count leave half of --timeout for the change."""
     seconds = invocation.timeout_seconds
     return min(_PATIENCE_MS, seconds * 1000 / 6) if seconds else _PATIENCE_MS
-
-
-def _offsets(invocation: Invocation, cut: RetentionCut) -> dict[int, int]:
-    """A failure must not stop a change that frees a disk; all records then count as expired."""
-    if times := cut.times(wall_ms()):
-        wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
-        with (
-            suppress(LogdError),
-            open_consumer(
-                invocation,
-                isolation_level="read_uncommitted",
-                request_timeout_ms=_patience_ms(invocation),
-            ) as consumer,
-        ):
-            found = consumer.offsets_for_times(wanted)
-            return {each.partition: at.offset for each, at in found.items() if at is not None}
-    return {}

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from logd.cli.exits import NotFound
-from logd.cli.options import Command, Invocation, VhostFilter, group, invocation_of
+from logd.cli.options import Command, DryRun, Invocation, VhostFilter, group, invocation_of
 
 if TYPE_CHECKING:
     from logd_client import PolicyInfo
@@ -23,6 +23,7 @@ SET_HELP = """Add a policy, or replace the one of this name.
 
 It applies at once to the queues and exchanges whose names match PATTERN, and to later ones. Only
 the matching policy of the highest priority applies. Job queues and streams are never affected.
+The command says first which messages the new limits drop, and in a terminal it then asks.
 
 DEFINITION is a JSON object. Its keys are message-ttl, max-length, max-length-bytes, overflow,
 expires, dead-letter-exchange, dead-letter-routing-key, delivery-limit, consumer-timeout and
@@ -52,12 +53,25 @@ def set_policy(
             help="all, queues, classic_queues, quorum_queues or exchanges.",
         ),
     ] = "all",
+    dry_run: DryRun = False,
 ) -> None:
+    from logd.cli.actions.retention_change import announce_policy
     from logd.cli.connection.connect import open_admin
     from logd.model.policies import caveats, checked_policy, parse_definition
 
     invocation, values = invocation_of(ctx), parse_definition(definition)
     policy = checked_policy(vhost, name, pattern, values, priority, apply_to)
+    announce_policy(
+        invocation,
+        f"Set policy {name}?",
+        lambda admin: admin.preview_policy_change(
+            name, pattern, values, vhost=vhost, priority=priority, apply_to=apply_to
+        ),
+        dry_run=dry_run,
+    )
+    if dry_run:
+        invocation.say(f"policy {name} could be set")
+        return
     with open_admin(invocation) as admin:
         admin.set_policy(name, pattern, values, vhost=vhost, priority=priority, apply_to=apply_to)
         _emit(invocation, [each for each in admin.list_policies(vhost) if each.name == name])
@@ -97,14 +111,25 @@ Examples:
 
 @app.command("rm", cls=Command, help="The same as delete.", hidden=True)
 @app.command("delete", cls=Command, help=DELETE_HELP)
-def delete(ctx: typer.Context, name: Name, vhost: Vhost = "/") -> None:
+def delete(ctx: typer.Context, name: Name, vhost: Vhost = "/", dry_run: DryRun = False) -> None:
+    from logd.cli.actions.retention_change import announce_policy
     from logd.cli.connection.connect import open_admin
 
     invocation = invocation_of(ctx)
+    announce_policy(
+        invocation,
+        f"Delete policy {name}?",
+        lambda admin: admin.preview_policy_change(name, vhost=vhost),
+        dry_run=dry_run,
+    )
     with open_admin(invocation) as admin:
-        if not admin.delete_policy(name, vhost=vhost):
-            raise NotFound(f"vhost {vhost!r} has no policy {name!r}: see `logd policy list`")
-    invocation.say(f"policy {name} deleted")
+        if dry_run:
+            exists = any(each.name == name for each in admin.list_policies(vhost))
+        else:
+            exists = admin.delete_policy(name, vhost=vhost)
+    if not exists:
+        raise NotFound(f"vhost {vhost!r} has no policy {name!r}: see `logd policy list`")
+    invocation.say(f"policy {name} {'could be deleted' if dry_run else 'deleted'}")
 
 
 def _emit(invocation: Invocation, policies: list[PolicyInfo]) -> None:

@@ -286,10 +286,6 @@ def alter(
             raise suggest_topic(error, name, invocation) from None
     invocation.say(f"{name} {'could be changed' if dry_run else 'changed'}")
     warn_of_compression(invocation.say, settings, info.config)
-    if "compact" in settings.get("cleanup.policy", ""):
-        invocation.say(
-            "compaction keeps the newest record of each key, and deletes those that have none"
-        )
 
 
 DELETE_HELP = """Delete topics with everything in them.

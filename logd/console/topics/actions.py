@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -13,7 +13,6 @@ from logd_client import PartitionInfo, Record, TopicInfo, TopicPartition
 from logd_wire import partition_for_key
 from logd_wire.errors import LogdError
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
-from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.console.formats import clip
@@ -31,7 +30,7 @@ from logd.model.protection import check_unprotected
 from logd.model.queue_config import is_queue
 from logd.reports.places import Bound
 from logd.reports.records import envelope
-from logd.reports.retention import RetentionCut
+from logd.reports.retention import DELETING_SETTINGS, TopicPreview
 from logd.reports.topics import summary_document
 from logd.reports.trim import chosen_partitions, counts_records, removed_by, trim_points
 
@@ -272,12 +271,12 @@ async def change_setting(request: PageRequest) -> Response:
     options = ("--delete-config", setting) if value is None else ("-c", f"{setting}={value}")
     shown = command_on(("topic", "alter"), name, *options)
     change = f"{setting} to {value or 'its default'}"
-    if re.search(_REMOVING, setting):
+    if setting in DELETING_SETTINGS or re.search(_REMOVING, setting):
         after = await request.admin.alter_topic_config(name, {setting: value}, validate_only=True)
         topic = await request.admin.describe_topic(name)
         words = [f"Records of {name} that the new value does not keep are removed for good."]
-        if cut := RetentionCut.of(topic, after.config):
-            words += await _deletions(request, cut)
+        if setting in DELETING_SETTINGS:
+            words += await _deletions(request, topic, after, {setting: value})
         if ask := confirm_for(
             request,
             topic,
@@ -291,20 +290,23 @@ async def change_setting(request: PageRequest) -> Response:
     return request.done(f"Set {change}.", to=request.url("topics", name), command=shown)
 
 
-async def _deletions(request: PageRequest, cut: RetentionCut) -> list[str]:
-    """What a shorter retention deletes. Without an answer in time, all records count as expired."""
-    times = cut.times(wall_ms())
-    wanted = {TopicPartition(cut.topic.name, number): ms for number, ms in times.items()}
-    offsets, lags = {}, None
+async def _deletions(
+    request: PageRequest, topic: TopicInfo, after: TopicInfo, change: Mapping[str, str | None]
+) -> list[str]:
+    """What the leaders would delete, in words. A value of None restores the default."""
+    settings = {name: value for name, value in change.items() if value is not None}
+    try:
+        async with asyncio.timeout(_COUNT_S):
+            found = await request.admin.preview_topic_change(
+                topic.name, set_config=settings, delete_config=change.keys() - settings
+            )
+    except (LogdError, TimeoutError) as error:
+        return [f"It is not known what this deletes: {str(error) or 'no answer in time'}."]
+    preview, lags = TopicPreview(topic, after.config, found), None
     with suppress(LogdError, TimeoutError):
-        async with (
-            asyncio.timeout(_COUNT_S),
-            request.clients.consumer(isolation_level="read_uncommitted") as consumer,
-        ):
-            found = await consumer.offsets_for_times(wanted)
-            offsets = {each.partition: at.offset for each, at in found.items() if at is not None}
-            lags = await request.admin.group_lags()
-    return cut.in_words(cut.starts(offsets), lags)
+        async with asyncio.timeout(_COUNT_S):
+            lags = await request.admin.group_lags() if preview.starts else {}
+    return preview.in_words(lags)
 
 
 async def add_partitions(request: PageRequest) -> Response:

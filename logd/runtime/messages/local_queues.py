@@ -61,7 +61,7 @@ class LocalQueues:
             return memory_queue.dispatcher
         return (await self.queues.driver_of(self._partition(queue_id))).dispatcher()
 
-    def stats(self, queue_id: bytes, number: int) -> QueueStats | None:
+    def running(self, queue_id: bytes, number: int) -> Dispatcher | None:
         """None unless this node runs that partition of the queue."""
         dispatcher: Dispatcher | None
         if memory_queue := self.in_memory.get(queue_id):
@@ -71,7 +71,10 @@ class LocalQueues:
                 dispatcher = self.queues.loaded_now(self._partition(queue_id, number))
             except LogdError:
                 return None
-        if dispatcher is None or dispatcher.closed:
+        return None if dispatcher is None or dispatcher.closed else dispatcher
+
+    def stats(self, queue_id: bytes, number: int) -> QueueStats | None:
+        if (dispatcher := self.running(queue_id, number)) is None:
             return None
         return dispatcher.traffic.stats(dispatcher.clock.monotonic_ms())
 

@@ -224,6 +224,9 @@ class Messages:
         holdings = (queue.holding for queue in self._local.in_memory.values())
         return Counter({each.name: each.size for each in holdings if each.size})
 
+    def running_here(self, queue_id: bytes) -> Dispatcher | None:
+        return self._local.running(queue_id, 0)
+
     def tell(self, call: AskQueues) -> QueuesTold:
         return QueuesTold(tuple(starmap(self._local.stats, call.parts)))
 

@@ -8,7 +8,7 @@ from logd_wire.errors import DataLossError
 from logd_wire.time_range import TimeRange
 
 from logd.metadata.tier_records import TierPointer
-from logd.storage import ReadResult
+from logd.storage import LogConfig, Moment, ReadResult
 from logd.storage.aborted import AbortedTransaction
 
 
@@ -58,6 +58,9 @@ class Tier(Protocol):
         """Where local retention stops: at the tier's end, or at an object known to be lost."""
 
     def stats(self) -> TierStats: ...
+
+    async def apply_retention(self, config: LogConfig, moment: Moment) -> tuple[int, LogConfig]:
+        """The start behind the expired objects, and the limits that are left for the segments."""
 
     def holds(self, offset: int) -> bool:
         """Whether `offset` is in the partition, and no longer in the local log."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
@@ -34,8 +35,9 @@ from logd.runtime.signal import Signal, wait_until
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import TierContext, owner_key, topic_folder, wrong_location
 from logd.runtime.tier.downloads import Downloads, Found, Loss
-from logd.storage import ReadResult
+from logd.storage import LogConfig, Moment, ReadResult
 from logd.storage.aborted import AbortedTransaction
+from logd.storage.retention import is_too_old
 from logd.storage.tier_chain import Chain
 from logd.storage.tier_objects import BlockEntry, TierObject
 
@@ -167,6 +169,28 @@ class TieredLog:
                 )
             await wait_until(self._news.next, deadline_ms, clock)
         return found
+
+    async def apply_retention(self, config: LogConfig, moment: Moment) -> tuple[int, LogConfig]:
+        partition, start, end = self.partition, self.start_offset, self.pointer.end_offset
+        has_limit = max(config.retention_ms, config.retention_bytes, config.retention_records) >= 0
+        if has_limit and start < end:
+            chain = await self._until(partial(self.downloads.chain_to, end))
+            size = chain.size_from(start) + partition.view.size_from(chain.end_offset)
+            for stored in chain.since(start):
+                size -= stored.size
+                if not (
+                    0 <= config.retention_bytes <= size
+                    or 0 <= config.retention_records <= partition.high_watermark - stored.end_offset
+                    or is_too_old(stored.highest_ms, stored.append_ms, config, moment)
+                ):
+                    break
+                start = stored.end_offset
+        return self.limits_behind(start, config)
+
+    def limits_behind(self, start: int, config: LogConfig) -> tuple[int, LogConfig]:
+        """The oldest records go first, and those of the tier may have later timestamps."""
+        has_older = start < self.partition.log.start_offset
+        return start, replace(config, retention_ms=-1) if has_older else config
 
     async def chain_if_reachable(self, end_offset: int) -> Chain | None:
         """The chain up to an offset; None if the bucket keeps the caller waiting."""

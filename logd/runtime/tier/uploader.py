@@ -17,7 +17,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from logd_wire.backoff import doubled
-from logd_wire.errors import LogdError, NotLeaderError, OutcomeUnknownError
+from logd_wire.errors import LogdError, NotLeaderError, OffsetNotAvailableError, OutcomeUnknownError
 
 from logd.metadata.tier_records import TierPointer
 from logd.model.tier_settings import AS_RETENTION, TierConfig
@@ -29,7 +29,6 @@ from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.sweeping import sweep_partition
 from logd.runtime.tier.tiered_log import TieredLog
 from logd.storage import DeletedSegment, LogConfig, Moment, tier_objects
-from logd.storage.retention import is_too_old
 from logd.storage.tier_objects import TierObject, Upload, build_object
 
 _logger = logging.getLogger("logd.tier")
@@ -243,27 +242,13 @@ class Uploader:
 
     async def _expire(self, moment: Moment) -> None:
         """Apply `retention.*` to the objects, and then to the segments that follow them."""
-        partition, pointer, config = self._partition, self.log.pointer, self._partition.log.config
+        partition, config = self._partition, self._partition.log.config
         if max(config.retention_ms, config.retention_bytes, config.retention_records) < 0:
             return
-        start = self.log.start_offset
-        chain = None
-        if start < pointer.end_offset:
-            chain = await self.log.chain_if_reachable(pointer.end_offset)
-        if chain is not None:
-            size = chain.size_from(start) + partition.view.size_from(chain.end_offset)
-            for stored in chain.since(start):
-                size -= stored.size
-                if not (
-                    0 <= config.retention_bytes <= size
-                    or 0 <= config.retention_records <= partition.high_watermark - stored.end_offset
-                    or is_too_old(stored.highest_ms, stored.append_ms, config, moment)
-                ):
-                    break
-                start = stored.end_offset
-        if start < partition.log.start_offset:
-            # The oldest records go first, and those of the tier may have later timestamps.
-            config = replace(config, retention_ms=-1)
+        try:
+            start, config = await self.log.apply_retention(config, moment)
+        except OffsetNotAvailableError:
+            start, config = self.log.limits_behind(self.log.start_offset, config)
         expired = await self._expired_under(config, moment, partition.high_watermark)
         start = max([start, *(each.next_offset for each in expired)])
         before = self.log.start_offset

@@ -56,9 +56,7 @@ def test_who_has_a_topic_compacted_is_told_what_goes(node: Shell) -> None:
     node.out("produce", "plain-before", stdin=b"x\n")
     altered = node.run("topic", "alter", "plain-before", "-c", "cleanup.policy=compact,delete")
     assert altered.returncode == 0
-    assert (
-        b"keeps the newest record of each key, and deletes those that have none" in altered.stderr
-    )
+    assert b"1 without a key" in altered.stderr
     assert b"key" not in node.run("topic", "alter", "plain-before", "-c", "retention.ms=1h").stderr
 
 

@@ -1,7 +1,6 @@
 """A retention change says what it deletes, and the commands show what a group has lost."""
 
 import json
-import time
 from unittest.mock import MagicMock
 
 import pytest
@@ -13,29 +12,30 @@ from logd.cli.options import Invocation
 
 
 def fill(node, name):
-    """The group `name` has read 2 of 10 records, of which 6 are two hours old."""
+    """The group `name` has read 2 of 10 records, of which 6 fill the first of two segments."""
     address = node.environ["LOGD_BOOTSTRAP"]
     with Admin(address) as admin:
-        admin.create_topic(name)
+        admin.create_topic(name, config={"segment.bytes": "1MiB"})
         with Producer(address) as producer:
-            for age_s in [7_200] * 6 + [0] * 4:
-                producer.send(name, b"a", timestamp=int((time.time() - age_s) * 1000))
+            for size in [170_000] * 6 + [50_000] * 4:
+                producer.send_and_wait(name, bytes(size))
         admin.alter_group_offsets(name, {TopicPartition(name, 0): 2}, dry_run=False)
 
 
 @pytest.mark.parametrize(
     ("name", "options", "deletes", "unread"),
     [
-        ("age", "-c retention.ms=1h --dry-run", "1h deletes up to 6", 4),
-        ("count", "-c retention.records=3", "3 records per partition deletes up to 7", 5),
-        ("size", "-c retention.bytes=0", "deletes about 10", 8),
-        ("young", "-c retention.ms=1d", "1d deletes none", 0),
+        ("age", "-c retention.ms=1m --dry-run", "1m deletes up to 10 of the 10 records in age.", 8),
+        ("count", "-c retention.records=3", "deletes up to 6 of the 10 records in count.", 4),
+        ("size", "-c retention.bytes=1", "deletes up to 6 of the 10 records in size.", 4),
+        ("young", "-c retention.ms=1d", "1d keeps the 10 records in young for now, and deletes", 0),
+        ("keyless", "-c cleanup.policy=compact", "10 of the 10 records in keyless: 10 without", 0),
     ],
 )
 def test_a_shorter_retention_says_what_goes(node, name, options, deletes, unread):
     fill(node, name)
     said = node.run("topic", "alter", name, *options.split()).stderr.decode()
-    assert f"{deletes} of the 10 records in {name}." in said
+    assert deletes in said
     groups = [line for line in said.splitlines() if line.startswith("Group")]
     assert groups == [f"Group '{name}' has not read {unread} of them."] * bool(unread)
 
@@ -46,8 +46,23 @@ def test_only_limits_that_come_into_force_count(node):
 
     fill(node, "policy")
     assert alter("-c", "retention.ms=30d") == "policy changed\n"
-    assert alter("-c", "cleanup.policy=", "-c", "retention.ms=1h") == "policy changed\n"
-    assert "1h deletes up to 6" in alter("--delete-config", "cleanup.policy")
+    assert alter("-c", "cleanup.policy=", "-c", "retention.ms=1m") == "policy changed\n"
+    assert "1m deletes up to 10" in alter("--delete-config", "cleanup.policy")
+
+
+def test_a_policy_says_what_it_drops(node):
+    def said(*words):
+        return node.run("policy", *words).stderr.decode().splitlines()
+
+    node.out("queue", "create", "capped", "-c", "queue.kind=amqp")
+    node.out("produce", "capped", stdin=b"m\n" * 5)
+    limit = ("set", "cap", "^capped$", '{"max-length": 2}')
+    dropped = "The new limits drop 3 waiting messages of capped."
+    assert said(*limit, "--dry-run") == [dropped, "policy cap could be set"]
+    assert said("set", "spare", "^capped$", '{"max-length": 5}', "--priority", "1") == []
+    assert said(*limit) == []
+    assert said("delete", "spare", "--dry-run") == [dropped, "policy spare could be deleted"]
+    assert said("delete", "spare") == [dropped, "policy spare deleted"]
 
 
 def test_lag_and_top_show_a_loss(node):
@@ -71,4 +86,4 @@ def test_a_count_that_gets_no_answer_leaves_time_for_the_change(monkeypatch, cap
         Invocation(timeout_seconds=6), MagicMock(), "t", {"retention.ms": "7"}, (), dry_run=False
     )
     assert opened.call_args.kwargs == {"request_timeout_ms": 1_000}
-    assert "cannot be counted: silence" in capsys.readouterr().err
+    assert "It is not known what this deletes: silence" in capsys.readouterr().err

@@ -14,10 +14,12 @@ async def test_a_loss_is_announced_and_shown(console):
         for _ in range(10):
             await producer.send("t", b"a", timestamp=1_000)
     await console.admin.alter_group_offsets("g", {TopicPartition("t", 0): 2}, dry_run=False)
-    for setting, count in (("retention.ms", 10), ("retention.records", 3)):
-        question = text_of(await console.post("/topics/t/settings", setting=setting, value="7"))
-        assert f"deletes up to {count} of the 10 records" in question
-        assert f"Group 'g' has not read {count - 2} of them" in question
+    for setting, value in (("retention.ms", "7"), ("retention.records", "0")):
+        question = text_of(await console.post("/topics/t/settings", setting=setting, value=value))
+        assert "deletes up to 10 of the 10 records" in question
+        assert "Group 'g' has not read 8 of them" in question
+    page = await console.post("/topics/t/settings", setting="cleanup.policy", value="compact")
+    assert "Compaction deletes 10 of the 10 records" in text_of(page)
     await console.admin.delete_records("t", {0: -1})
     assert "8 lost to retention or a trim" in text_of(await console.get("/groups/g"))
     assert "lost records" in text_of(await console.get("/groups"))

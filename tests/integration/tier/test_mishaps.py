@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from logd_wire.errors import DataLossError, InvalidConfigError, OffsetNotAvailableError
 
-from logd.reports.retention import RETENTION_SETTINGS, RetentionCut
+from logd.reports.retention import DELETING_SETTINGS, TopicPreview
 from tests.integration.backup.rig import image_of, partition_of, write
 from tests.integration.tier.rig import (
     NODES,
@@ -94,11 +94,16 @@ def test_turning_the_tier_off_is_counted_as_a_shorter_retention_is():
         await asyncio.sleep(5)
         admin, off = cluster.admin(), {"remote.storage.enable": "false"}
         after = await admin.alter_topic_config("t", off, validate_only=True)
-        cut = RetentionCut.of(await admin.describe_topic("t"), after.config)
-        assert RETENTION_SETTINGS.issuperset(off)
-        assert cut.in_words(cut.starts({}), {}) == [
+        found = await admin.preview_topic_change("t", set_config=off)
+        assert DELETING_SETTINGS.issuperset(off)
+        assert TopicPreview(await admin.describe_topic("t"), after.config, found).in_words({}) == [
             f"Turning the tier off deletes up to {local_start(cluster)} of the 100 records in t."
         ]
+        fewer = {"retention.records": "30"}
+        (found,) = await admin.preview_topic_change("t", set_config=fewer)
+        await admin.alter_topic_config("t", fewer)
+        await asyncio.sleep(10)
+        assert 0 < found.kept_from == (await admin.describe_topic("t")).partitions[0].start_offset
 
     tiered(scenario)
 

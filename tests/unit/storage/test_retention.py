@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import errno
 from dataclasses import replace
+from itertools import accumulate
+from operator import le
 
 import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from logd.storage import LogConfig, MemoryFiles, Moment, PartitionLog
+from logd.storage.retention import is_too_old
 from tests.unit.storage.kit import CONFIG, append, create, make_batch, read_from, reopen, sync
 
 HOUR_MS = 3_600_000
@@ -65,7 +70,43 @@ def test_stamps_by_which_it_would_have_been_gone_when_it_was_written_count_for_n
     assert deleted(log, old + 2 * HOUR_MS + 1) == []
     assert deleted(log, old + 2 * HOUR_MS + 2) == [0], "as old as its append"
     log = log_with([(old, old + HOUR_MS)], config)
-    assert deleted(log, old + HOUR_MS + 1) == [0], "just young enough when written: believed"
+    assert deleted(log, old + 2 * HOUR_MS) == []
+    assert deleted(log, old + 2 * HOUR_MS + 1) == [0], "no sooner than with a shorter retention"
+    log = log_with([(old, old + HOUR_MS // 2)], config)
+    assert deleted(log, old + HOUR_MS + 1) == [0], "young enough when written: believed"
+
+
+_LIMIT = st.integers(-1, 60)
+
+
+@settings(max_examples=300, deadline=None)
+@given(
+    batches=st.lists(st.tuples(st.integers(0, 10), st.integers(-10, 50)), min_size=1, max_size=6),
+    per_segment=st.integers(1, 3),
+    compacts=st.booleans(),
+    limits=st.tuples(_LIMIT, st.sampled_from([-1, 0, 1500, 3000]), st.integers(-1, 4)),
+)
+@example(batches=[(0, 40)], per_segment=1, compacts=False, limits=(30, -1, -1))
+def test_no_increase_of_a_limit_brings_a_deletion_forward(batches, per_segment, compacts, limits):
+    """Each batch is a pause before its append, and its age at the append."""
+    names = ("retention_ms", "retention_bytes", "retention_records")
+    base = replace(ONE_EACH, segment_bytes=per_segment * len(BATCH), compacts=compacts)
+    base = replace(base, **dict(zip(names, limits, strict=True)))
+    appended = list(accumulate((pause for pause, _ in batches), initial=1000))[1:]
+    log = log_with([(at - age, at) for at, (_, age) in zip(appended, batches, strict=True)], base)
+
+    def gone(config: LogConfig, now_ms: int) -> tuple[int, int]:
+        """Of the log, and of an object of the tier with its first batch."""
+        moment, first_ms = Moment(now_ms), appended[0]
+        expired = log.retention.expired(moment, log.written_end, config)
+        is_old = is_too_old(first_ms - batches[0][1], first_ms, config, moment)
+        return max([0, *(each.next_offset for each in expired)]), is_old
+
+    for name, limit in zip(names, limits, strict=True):
+        for higher in (limit + 1, limit + 12, 2 * limit + 30, -1) if limit >= 0 else ():
+            raised = replace(base, **{name: higher})
+            for now_ms in range(appended[-1], appended[-1] + 100, 7):
+                assert all(map(le, gone(raised, now_ms), gone(base, now_ms))), (name, higher)
 
 
 def test_by_number_the_newest_offsets_stay() -> None:

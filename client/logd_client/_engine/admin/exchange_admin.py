@@ -22,6 +22,16 @@ from logd_client.exchange_values import (
 )
 
 
+def policy_message(definition: Mapping[str, Any], **fields: Any) -> exchange_pb2.Policy:
+    try:
+        return exchange_pb2.Policy(definition_json=json.dumps({**definition}), **fields)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise ConfigError(
+            f"the policy cannot be sent: {error}",
+            hint="pass Unicode text, a dict as the definition, and an integer as the priority",
+        ) from None
+
+
 class ExchangeAdmin:
     """The admin client's calls on exchanges. It runs on the loop; raises what the node answers."""
 
@@ -33,13 +43,7 @@ class ExchangeAdmin:
         return [_exchange(each) for each in answer.exchanges]
 
     async def set_policy(self, definition: Mapping[str, Any], **fields: Any) -> bool:
-        try:
-            policy = exchange_pb2.Policy(definition_json=json.dumps({**definition}), **fields)
-        except (TypeError, ValueError, RecursionError) as error:
-            raise ConfigError(
-                f"the policy cannot be sent: {error}",
-                hint="pass Unicode text, a dict as the definition, and an integer as the priority",
-            ) from None
+        policy = policy_message(definition, **fields)
         request = admin_pb2.SetPolicyRequest(policy=policy, request_id=self._calls.new_id())
         return bool((await self._calls.change_once(methods.SET_POLICY, request)).changed)
 
