@@ -54,8 +54,8 @@ def continuity_of(
         return Continuity.REWOUND
     if log.start_offset >= saved.end_offset:
         return Continuity.UNKNOWN
-    if last is not None and log.cleaned_end:
-        # The cleaner changes checksums, but a record stays in its leader epoch.
+    if last is not None and (log.cleaned_end or last.base_offset < log.start_offset):
+        # The cleaner and a trim change checksums, but a record stays in its leader epoch.
         is_replaced = last.records_count > 0 and last.leader_epoch != last_epoch(saved)
         return Continuity.REWOUND if is_replaced else Continuity.UNKNOWN
     # Where the log is damaged, or the damage was given up, the copy is the only good one.

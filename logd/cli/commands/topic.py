@@ -323,6 +323,10 @@ def delete(
 
 TRIM_HELP = """Permanently delete the oldest records of a topic.
 
+Nobody can read them from then on. They leave the disks of all replicas within
+retention.check.interval.ms and file.delete.delay.ms, by default 6 minutes, plus the time to copy
+one segment of each partition.
+
 \b
 Examples:
   logd topic trim orders --before @2026-11-01    what is older than that

@@ -40,6 +40,7 @@ from logd.runtime.replicas.cleaning_pass import (
     totals_of,
 )
 from logd.runtime.replicas.cleaning_room import CleaningRoom
+from logd.runtime.replicas.eraser import Eraser
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.steady_clock import SteadyClock
 from logd.storage import (
@@ -147,6 +148,8 @@ class Cleaner:
         self._outcomes: dict[TopicPartitionId, tuple[CompactionOutcome, int]] = {}
         self._troubles: dict[TopicPartitionId, _Trouble] = {}
         self._open: dict[Lane, OpenPass] = {}
+        self._candidates: dict[Lane, Candidate] = {}
+        self._eraser = Eraser(partitions, self._context, steady, ports.rng, self._limit)
         #: Since when each log has been due without a pass having ended.
         self._due_since_ms: dict[TopicPartitionId, int] = {}
         #: Since when each log is behind, and the offset up to which it has to be cleaned.
@@ -155,7 +158,13 @@ class Cleaner:
 
     def start(self, spawn: Spawn) -> None:
         self._partitions.reclaimer.on_short = self._wake.set
+        self._partitions.reclaimer.after_check = self._find_trimmed
         self._task = spawn(self._run(), "cleaner")
+
+    async def _find_trimmed(self) -> None:
+        await self._eraser.look()
+        if self._eraser.has_work:
+            self._wake.set()
 
     async def stop(self) -> None:
         """Stop the open passes. The next start continues them."""
@@ -279,6 +288,8 @@ class Cleaner:
         try:
             while True:
                 self._wake.clear()
+                if await self._eraser.work(self._pass_of, self._turn_bytes, _TURN_MS):
+                    self._wake.set()
                 await self._fill_lanes(await self._waiting())
                 await self._work_until_next_look()
         finally:
@@ -289,7 +300,7 @@ class Cleaner:
         """Begin passes for the time of about one turn. A short one leaves its lane to the next."""
         deadline_ms = self._clock.monotonic_ms() + _TURN_MS
         for candidate in waiting:
-            taken = {lane: each.candidate for lane, each in self._open.items()}
+            taken = {lane: self._candidates[lane] for lane in self._open}
             if lane := free_lane(candidate, taken):
                 await self._begin(candidate, lane)
                 if self._clock.monotonic_ms() >= deadline_ms:
@@ -409,7 +420,8 @@ class Cleaner:
         try:
             if plan := await self._driver.call(make_plan, partition):
                 plan = replace(plan, mapped_bytes_min=2 * self._turn_bytes)
-                self._open[lane] = OpenPass(candidate, log, plan, self._context)
+                self._open[lane] = OpenPass(partition, log, plan, self._context)
+                self._candidates[lane] = candidate
         except (CleaningError, LogdError) as error:
             await self._note_trouble(partition, error)
         if lane in self._open:
@@ -455,7 +467,7 @@ class Cleaner:
                 return
             await running.close()
             self._note_end(running, last)
-        del self._open[lane]
+        del self._open[lane], self._candidates[lane]
         if request := self._requests.get(partition.id):
             request.groups += running.groups
         self._wake.set()

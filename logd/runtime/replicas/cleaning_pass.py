@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from logd.observe.meters import CleanerMeters
 from logd.runtime.ports import Cleaning, CleaningWorker, Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.replicas.cleaning_lanes import Candidate
+from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.cleaning_room import CleaningRoom
 from logd.storage import CleaningError, CleaningPlan, CleaningResult, Files, PartitionLog
 from logd.storage.cleaner import CleaningPass, CleaningStep, NoRoomError
@@ -100,10 +100,9 @@ class OpenPass:
     """A pass that has begun. `close` ends it."""
 
     def __init__(
-        self, candidate: Candidate, log: PartitionLog, plan: CleaningPlan, context: PassContext
+        self, partition: Partition, log: PartitionLog, plan: CleaningPlan, context: PassContext
     ) -> None:
-        self.candidate = candidate
-        self.partition = candidate.partition
+        self.partition = partition
         self._log = log
         self._rules = _rules_of(log)
         self._plan = plan
@@ -196,7 +195,7 @@ class OpenPass:
             bound = min(self._plan.first_dirty, partition.replicated_end)
             result = replace(result, forgotten_end=max(result.forgotten_end, bound))
         self._is_outdated = result.forgotten_end > partition.replicated_end
-        return not self._is_outdated and log.cleaning.install(result)
+        return not self._is_outdated and log.cleaning.install(result, cleans=not self._plan.erases)
 
     def _is_trimmed(self, result: CleaningResult) -> bool:
         """Whether retention or a trim has removed a segment of the step's group."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -84,6 +84,8 @@ class Reclaimer:
         self._is_short = False
         #: Called when the cleaner may find such messages.
         self.on_short: Callable[[], None] = lambda: None
+        #: Follows each regular check.
+        self.after_check: Callable[[], Awaitable[None]] | None = None
 
     def reconfigured(self, partition: Partition) -> None:
         self._reconfigured.add(partition.id)
@@ -111,6 +113,8 @@ class Reclaimer:
         while True:
             await self._clock.sleep_ms(interval_ms)
             await self.enforce_retention()
+            if self.after_check is not None:
+                await self.after_check()
 
     async def _watch(self) -> None:
         self._driver.shortage.room_watched = AMPLE_BYTES

@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
+from logd_wire import iter_headers, iter_keys
 from logd_wire.errors import StorageFailedError, StorageFullError
+from logd_wire.limits import KIB
 
 from logd.storage.cleaner.plan import (
     CleaningPlan,
@@ -40,6 +42,8 @@ from logd.storage.reader import LogView
 from logd.storage.retention import Moment
 from logd.storage.segment import Segment
 from logd.storage.sync import SyncState
+
+_PROBE_BYTES: Final = 64 * KIB
 
 
 class CleaningInputs(NamedTuple):
@@ -167,8 +171,44 @@ class CleaningControl:
         aborted = self._log.view.aborted(0, plan.end_offset)
         return replace(plan, needed=edges, aborted=[number for one in aborted for number in one])
 
-    def install(self, result: CleaningResult) -> bool:
-        """Put a step in place, and note how far its pass has come; durable on return.
+    def holds_trimmed(self, moment: Moment) -> bool:
+        """Whether the first segment has records below the start. Any thread; raises OSError.
+
+        Retention moves the start through a compacted segment at every check, and leaves what it
+        has passed to the next compaction.
+        """
+        inputs, view = self._log.cleaning_inputs(), self._log.view
+        config, start, offset = inputs.config, inputs.start_offset, inputs.segments[0].base_offset
+        may_be_expired = offset < start and config.compacts and config.retention_ms >= 0
+        oldest_kept_ms = moment.now_ms - config.retention_ms
+        if may_be_expired and 0 <= view.append_time_at(start - 1) < oldest_kept_ms:
+            return False
+        while offset < start:
+            found = view.read_stored(offset, view.written_end_offset, _PROBE_BYTES)
+            if not found.records:
+                return True
+            for position, header in iter_headers(found.records):
+                if header.base_offset < start and header.records_count and not header.is_control:
+                    return next(iter_keys(found.records, position))[0] < start
+            offset = found.next_offset
+        return False
+
+    def plan_erasure(self, moment: Moment, limit_offset: int, *, tag: str) -> CleaningPlan | None:
+        """The pass that rewrites the first segment from the start on, if that may be replaced."""
+        inputs = self._log.cleaning_inputs()
+        first, start = inputs.segments[0], inputs.start_offset
+        end, limit = first.next_offset, min(limit_offset, inputs.durable_end)
+        if len(inputs.segments) == 1 or not first.base_offset < start < end <= limit:
+            return None
+        shape = LogShape((first, inputs.segments[-1]), start, limit, self.state, None)
+        status = CleaningStatus(Verdict.ASKED, start, end, 0, first.size, 0, 0, None)
+        windows = inputs.producers.batch_offsets(start)
+        request = CleaningRequest(inputs.generation, windows, tag, KIB, replicated_end=0)
+        plan = plan_cleaning(self._context, shape, inputs.config, moment, status, request=request)
+        return replace(plan, erases=True)
+
+    def install(self, result: CleaningResult, *, cleans: bool = True) -> bool:
+        """Put a step in place, and note how far a pass that `cleans` has come; durable on return.
 
         False: the log has changed, or there is no room for a name. The step's file is removed then,
         and no later group may be installed. Views that are open stay usable. OSError and
@@ -180,7 +220,7 @@ class CleaningControl:
         if cleaned is not None and not (is_current and self._swap(cleaned, result.forgotten_end)):
             discard(self._context.files, self._context.directory, [cleaned])
             return False
-        if is_current and (result.sources or result.is_last):
+        if cleans and is_current and (result.sources or result.is_last):
             with contextlib.suppress(StorageFullError):
                 self._note(result)
         return is_current

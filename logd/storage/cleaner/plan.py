@@ -140,6 +140,8 @@ class CleaningPlan:
     horizon_ms: int = NO_HORIZON
     #: After so many bytes the mapping may end early, if nearly all are outdated; None: it may not.
     mapped_bytes_min: int | None = None
+    #: It only removes what lies below `start_offset`, from the first segment.
+    erases: bool = False
 
     @property
     def first_unmapped(self) -> int:

@@ -152,6 +152,8 @@ class Rewriter:
         ) as walker:
             for item in walker:
                 if isinstance(item, Damage):
+                    if self._plan.erases and item.end_offset <= self._plan.start_offset:
+                        continue
                     raise CleaningError(f"it is damaged: {item}")
                 self._on_read(item.header.size)
                 yield item
@@ -340,6 +342,24 @@ class QueueRewriter(Rewriter):
             writer.copy(found)
         else:
             writer.put(_filtered(found, verdicts, None))
+
+
+class TrimRewriter(Rewriter):
+    """Removes the records below the start of the log, and copies all else as it is.
+
+    Markers and the heads of their batches stay, so that a replay finds the same transactions.
+    """
+
+    def _rewrite_batch(self, writer: GroupWriter, found: Found) -> None:
+        header, start = found.header, self._plan.start_offset
+        if header.base_offset >= start or header.is_control:
+            writer.copy(found)
+        elif (
+            header.next_offset > start
+            or header.is_transactional
+            or self._is_in_a_window(header.base_offset)
+        ):
+            writer.put(_filtered(found, [offset >= start for offset, _, _ in _keys(found)], None))
 
 
 def _horizon_after(time_ms: int, retention_ms: int) -> int:

@@ -21,7 +21,7 @@ from logd_wire.limits import MIB
 from logd.storage.cleaner.output import GroupWriter
 from logd.storage.cleaner.plan import CleaningPlan, Source
 from logd.storage.cleaner.result import CleaningError, CleaningResult, NoRoomError
-from logd.storage.cleaner.rewrite import QueueRewriter, Rewriter
+from logd.storage.cleaner.rewrite import QueueRewriter, Rewriter, TrimRewriter
 from logd.storage.cleaner.swap import discard_pass
 from logd.storage.files import Files, is_no_space
 from logd.storage.segment import RELATIVE_OFFSET_MAX
@@ -62,11 +62,11 @@ class CleaningPass:
         self._files = files
         self._plan = plan
         self._pace = pace
-        rules = Rewriter if plan.needed is None else QueueRewriter
+        rules = TrimRewriter if plan.erases else Rewriter if plan.needed is None else QueueRewriter
         self._rewriter = rules(files, plan, self._count)
         self._step = CleaningStep()
         self._io_bytes = 0
-        self._keys_end = plan.first_unmapped if plan.needed is None else plan.end_offset
+        self._keys_end = plan.first_unmapped if rules is Rewriter else plan.end_offset
         self._clean_bytes = sum(
             one.size for one in plan.sources if one.next_offset <= self._keys_end
         )

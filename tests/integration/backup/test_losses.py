@@ -38,6 +38,21 @@ async def run_job(queue, answer):
         answer(await anext(jobs))
 
 
+def test_a_last_batch_that_a_trim_has_rewritten_is_no_rewind(backups):
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        producer = cluster.producer()
+        await producer.send_many("t", [b"a", b"b", b"c"])
+        await producer.flush()
+        await backups.create(cluster)
+        await cluster.admin().delete_records("t", {0: 1})
+        await asyncio.sleep(3)
+        await backups.create(cluster)
+        assert marked(backups) == [(1, "trimmed")]
+
+    run(scenario, config=PROMPT_RETENTION)
+
+
 @pytest.mark.parametrize("is_trimmed", [False, True])
 @pytest.mark.parametrize("age_days", [0, 10, 1_000, -100])
 def test_a_trim_is_told_from_retention_whatever_the_timestamps(backups, age_days, is_trimmed):
