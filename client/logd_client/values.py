@@ -11,6 +11,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from logd_wire import Headers, RecordFields, fields_as_members
 from logd_wire.deferred import dataclass
+from logd_wire.epoch import epoch_ms
 from logd_wire.errors import ConfigError
 
 K = TypeVar("K")
@@ -567,20 +568,11 @@ class ConsumerStatus:
 Committable = Mapping[TopicPartition, int] | Record[Any, Any] | Iterable[Record[Any, Any]] | None
 
 
-def epoch_seconds(when: datetime) -> float:
-    """`when.timestamp()`, also for `datetime.min` and `datetime.max`."""
-    try:
-        return when.timestamp()
-    except (ValueError, OverflowError, OSError):
-        # The platform knows no local time that far out.
-        return when.replace(tzinfo=UTC).timestamp()
-
-
 def time_to_ms(when: Time) -> int:
     """Milliseconds since the Unix epoch; a naive datetime is read as local time. Raises ConfigError
     for anything else, seconds in a float too."""
     if isinstance(when, datetime):
-        return round(epoch_seconds(when) * 1000)
+        return epoch_ms(when)
     try:
         return operator.index(when)
     except TypeError:

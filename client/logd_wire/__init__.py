@@ -11,6 +11,7 @@ checksum        CRC-32C
 timestamps      sets a batch's largest timestamp
 control         the markers that end a transaction
 isolation       what a `read_committed` reader leaves out
+epoch           a datetime as milliseconds
 time_range      the timestamps that a replay asks for
 partitioner     which partition a key belongs to
 job_headers     the names of the headers of jobs; `commit_metadata` is about committed offsets

@@ -7,6 +7,7 @@ import time as clock
 from datetime import datetime
 from typing import Final
 
+from logd_wire.epoch import epoch_ms
 from markupsafe import Markup, escape
 
 from logd.reports.spellings import text as text  # noqa: PLC0414  (it is one of the filters)
@@ -51,7 +52,7 @@ def duration(ms: float | None, parts: int = 2) -> str:
 
 def _ms(moment: float | datetime | None) -> int:
     if isinstance(moment, datetime):
-        return round(moment.timestamp() * 1_000)
+        return epoch_ms(moment)
     return -1 if moment is None else round(moment)
 
 

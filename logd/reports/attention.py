@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from logd_wire.epoch import epoch_ms
 from logd_wire.limits import MIB
 from logd_wire.words import counted
 
@@ -415,7 +416,7 @@ def _of_queue(queue: QueueFigures) -> Iterator[Finding]:
 
 def _of_schedule(queue: QueueFigures, at_ms: int) -> Iterator[Finding]:
     schedule = queue.next_schedule
-    late_ms = at_ms - round(schedule.next.timestamp() * 1000) if schedule and schedule.next else 0
+    late_ms = at_ms - epoch_ms(schedule.next) if schedule and schedule.next else 0
     if schedule and late_ms > SCHEDULE_LATE_MS:
         why = "cannot write, or its clock is behind" if queue.counts else "does not answer"
         yield Finding(

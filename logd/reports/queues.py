@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import exact_json
+from logd_wire.epoch import epoch_ms
 
 from logd.reports.messages import headers_of_job, message_of, task_of
 from logd.reports.records import envelope
@@ -158,7 +159,7 @@ def schedule_document(schedule: Schedule) -> dict[str, Any]:
 
 
 def _ms(moment: datetime | None) -> int | None:
-    return None if moment is None else round(moment.timestamp() * 1000)
+    return None if moment is None else epoch_ms(moment)
 
 
 def event_document(event: QueueEvent) -> dict[str, Any]:

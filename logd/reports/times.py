@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from logd_wire import deferred
+from logd_wire.epoch import epoch_ms
 from logd_wire.errors import InvalidConfigError
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def parse_time_ms(text: str, now_ms: int) -> int:
     if text.startswith("-"):
         return now_ms - parse_option_duration_ms(text[1:])
     try:
-        return round(datetime.fromisoformat(text).timestamp() * 1000)
+        return epoch_ms(datetime.fromisoformat(text))
     except (ValueError, OverflowError, OSError):
         raise ValueError(
             f"{text!r} is not a time: give milliseconds since 1970, -1h, now, "

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import inspect
-import math
 import warnings
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, TypedDict, get_args
 
 from logd_wire import job_headers
+from logd_wire.epoch import epoch_ms
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer, switch
@@ -20,7 +20,6 @@ from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import ANY, Codec
 from logd_client._engine.jobs.envelope import Envelope
 from logd_client._engine.jobs.queue_setup import Declaration
-from logd_client.values import epoch_seconds
 
 COUNT_MAX: Final = 2**31 - 1
 
@@ -184,9 +183,10 @@ def _warn_of_naive_time() -> None:
 def delay_ms_of(delay: object, wall_ms: Callable[[], int]) -> int:
     """Raises ConfigError."""
     if isinstance(delay, datetime):
+        due_ms = epoch_ms(delay)
         if delay.utcoffset() is None:
             _warn_of_naive_time()
-        delay = max(0, math.ceil(epoch_seconds(delay) * 1000) - wall_ms()) / 1000
+        delay = max(0, due_ms - wall_ms()) / 1000
     return duration_ms("delay", delay)
 
 

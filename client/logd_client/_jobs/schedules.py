@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, TypedDict
 from zoneinfo import available_timezones
 
 from logd_wire import job_headers
+from logd_wire.epoch import epoch_ms
 from logd_wire.errors import ConfigError
 
 from logd_client._config import choice, integer
@@ -228,6 +229,6 @@ def _interval(every: object) -> bytes:
 
 
 def _moment(name: str, moment: object) -> bytes:
-    if not isinstance(moment, datetime) or moment.utcoffset() is None or moment.timestamp() < 0:
+    if not isinstance(moment, datetime) or epoch_ms(moment) < 0 or moment.utcoffset() is None:
         raise ConfigError(f"{name} is {moment!r:.80}", hint="a datetime with a time zone")
-    return b"%d" % round(moment.timestamp() * 1000)
+    return b"%d" % epoch_ms(moment)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from logd_client import JobNotFoundError, JobStateError
 from logd_wire import job_headers
+from logd_wire.epoch import epoch_ms
 
 from logd.reports.queues import fingerprint, is_position
 
@@ -72,7 +73,7 @@ class Purge:
         """Read the jobs. False if they are too many to remember. Raises AuthError without READ."""
         # As the node's own purge does, this one leaves the next job of each BullMQ scheduler.
         spared = {
-            (each.name.encode(), b"%d" % round(each.next.timestamp() * 1000))
+            (each.name.encode(), b"%d" % epoch_ms(each.next))
             for each in self._queue.schedules()
             if each.next
         }

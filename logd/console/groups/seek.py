@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from logd_client import GroupLag, OffsetChange, TopicPartition
+from logd_wire.epoch import epoch_ms
 from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
@@ -112,7 +113,7 @@ async def _plan(request: PageRequest) -> Plan:
     if type(offset := place.get("to")) is int:
         place = {"to": dict.fromkeys(chosen, offset)}
     if isinstance(moment := place.get("to"), datetime):
-        to = f"@{format_time(max(round(moment.timestamp() * 1000), 0))}"
+        to = f"@{format_time(max(epoch_ms(moment), 0))}"
         place = _place(to)
     changes = await admin.alter_group_offsets(group, **place, topics=[topic] if topic else ())
     planned = changes = [each for each in changes if each.partition in chosen]

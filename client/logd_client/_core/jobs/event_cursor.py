@@ -7,15 +7,13 @@ A place is the numbers of a leader's cursor. One number alone is a time, and 0 t
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from logd_wire.epoch import epoch_ms
 from logd_wire.errors import ConfigError
-
-from logd_client.values import epoch_seconds
 
 EventPosition = tuple[int, ...]
 OLDEST: Final[EventPosition] = (0,)
@@ -37,7 +35,7 @@ class Start(NamedTuple):
 def start_of(since: object) -> Start:
     """Raises ConfigError."""
     if isinstance(since, datetime):
-        return Start((max(math.floor(epoch_seconds(since) * 1000), 0),))
+        return Start((max(epoch_ms(since), 0),))
     if since in (None, "now", "start"):
         return Start(OLDEST if since == "start" else NOW)
     if not isinstance(since, str) or not is_cursor(since):

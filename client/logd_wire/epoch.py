@@ -1,0 +1,22 @@
+"""A datetime as milliseconds since 1970, for the client, the commands and the console."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from logd_wire.errors import ConfigError
+
+
+def epoch_ms(when: datetime) -> int:
+    """The millisecond that `when` lies in; a naive one is local time. Raises ConfigError."""
+    # pandas' NaT is a datetime that equals nothing.
+    if when != when:
+        raise ConfigError(f"{when!r} is not a time", hint="leave out or fill in missing times")
+    try:
+        # Not the method of a subclass: pandas' Timestamp would read a naive time as UTC.
+        seconds = datetime.timestamp(when)
+    except (ValueError, OverflowError, OSError):
+        # The platform knows no local time that far out.
+        seconds = datetime.timestamp(datetime.combine(when.date(), when.time(), UTC))
+    # The float is not exact, so only the whole seconds are taken from it.
+    return round(seconds - when.microsecond / 1e6) * 1000 + when.microsecond // 1000
