@@ -141,6 +141,10 @@ class Sender:
         if self.refused:
             raise self._refusal()
 
+    def wait_for_sent(self) -> None:
+        """Return when every record so far has its answer. Raises LogdError."""
+        self._collect(0)
+
     def finish(self, timeout_seconds: float) -> None:
         """Wait a little for what is under way, close the producer, and count every answer."""
         with contextlib.suppress(LogdError, KeyboardInterrupt, TimeLimitPassed):

@@ -28,8 +28,8 @@ makes it faster; for many keys, read the topic once with consume. The scan stops
 transaction, and says so on stderr.
 
 A key can be in several partitions: after partitions were added, or when a producer chose them. In
-that case its last record in each partition is compared, and the latest timestamp wins. Exit code 4:
-there is no record of the key, or the newest one has no value (the key was deleted).
+that case its last record in each partition is compared, and the latest value wins. Exit code 4:
+there is no record of the key, or it was deleted in each of its partitions.
 
 \b
 Examples:
@@ -112,13 +112,17 @@ def get(
         raise NotFound(f"no record of key {key!r} in {searched}")
     # Of equal timestamps, the partition that producers choose today was written to last.
     home = partition_for_key(wanted, len(info.partitions))
+    # A tombstone deletes only in its own partition.
+    values = [each for each in last.values() if each.value is not None]
     found = max(
-        last.values(), key=lambda one: (one.timestamp_ms, one.partition == home, one.partition)
+        values or last.values(),
+        key=lambda one: (one.timestamp_ms, one.partition == home, one.partition),
     )
     shown = f"{topic}[{found.partition}]"
     if len(last) > 1:
         listed = ", ".join(map(str, sorted(last)))
-        invocation.say(f"the key is in partitions {listed}; {shown} has the latest timestamp")
+        result = f"{shown} has the latest value" if values else "each has a tombstone"
+        invocation.say(f"the key is in partitions {listed}; {result}")
     if found.value is None:
         raise NotFound(f"key {key!r} was deleted at offset {found.offset} of {shown}")
     as_document = json_line or invocation.format is Format.JSON

@@ -20,7 +20,10 @@ from logd.cli.terminal.output import refuse_list_formats
 from logd.platform.streams import END_OF_INPUT
 
 if TYPE_CHECKING:
-    from logd.cli.input.record_parser import Parser, Recipe
+    from logd_client import Producer
+
+    from logd.cli.actions.record_sender import Sender
+    from logd.cli.input.record_parser import Chunk, Parser, Recipe
 
 _LAST_WAIT_SECONDS = 5.0
 _REFUSALS_SHOWN = 5
@@ -34,6 +37,9 @@ stderr; -F json prints it to stdout instead.
 The input is text: a byte-order mark, CRLF and UTF-16 make no difference, and binary data needs
 --raw or -D. A line that cannot be read ends the command, after the lines before it have been sent.
 
+A tombstone without a partition goes to every partition that has its key, so the command first
+reads the topic. -J keeps each record's partition, and returns a dead letter to its origin's.
+
 \b
 Examples:
   echo hello | logd produce greetings
@@ -43,6 +49,7 @@ Examples:
   logd produce orders -K , --skip 1 -l export.csv  # without the header line
   printf 'a\\0b\\0' | logd produce blobs -D '\\0'     any delimiter
   logd produce orders -J < orders.json             what consume -J has printed
+  echo | logd produce users -k ann -Z              delete a key
   logd produce orders --schema orders-value < orders.jsonl
 """
 
@@ -111,8 +118,13 @@ TransactionalId = Annotated[
 JsonLines = Annotated[
     bool,
     typer.Option(
-        "--json", "-J", help="A line is a JSON document, with key, payload, headers and ts."
+        "--json", "-J", help="A line is a JSON document: key, payload, headers, partition and ts."
     ),
+]
+
+Repartition = Annotated[
+    bool,
+    typer.Option("--repartition", help="With -J: choose partitions by key, not as the lines say."),
 ]
 
 ValueSchema = Annotated[
@@ -181,6 +193,7 @@ def produce(
         ),
     ] = None,
     json_lines: JsonLines = False,
+    repartition: Repartition = False,
     file: Annotated[
         str | None,
         typer.Option("--file", "-l", metavar="FILE", help="Read this file instead of stdin."),
@@ -207,6 +220,7 @@ def produce(
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
     if empty_is_null and json_lines:
         invocation.refuse_unused("-Z", 'with -J: a tombstone has "payload": null')
+    recipe = _checked(recipe, repartition=repartition)
     recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
     parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
     options = {
@@ -259,6 +273,20 @@ def _recipe(
     )
 
 
+def _checked(recipe: Recipe, *, repartition: bool) -> Recipe:
+    """Refuse two sources of one field."""
+    from dataclasses import replace
+
+    tokens = recipe.template.tokens if recipe.template else frozenset()
+    if recipe.key is not None and (recipe.key_delimiter is not None or "k" in tokens):
+        raise UsageProblem("-k is the key of every record, so it excludes -K and %k in -f")
+    if recipe.partition is not None and (repartition or "p" in tokens):
+        raise UsageProblem("-p names the one partition, so it excludes --repartition and %p in -f")
+    if repartition and not recipe.envelopes:
+        raise UsageProblem("--repartition needs -J: other lines are placed by their keys anyway")
+    return replace(recipe, repartitions=True) if repartition else recipe
+
+
 def _with_schemas(
     invocation: Invocation, recipe: Recipe, value: str | None, key: str | None, message: str | None
 ) -> Recipe:
@@ -273,13 +301,14 @@ def _with_schemas(
     from logd_client.schemas import SchemaRegistry
 
     from logd.cli.connection.connect import open_admin
-    from logd.cli.input.json_values import encoder
+    from logd.cli.input.json_values import encoder, key_meaning
 
     with open_admin(invocation) as admin:
         registry = SchemaRegistry(admin)
         return replace(
             recipe,
             encode_key=None if key is None else encoder(registry, key, "key"),
+            key_meaning=bytes if key is None else key_meaning(registry, key),
             encode_value=None if value is None else encoder(registry, value, "value", message),
         )
 
@@ -364,8 +393,11 @@ def _send(
         try:
             if parser.is_text:
                 check_text(stream)
-            with WaitNotice(invocation.say, sender.pending, sender.last_error):
-                sender.run(parser.chunks(read_chunks(stream)))
+            with (
+                WaitNotice(invocation.say, sender.pending, sender.last_error),
+                _placed(invocation, parser, producer, sender, read_chunks(stream)) as chunks,
+            ):
+                sender.run(chunks)
         except BaseException as error:
             failure = _explained(error, parser.unit)
         sender.finish(0 if isinstance(failure, TimeLimitPassed) else _LAST_WAIT_SECONDS)
@@ -380,6 +412,25 @@ def _send(
         if isinstance(failure, LogdError):
             failure = suggest_topic(failure, topic, invocation)
         raise failure
+
+
+@contextlib.contextmanager
+def _placed(
+    invocation: Invocation,
+    parser: Parser,
+    producer: Producer[bytes, bytes],
+    sender: Sender,
+    data: Iterator[bytes],
+) -> Iterator[Iterator[Chunk]]:
+    recipe, chunks = parser.recipe, parser.chunks(data)
+    if recipe.partition is not None or not (recipe.envelopes or recipe.empty_is_null):
+        yield chunks
+        return
+    from logd.cli.actions.record_places import Placer
+
+    placer = Placer(invocation, producer, sender.topic, recipe.key_meaning)
+    with contextlib.closing(placer):
+        yield (placer.placed(chunk, sender.wait_for_sent) for chunk in chunks)
 
 
 def _explained(error: BaseException, unit: str) -> BaseException:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import exact_json
@@ -19,12 +18,12 @@ EXACT: Final[dict[str, Any]] = {
     "parse_float": exact_json.number,
     "object_pairs_hook": exact_json.unique_members,
 }
-SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
+_SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
 _ORIGIN: Final = f"{DEAD_LETTER_HEADER}topic"
 _ORIGIN_BYTES: Final = _ORIGIN.encode()
 #: What `consume -J` and kcat write.
 _ENVELOPE_FIELDS = frozenset(
-    {"topic", "partition", "offset", "tstype", "ts", "broker"}
+    {"topic", "partition", "offset", "tstype", "ts", "broker", "key_error", "value_error"}
     | {name + form for name in ("headers", "key", "payload") for form in ("", "_base64")}
 )
 
@@ -38,15 +37,15 @@ class PartEncoder(Protocol):
 
 def read_envelope(
     line: bytes,
-    on_unknown: Callable[[str], None],
+    topic: str,
     *,
     encode_key: PartEncoder | None = None,
     encode_value: PartEncoder | None = None,
-) -> tuple[bytes | None, bytes | None, Headers, Any]:
-    """Value, key, headers and timestamp of a line that `consume -J` made. Raises ValueError.
+) -> tuple[bytes | None, bytes | None, Headers, int | None, Any]:
+    """Value, key, headers, partition in `topic` and timestamp of a line that `consume -J` made.
 
-    `on_unknown` is called with the name of each field that envelopes do not have. With
-    an encoder, that part is any JSON value, as `consume --decode -J` prints it.
+    With an encoder, that part is any JSON value, as `consume --decode -J` prints it.
+    Raises ValueError.
     """
     try:
         document = json.loads(line, **EXACT) if encode_key or encode_value else json.loads(line)
@@ -66,8 +65,7 @@ def read_envelope(
     key = _part(document, "key", "key", encode_key)
     value = _part(document, "payload", "value", encode_value)
     if not _ENVELOPE_FIELDS.issuperset(document):
-        for name in sorted(document.keys() - _ENVELOPE_FIELDS):
-            on_unknown(name)
+        _refuse_unknown(document)
     exact = document.get("headers_base64")
     items = document.get("headers", []) if exact is None else exact
     if not isinstance(items, list) or len(items) % 2:
@@ -76,7 +74,31 @@ def read_envelope(
         (str(items[at]), _bytes_of(items[at + 1], is_base64=exact is not None))
         for at in range(0, len(items), 2)
     ]
-    return value, key, tuple(headers), document.get("ts")
+    partition = document.get("partition")
+    if partition is not None and (type(partition) is not int or partition < 0):
+        raise ValueError(f"{str(partition)[:40]!r} is no partition")
+    if headers and b"dlq" in line and document.get("topic") != topic:
+        partition = _origin_of(headers, topic, partition)
+    return value, key, tuple(headers), partition, document.get("ts")
+
+
+def _refuse_unknown(document: dict[str, Any]) -> None:
+    for name in sorted(document.keys() - _ENVELOPE_FIELDS):
+        if document[name] is not None:
+            raise ValueError(
+                f"-J does not know the field {name[:40]!r}: it reads key, payload, headers, "
+                "partition and ts; rename it, or remove it with jq -c 'del(.NAME)'"
+            )
+
+
+def _origin_of(headers: Any, topic: str, partition: int | None) -> int | None:
+    """A dead letter of `topic` returns to where it has failed, not to its own partition."""
+    from logd_client import Record
+
+    from logd.reports.dead_letters import dead_letter_of
+
+    letter = dead_letter_of(Record("", -1, -1, None, None, headers, -1))
+    return letter.partition if letter and letter.topic == topic else partition
 
 
 def is_bare_letter_from(topic: str, line: bytes) -> bool:
@@ -84,7 +106,7 @@ def is_bare_letter_from(topic: str, line: bytes) -> bool:
     if _ORIGIN_BYTES not in line:
         return False
     try:
-        value, key, headers, _ = read_envelope(line, lambda _: None)
+        value, key, headers, *_ = read_envelope(line, topic)
     except ValueError:
         return False
     return (_ORIGIN, topic.encode()) in headers and is_bare_letter(key, value, headers)
@@ -97,8 +119,8 @@ def _part(
     value, id_field = document.get(name), f"{part}_schema_id"
     has_schema = document.get(id_field) is not None
     if encoder is None:
-        if has_schema and not isinstance(value, str):
-            raise ValueError(f"the {part} has a schema: add {SCHEMA_OPTIONS[id_field]} SUBJECT")
+        if has_schema:
+            raise ValueError(f"the {part} has a schema: add {_SCHEMA_OPTIONS[id_field]} SUBJECT")
         return _bytes_in(document, name)
     for field in (f"{part}_error", f"{part}_loss"):
         if reason := document.pop(field, None):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from typing import Any, Final
 
 from logd_client.schemas import Codec, JsonView, SchemaRegistry, is_framed, schema_id
@@ -81,7 +82,22 @@ def key_matcher(
     return latest, matches
 
 
-def _comparable(codec: Codec, data: bytes) -> object:
+def key_meaning(registry: SchemaRegistry, subject: str) -> Callable[[bytes], Hashable]:
+    """What a stored key has in common with its other spellings, in any version."""
+    versions = registry.versions(subject, deleted=True)
+    ids = (registry.get(subject, version, deleted=True).id for version in versions)
+    codecs = {each: registry.codec(each) for each in ids}
+
+    def meaning(key: bytes) -> Hashable:
+        if is_framed(key) and (codec := codecs.get(schema_id(key))) is not None:
+            with contextlib.suppress(SerializationError):
+                return _comparable(codec, key)
+        return key
+
+    return meaning
+
+
+def _comparable(codec: Codec, data: bytes) -> Hashable:
     view = codec.view(data)
     return view.message, view.loss, exact_json.dumps(view.value, sort_keys=True)
 

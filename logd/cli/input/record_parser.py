@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import field
 from itertools import compress
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -13,7 +14,7 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
-from logd.cli.input.envelopes import SCHEMA_OPTIONS, is_bare_letter_from, read_envelope
+from logd.cli.input.envelopes import is_bare_letter_from, read_envelope
 from logd.cli.input.lines import split, text_lines
 from logd.cli.input.template import InputTemplate
 from logd.model.share_letters import WHY_BARE
@@ -25,7 +26,6 @@ Record = ProducerRecord[bytes, bytes]
 
 #: So many lines at the start, and the last of each chunk, are examined for likely mistakes.
 _SAMPLE_LINES = 1_000
-_UNKNOWN_FIELDS_MAX = 5
 #: Headers that mark a record as a job or an AMQP message.
 _QUEUE_HEADERS = frozenset({job_headers.NAME, "amqp-properties", "amqp-trailer"})
 
@@ -42,9 +42,13 @@ class Recipe:
     empty_is_null: bool = False
     #: Each line is a JSON document, as `logd consume -J` prints it.
     envelopes: bool = False
+    #: Whether the partition in such a document is left out.
+    repartitions: bool = False
     #: What writes the JSON of a key or a value with its schema. It raises ValueError.
     encode_key: Encoder | None = None
     encode_value: Encoder | None = None
+    #: Stored keys with the same meaning are one key.
+    key_meaning: Callable[[bytes], Hashable] = field(default_factory=lambda: bytes)
 
     @property
     def encodes(self) -> bool:
@@ -90,7 +94,7 @@ class Parser:
         self.skip = skip
         #: What messages call a piece of input.
         self.unit = "line" if delimiter in (None, b"\n", b"\r\n", b"\r") else "input record"
-        self._recipe = recipe
+        self.recipe = recipe
         self._warn = warn
         self._topic = topic
         self._delimiter = delimiter
@@ -99,7 +103,6 @@ class Parser:
         self._keyless = 0
         self._first_keyless = ""
         self._doubts: set[str] = set()
-        self._unknown_fields: set[str] = set()
 
     def chunks(self, data: Iterator[bytes]) -> Iterator[Chunk]:
         """Yield the records of `data`. Raises BadLine and NotText."""
@@ -117,15 +120,15 @@ class Parser:
 
     def warn_of_missing_keys(self) -> None:
         """Say how many lines lacked the delimiter of -K, if any did."""
-        if self._keyless and self._recipe.key is None:
-            delimiter = repr(self._recipe.key_delimiter)[1:]
+        if self._keyless:
+            delimiter = repr(self.recipe.key_delimiter)[1:]
             self._warn(
                 f"{counted(self._keyless, self.unit)} had no {delimiter} and went without a key, "
                 f"first {self._first_keyless}; check -K, or leave out titles with --skip N"
             )
 
     def _lines(self, data: Iterator[bytes]) -> Iterator[list[bytes]]:
-        recipe = self._recipe
+        recipe = self.recipe
         # Base64 and escapes make a record longer as JSON.
         bytes_max = RECORD_BYTES_MAX * (2 if recipe.envelopes else 1)
         if self._delimiter is not None:
@@ -133,18 +136,18 @@ class Parser:
         return text_lines(data, bytes_max)
 
     def _chunk(self, lines: list[bytes], numbers: Sequence[int]) -> Iterator[Chunk]:
-        is_explicit = self._recipe.parses or self._recipe.empty_is_null or self._delimiter
+        is_explicit = self.recipe.parses or self.recipe.empty_is_null or self._delimiter
         if not is_explicit and not all(lines):
             self._warn(r"empty lines are sent as empty records; -f '%v\n' skips them")
-        if self._recipe == Recipe():
+        if self.recipe == Recipe():
             yield Chunk(lines, numbers, list(map(len, lines)))
             return
-        skips_blanks = self._recipe.envelopes or (self.is_text and self._recipe.parses)
+        skips_blanks = self.recipe.envelopes or (self.is_text and self.recipe.parses)
         # An empty or blank line sorts before every printable one.
         if skips_blanks and min(lines) < b"!":
             wanted = [bool(line.strip()) or self._blank_is_record(line) for line in lines]
             lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
-        if self._recipe.envelopes:
+        if self.recipe.envelopes:
             wanted = [not is_bare_letter_from(self._topic, line) for line in lines]
             if not all(wanted):
                 self._warn(f"dead letters without a copy are not sent back: {WHY_BARE}")
@@ -153,7 +156,7 @@ class Parser:
         problem = None
         try:
             found = self._records(lines)
-            is_json = self._recipe.encodes and not self._recipe.envelopes
+            is_json = self.recipe.encodes and not self.recipe.envelopes
             records.extend(map(self._encoded, found) if is_json else found)
         except ValueError as error:
             problem = str(error)
@@ -170,7 +173,7 @@ class Parser:
 
     def _blank_is_record(self, line: bytes) -> bool:
         """Blanks may be delimiters or a value, and an empty line the tombstone of -k with -Z."""
-        recipe = self._recipe
+        recipe = self.recipe
         if recipe.envelopes or not (line or (recipe.empty_is_null and recipe.key is not None)):
             return False
         if recipe.template is not None:
@@ -178,7 +181,7 @@ class Parser:
         return not line or (recipe.key_delimiter is not None and recipe.key_delimiter in line)
 
     def _encoded(self, record: Record) -> Record:
-        recipe, key, value = self._recipe, record.key, record.value
+        recipe, key, value = self.recipe, record.key, record.value
         if key is not None and recipe.encode_key is not None:
             key = recipe.encode_key(key)
         if value is not None and recipe.encode_value is not None:
@@ -186,21 +189,11 @@ class Parser:
         return ProducerRecord(value, key, record.headers, record.partition, record.timestamp)
 
     def _records(self, lines: list[bytes]) -> Iterator[Record]:
-        recipe = self._recipe
+        recipe = self.recipe
         key, headers, partition = recipe.key, recipe.headers, recipe.partition
         empty = None if recipe.empty_is_null else b""
         if recipe.envelopes:
-            if key is not None and recipe.encode_key is not None:
-                key = recipe.encode_key(key)
-            for line in lines:
-                value, own_key, own_headers, timestamp = read_envelope(
-                    line,
-                    self._unknown_field,
-                    encode_key=recipe.encode_key,
-                    encode_value=recipe.encode_value,
-                )
-                chosen = key if own_key is None else own_key
-                yield ProducerRecord(value, chosen, own_headers + headers, partition, timestamp)
+            yield from self._enveloped(lines)
         elif recipe.template is not None:
             for found in map(recipe.template.read, lines):
                 yield ProducerRecord(
@@ -222,26 +215,37 @@ class Parser:
             for line in lines:
                 yield ProducerRecord(line or empty, key, headers, partition)
 
-    def _unknown_field(self, name: str) -> None:
-        if name not in self._unknown_fields and len(self._unknown_fields) < _UNKNOWN_FIELDS_MAX:
-            self._unknown_fields.add(name)
-            detail = "it reads key, payload, headers and ts"
-            if name in SCHEMA_OPTIONS:
-                detail = f"without {SCHEMA_OPTIONS[name]}, the text is stored with no schema"
-            self._warn(f"-J ignores the field {name[:40]!r}; {detail}")
+    def _enveloped(self, lines: list[bytes]) -> Iterator[Record]:
+        recipe, key = self.recipe, self.recipe.key
+        if key is not None and recipe.encode_key is not None:
+            key = recipe.encode_key(key)
+        keeps_partition = recipe.partition is None and not recipe.repartitions
+        for line in lines:
+            value, own_key, headers, partition, timestamp = read_envelope(
+                line, self._topic, encode_key=recipe.encode_key, encode_value=recipe.encode_value
+            )
+            if key is not None and own_key not in (None, key):
+                raise ValueError("it has another key than -k; leave out one of them")
+            yield ProducerRecord(
+                value,
+                own_key if key is None else key,
+                headers + recipe.headers,
+                partition if keeps_partition else recipe.partition,
+                timestamp,
+            )
 
     def _examine(self, lines: list[bytes], numbers: Sequence[int], records: list[Record]) -> None:
         def named(at: int) -> str:
             return f"{self.unit} {numbers[at]} ({lines[at][:40].decode(errors='replace')!r})"
 
         if self._keyless and not self._first_keyless:
-            delimiter = self._recipe.key_delimiter or b""
+            delimiter = self.recipe.key_delimiter or b""
             self._first_keyless = named([delimiter in line for line in lines].index(False))
-        if not (self._recipe.envelopes or self._recipe.template):
+        if not (self.recipe.envelopes or self.recipe.template):
             return
         last = len(records) - 1
         for at in (*range(min(last, _SAMPLE_LINES - self._parsed_lines)), last):
-            doubt = _doubt(records[at], self._recipe)
+            doubt = _doubt(records[at], self.recipe)
             if doubt is not None and doubt not in self._doubts:
                 self._doubts.add(doubt)
                 self._warn(f"{named(at)} {doubt}")

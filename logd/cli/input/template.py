@@ -161,6 +161,8 @@ class InputTemplate:
                 name = b"v" if piece == "s" else piece.encode()
                 pattern += b"(?P<" + name + (b">.*)" if last else b">.*?)")
         self._pattern = re.compile(pattern + b"\r?" if has_cr else pattern, re.DOTALL)
+        #: The letters of its fields.
+        self.tokens = frozenset(tokens)
         #: Everything between the fields.
         self.literals = b"".join(piece for piece in pieces if isinstance(piece, bytes))
 

@@ -78,7 +78,7 @@ def _spans(numbers: list[int]) -> list[list[int]]:
     """First and last of each run of consecutive numbers."""
     spans: list[list[int]] = []
     for number in numbers:
-        if spans and spans[-1][1] == number - 1:
+        if spans and number - spans[-1][1] in (0, 1):
             spans[-1][1] = number
         else:
             spans.append([number, number])

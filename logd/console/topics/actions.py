@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import Final
 
 from logd_client import PartitionInfo, Record, TopicInfo, TopicPartition
-from logd_wire import partition_for_key
 from logd_wire.errors import LogdError
 from logd_wire.limits import PARTITIONS_PER_TOPIC_MAX
 from logd_wire.words import counted
@@ -90,11 +89,9 @@ async def _delete_everywhere(
     key = tombstone.key or b""
     await request.require("WRITE", "topic", topic.name)
     found, doubt = await partitions_with(request, topic, key)
-    if doubt or not found:
-        found.add(partition_for_key(key, len(topic.partitions)))
-    shown = " && ".join(_produce_command(tombstone, number) for number in sorted(found))
-    note = doubt and f" {doubt} If another partition has the key, name that partition."
-    return await _send(request, tombstone, sorted(found), shown, note)
+    shown = _produce_command(tombstone, None)
+    note = doubt and f" {doubt} So every partition has got the tombstone."
+    return await _send(request, tombstone, found, shown, note)
 
 
 async def delete_key(request: PageRequest) -> Response:

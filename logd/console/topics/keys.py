@@ -11,17 +11,22 @@ from logd_wire.errors import AuthenticationError, LogdError
 
 from logd.console.topics.reading import BUFFER_BYTES, Reader
 from logd.console.web import PageRequest
+from logd.reports.key_places import KeyPlaces
 
 SCAN_S: Final = 10.0
 
 
 async def partitions_with(
     request: PageRequest, topic: TopicInfo, key: bytes
-) -> tuple[set[int], str]:
-    """The partitions that have a record of `key`, and a sentence if there may be more."""
-    found: set[int] = set()
-    if len(topic.partitions) == 1:
-        return found, ""
+) -> tuple[list[int], str]:
+    """The partitions for a tombstone of `key`, and a sentence if the search has failed."""
+    places = KeyPlaces([key])
+    doubt = await _search(request, topic, places) if len(topic.partitions) > 1 else ""
+    places.is_complete = not doubt
+    return [number for number, _ in places.for_tombstone(key, len(topic.partitions))], doubt
+
+
+async def _search(request: PageRequest, topic: TopicInfo, places: KeyPlaces) -> str:
     spans = {each.partition: range(each.start_offset, each.end_offset) for each in topic.partitions}
     # The key may lie in or behind an open transaction.
     consumer = request.clients.consumer(
@@ -37,15 +42,14 @@ async def partitions_with(
                 aclosing(Reader(consumer, topic.name).read(spans)) as batches,
             ):
                 async for records in batches:
-                    if any(each.key == key for each in records):
-                        found.add(records[0].partition)
+                    places.note(records)
                     # Buffered records come without a wait, and the limit acts only in one.
                     await asyncio.sleep(0)
         except AuthenticationError:
             raise
         except LogdError as error:
-            return found, f"The topic could not be searched for the key: {error.message}."
+            return f"The topic could not be searched for the key: {error.message}."
         except TimeoutError:
-            return found, f"The search for the key has stopped after {SCAN_S:.0f} s."
+            return f"The search for the key has stopped after {SCAN_S:.0f} s."
     silent = any(each.end_offset < 0 for each in topic.partitions)
-    return found, "A partition without a leader was not searched for the key." if silent else ""
+    return "A partition without a leader was not searched for the key." if silent else ""

@@ -108,6 +108,9 @@ def test_an_input_record_that_does_not_fit_is_named_by_its_number(line: bytes, s
         (b'{"payload": "p", "headers": ["a"]}', "no list of names and values"),
         (b'{"payload_base64": "!", "payload": null}', "base64"),
         (b'{"user": "ann"}', "leave -J out"),
+        (b'{"Key": "a", "payload": "1"}', "does not know the field 'Key'"),
+        (b'{"payload": "1", "partition": "1"}', "is no partition"),
+        (b'{"payload": "text", "value_schema_id": 1}', "add --schema"),
         (b"{", "one object a line"),
         (b"Export of May", "--skip 1"),
     ],
@@ -189,7 +192,6 @@ def test_what_a_format_asks_for_is_not_removed() -> None:
         (KEYED, b"a:1\n\nb 2\nc 3\n", "2 lines had no ':' and went without a key, first line 3"),
         (Recipe(), b"a\n\n", "empty lines"),
         (JSON, b'{"ts": 1700000000, "payload": "1"}', "looks like seconds"),
-        (JSON, b'{"Key": "a", "payload": "1"}\n', "ignores the field 'Key'"),
     ],
 )
 def test_likely_mistakes_get_one_warning(recipe: Recipe, data: bytes, said: str) -> None:

@@ -49,14 +49,16 @@ def test_get_takes_the_newest_record_of_all_partitions(node: Shell) -> None:
         (1, 20, "home", (0, b"home\n")),
         (2, 20, "tie", (0, b"home\n")),
         (2, 30, "placed", (0, b"placed\n")),
-        (1, 40, None, (4, b"")),
+        (1, 40, None, (0, b"placed\n")),
+        (2, 41, None, (0, b"old\n")),
+        (0, 42, None, (4, b"")),
         (0, 50, "back", (0, b"back\n")),
     ]:
         put(partition, ts, value)
         done = node.run("get", "keys", key)
         assert (done.returncode, done.stdout) == expected
         assert b"the key is in partitions 0, 1" in done.stderr
-    assert node.out("get", "keys", key, "-p", "2") == b"placed\n"
+    assert node.out("get", "keys", key, "-p", "0") == b"back\n"
 
 
 def test_earliest_and_latest_are_places(node: Shell) -> None:

@@ -147,7 +147,7 @@ async def test_a_tombstone_reaches_its_key_wherever_that_was_placed(console, mon
     monkeypatch.setattr(keys, "SCAN_S", 0)
     hurried = await console.post("/topics/t/produce", key="k", format="null")
     assert "The search for the key has stopped" in text_of(hurried)
-    assert home in await tombstones(console)
+    assert set(await tombstones(console)) == {0, 1, 2, 3}
 
 
 async def test_the_page_of_a_record_deletes_its_key_in_its_partition(console):
