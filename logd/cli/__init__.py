@@ -14,6 +14,7 @@ connection                  settings, clients and the time limit
 input                       parsers of arguments, stdin, passwords and files
 process                     start, imports, signals and streams of the process
 options, exits              global options and exit codes
+contradictions              flags that exclude each other in any command
 node_for_tests              the child process of `logd.testing.serve`
 console_process             the console of `logd serve --dev` and `logd dev up`
 """

@@ -1,7 +1,7 @@
 """The global options, which every command takes before and after its name.
 
 They are attached to every command and group by `Command` and `Group`, parsed where they stand,
-and gathered in one `Invocation` for the whole run: what stands later wins, `-X` adds up.
+and gathered in one `Invocation` for the whole run. `-X` and `-v` add up.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from logd_wire.words import printable
 from typer._types import TyperChoice
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
+from logd.cli.contradictions import noting_flags, refuse_contradictions
 from logd.cli.exits import UsageProblem
 from logd.cli.process import startup
 from logd.platform.node_support import require_node_support
@@ -136,7 +137,9 @@ def client_pairs(items: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 
 def _store_property(ctx: typer.Context, _: TyperOption, value: Any) -> None:
-    invocation_of(ctx).properties.update(client_pairs(value or ()))
+    for key, text in client_pairs(value or ()):
+        if invocation_of(ctx).properties.setdefault(key, text) != text:
+            raise typer.BadParameter(f"{key} is given twice, with different values")
 
 
 def _store_timeout(ctx: typer.Context, _: TyperOption, value: Any) -> None:
@@ -246,6 +249,9 @@ class Command(TyperCommand):
         super().__init__(*args, **kwargs)
         self.params = [*self.params, *_GLOBAL_PARAMETERS]
 
+    def make_parser(self, ctx: Any) -> Any:
+        return noting_flags(super().make_parser(ctx), ctx)
+
     def format_options(self, ctx: Any, formatter: Any) -> None:
         _format_options(self, ctx, formatter)
 
@@ -253,6 +259,7 @@ class Command(TyperCommand):
         return _with_comments(super().get_help(ctx))
 
     def invoke(self, ctx: Any) -> Any:
+        refuse_contradictions(ctx)
         name = ctx.find_root().invoked_subcommand
         if name in _FOR_LOCAL_NODES:
             require_node_support(f"`logd {name}`")
@@ -266,6 +273,9 @@ class Group(TyperGroup):
     def __init__(self, **kwargs: Any) -> None:
         super().__init__(**kwargs)
         self.params = [*self.params, *_GLOBAL_PARAMETERS]
+
+    def make_parser(self, ctx: Any) -> Any:
+        return noting_flags(super().make_parser(ctx), ctx)
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         _format_options(self, ctx, formatter)

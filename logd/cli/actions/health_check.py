@@ -17,6 +17,7 @@ from logd.cli.connection.node_socket import BARE, admin_for, socket_path
 from logd.cli.exits import ExitCode, UsageProblem
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit, hand_over
+from logd.model.addresses import is_loopback
 from logd.model.shortages import ADVICE
 from logd.reports.health import (
     CLOCK_WAS_SET,
@@ -110,6 +111,9 @@ def _own_problems(admin: Admin, node_id: int) -> Problems:
 def ask_membership(invocation: Invocation, local: str | None, *, only_up: bool) -> Health:
     """Ask one node whether it is in service, or only whether it answers."""
     if has_fallback := local == BARE:
+        named = (invocation.bootstrap or "localhost").split(",")
+        if not all(is_loopback(each) or is_loopback(f"{each}:0") for each in named):
+            raise UsageProblem("--local asks the node on this machine, so -b must be on loopback")
         try:
             socket_path(invocation, local)
         except (NetworkError, AuthError):
@@ -126,6 +130,8 @@ def ask_node(invocation: Invocation, address: str) -> Health:
     """Ask the admin port of one node whether it is ready. Raises NetworkError when it is silent."""
     import http.client
 
+    if invocation.bootstrap:
+        raise UsageProblem("--local asks this machine's admin port; leave out -b, or --local")
     start_time_limit(invocation)
     host, port = _reachable(address)
     try:

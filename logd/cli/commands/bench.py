@@ -257,6 +257,9 @@ def _measure(ctx: typer.Context, workload: Workload, *, bare: bool) -> None:
     own = settings.bootstrap_source == "default"
     if own:
         require_node_support("`logd bench` without -b")
+    elif options["data_dir"] is not None:
+        source = settings.bootstrap_source
+        raise UsageProblem(f"--data-dir is for the benchmark's own node, but {source} names one")
     progress = Progress(invocation, f"bench {workload.kind}")
     run: Callable[..., Result] = {
         "produce": runs.produce,

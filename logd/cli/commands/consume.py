@@ -14,6 +14,7 @@ from logd_wire.errors import UnknownTopicError
 from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
+from logd.cli.connection.settings import option_name
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_partitions
 from logd.cli.options import Format, Invocation, command, invocation_of
@@ -263,6 +264,9 @@ def _consume_as_member(
 
     topics, render, wanted, number, exit_at_end, level = reading
     reset = reset_of("start" if offset is None else offset)
+    given = {option_name(key): text for key, text in invocation.properties.items()}
+    if offset is not None and given.get("auto_offset_reset", reset) != reset:
+        raise UsageProblem(f"-o {offset} contradicts -X auto.offset.reset; leave out one of them")
     options = {"group_id": group, "auto_offset_reset": reset, "isolation_level": level}
     if number == 0:
         return

@@ -181,10 +181,13 @@ def set_values(
     invocation = invocation_of(ctx)
     path, profiles = _load(invocation)
     settings = profiles.profiles.setdefault(check_profile_name(name), {})
+    given: dict[str, str] = {}
     for key, value in client_pairs(pairs):
         if value:
             check_client_setting(key, value)
         wanted = setting_name(key)
+        if given.setdefault(wanted, value) != value:
+            raise ConfigError(f"{wanted} is given twice, with different values")
         for spelling in [each for each in settings if setting_name(each) == wanted]:
             del settings[spelling]
         if value:

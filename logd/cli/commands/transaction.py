@@ -20,7 +20,7 @@ AsJson = Annotated[bool, typer.Option("--json", help="The same as -F json.")]
 
 def _invocation(ctx: typer.Context, *, as_json: bool) -> Invocation:
     invocation = invocation_of(ctx)
-    if as_json and invocation.format is None:
+    if as_json:
         invocation.format = Format.JSON
     return invocation
 

@@ -54,7 +54,14 @@ def open_consumer(invocation: Invocation, *topics: str, **chosen: Any) -> Consum
     """A Consumer of `topics`, if any; `chosen` wins over the profile, but not over -X."""
     from logd_client import Consumer
 
-    return Consumer(*topics, **_prepare(invocation, Consumer, chosen))
+    options = _prepare(invocation, Consumer, chosen)
+    if "group_id" not in chosen:
+        if "group_id" in map(option_name, invocation.properties):
+            raise ConfigError("-X group.id names no group here", hint="use logd consume -g GROUP")
+        # The group of a profile or a variable must not be moved by a mere look at a topic.
+        options.pop("group_id", None)
+        options.pop("group_instance_id", None)
+    return Consumer(*topics, **options)
 
 
 def open_producer(invocation: Invocation, **chosen: Any) -> Producer[bytes, bytes]:
@@ -91,12 +98,19 @@ def _prepare(invocation: Invocation, client: type, chosen: dict[str, Any]) -> di
             continue
         if settings.properties.get(name, ("", ""))[1] != "flag -X":
             options[name] = value
-        elif name in _SET_BY_FLAGS and options.get(name) != value:
-            invocation.say_once(f"logd: -X {setting_name(name)} overrides the value {value!r}")
+        elif name in _SET_BY_FLAGS and _spelled(options.get(name)) != _spelled(value):
+            raise ConfigError(
+                f"-X {setting_name(name)} contradicts the value {value!r} of this command",
+                hint="leave it out",
+            )
     options["bootstrap_servers"] = settings.bootstrap
     if "client_id" in _parameters(client):
         options.setdefault("client_id", _CLIENT_ID)
     return options
+
+
+def _spelled(value: object) -> str:
+    return "all" if str(value) == "-1" else str(value).lower()
 
 
 def security_options(invocation: Invocation) -> dict[str, Any]:

@@ -53,7 +53,7 @@ def client_settings(invocation: Invocation) -> ClientSettings:
         for variable, keyword in VARIABLES.items()
         if environ.get(variable)
     }
-    flags = {option_name(key): (text, "flag -X") for key, text in invocation.properties.items()}
+    flags = {name: (text, "flag -X") for name, text in _flags(invocation).items()}
     for stronger in (inherited, flags):
         for key in displaced(properties, [key for key in stronger if stronger[key][0]]):
             del properties[key]
@@ -65,6 +65,17 @@ def client_settings(invocation: Invocation) -> ClientSettings:
         empty = [variable for variable in variables if environ.get(variable) == ""]
         empty += [f"{key} of {source}" for key in _empty_addresses(settings)]
     return ClientSettings(bootstrap, bootstrap_source, name, properties, tuple(empty))
+
+
+def _flags(invocation: Invocation) -> dict[str, str]:
+    """Those of -X by option. Raises ConfigError if two spellings of a setting disagree."""
+    seen = {"bootstrap": invocation.bootstrap} if invocation.bootstrap else {}
+    for key, text in invocation.properties.items():
+        if seen.setdefault(setting_name(key), text) != text:
+            raise ConfigError(
+                f"-X {key} contradicts another flag", hint=f"give {setting_name(key)} once"
+            )
+    return {option_name(key): text for key, text in invocation.properties.items()}
 
 
 def _refuse_empty_flags(invocation: Invocation) -> None:

@@ -34,7 +34,8 @@ def parse_pairs(option: str, items: list[str] | None) -> dict[str, str]:
         key, equals, value = item.partition("=")
         if not key or not equals:
             raise UsageProblem(f"{option} {item!r}: write KEY=VALUE, as in retention.ms=3600000")
-        pairs[key] = value
+        if pairs.setdefault(key, value) != value:
+            raise UsageProblem(f"{option} {key!r} is given twice, with different values")
     return pairs
 
 

@@ -248,7 +248,7 @@ def test_global_options_before_and_after_the_command(monkeypatch: pytest.MonkeyP
     for arguments in (
         "-F json -b two:2 -X linger.ms=9 profile --profile a show",
         "profile -b two:2 show -F json --profile a -X linger.ms=9",
-        "-F yaml -b x:3 profile -X linger.ms=8 show -F json --profile a -X linger.ms=9 -b two:2",
+        "-F json -b two:2 profile -X linger.ms=9 show -F json --profile a -X linger.ms=9 -b two:2",
     ):
         result = logd(*arguments.split())
         assert result.exit_code == 0, result.output
