@@ -10,7 +10,7 @@ from logd_wire.errors import ConfigError
 def epoch_ms(when: datetime) -> int:
     """The millisecond that `when` lies in; a naive one is local time. Raises ConfigError."""
     # pandas' NaT is a datetime that equals nothing.
-    if when != when:
+    if when != when:  # noqa: PLR0124
         raise ConfigError(f"{when!r} is not a time", hint="leave out or fill in missing times")
     try:
         # Not the method of a subclass: pandas' Timestamp would read a naive time as UTC.
