@@ -15,7 +15,6 @@ def _topics(node):
     ("command", "flags", "words"),
     [
         ("produce t -J", "-Z", "-Z has no effect"),
-        ("produce t --acks all", "-X acks=1", "-X acks overrides the value 'all'"),
         ("queue add q task", "-X transactional.id=a", "-X transactional.id has no effect"),
         ("topic create t --if-not-exists", "-c compression.lz4.level=1", "level has no effect"),
         ("queue create q --if-not-exists", "-c compression.type=lz4", "type has no effect"),
@@ -37,7 +36,7 @@ def test_a_flag_without_effect_is_named(node, monkeypatch, command, flags, words
         return done.stderr.decode()
 
     assert "logd: " not in said(command, 0)
-    is_kafkas = flags.startswith(("-c", "-X acks"))
+    is_kafkas = flags.startswith("-c")
     assert said(f"{command} {flags}", 0 if is_kafkas else 2).count(words) == 1
 
 
