@@ -366,7 +366,6 @@ def _send(
     from logd.cli.actions.record_sender import Sender
     from logd.cli.actions.wait_notice import WaitNotice
     from logd.cli.connection.connect import open_producer, suggest_topic
-    from logd.cli.input.lines import check_text, read_chunks
     from logd.cli.process.signals import ended_in_order
     from logd.cli.terminal.output import Progress
     from logd.cli.views.produce_view import extent, summarize
@@ -391,11 +390,9 @@ def _send(
     failure: BaseException | None = None
     with ended_in_order():
         try:
-            if parser.is_text:
-                check_text(stream)
             with (
                 WaitNotice(invocation.say, sender.pending, sender.last_error),
-                _placed(invocation, parser, producer, sender, read_chunks(stream)) as chunks,
+                _placed(invocation, parser, producer, sender, stream) as chunks,
             ):
                 sender.run(chunks)
         except BaseException as error:
@@ -420,9 +417,9 @@ def _placed(
     parser: Parser,
     producer: Producer[bytes, bytes],
     sender: Sender,
-    data: Iterator[bytes],
+    stream: BinaryIO,
 ) -> Iterator[Iterator[Chunk]]:
-    recipe, chunks = parser.recipe, parser.chunks(data)
+    recipe, chunks = parser.recipe, parser.chunks(stream)
     if recipe.partition is not None or not (recipe.envelopes or recipe.empty_is_null):
         yield chunks
         return

@@ -21,10 +21,12 @@ EXACT: Final[dict[str, Any]] = {
 _SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
 _ORIGIN: Final = f"{DEAD_LETTER_HEADER}topic"
 _ORIGIN_BYTES: Final = _ORIGIN.encode()
-#: What `consume -J` and kcat write.
-_ENVELOPE_FIELDS = frozenset(
-    {"topic", "partition", "offset", "tstype", "ts", "broker", "key_error", "value_error"}
-    | {name + form for name in ("headers", "key", "payload") for form in ("", "_base64")}
+#: What `consume -J` and kcat write for a record of text, and for any record.
+_TEXT_FIELDS: Final = frozenset(
+    {"topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload"}
+)
+_ENVELOPE_FIELDS: Final = _TEXT_FIELDS.union(
+    {"headers_base64", "key_base64", "payload_base64", "key_error", "value_error"}
 )
 
 
@@ -62,10 +64,13 @@ def read_envelope(
             "it is no JSON object with a payload, as consume -J prints them; "
             f"{split}leave -J out to send each line as it is"
         )
-    key = _part(document, "key", "key", encode_key)
-    value = _part(document, "payload", "value", encode_value)
-    if not _ENVELOPE_FIELDS.issuperset(document):
+    if encode_key or encode_value or not _TEXT_FIELDS.issuperset(document):
+        key = _part(document, "key", "key", encode_key)
+        value = _part(document, "payload", "value", encode_value)
         _refuse_unknown(document)
+    else:
+        key = _bytes_of(document.get("key"), is_base64=False)
+        value = _bytes_of(document["payload"], is_base64=False)
     exact = document.get("headers_base64")
     items = document.get("headers", []) if exact is None else exact
     if not isinstance(items, list) or len(items) % 2:

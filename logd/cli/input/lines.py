@@ -45,15 +45,26 @@ def split(chunks: Iterable[bytes], delimiter: bytes, bytes_max: int) -> Iterator
         yield [bytes(rest)]
 
 
-def text_lines(chunks: Iterable[bytes], bytes_max: int) -> Iterator[list[bytes]]:
-    """Lines in UTF-8. Raises NotText."""
-    return split(map(str.encode, decoded(chunks)), b"\n", bytes_max)
-
-
-def check_text(stream: BinaryIO) -> None:
-    """Raise NotText before any of a file is stored. A pipe can only be checked as it is read."""
+def text_chunks(stream: BinaryIO) -> Iterator[bytes]:
+    """The input in UTF-8. Raises NotText: for a file at once, for a pipe where it is found."""
     file = getattr(stream, "raw", stream)
     if file.seekable() and not file.isatty():
         start = file.tell()
-        deque(decoded(read_chunks(stream)), maxlen=0)
+        is_unchanged = _checked(stream)
         file.seek(start)
+        if is_unchanged:
+            return read_chunks(stream)
+    return map(str.encode, decoded(read_chunks(stream)))
+
+
+def _checked(stream: BinaryIO) -> bool:
+    """Whether the text is its own bytes, which spares decoding them again. Raises NotText."""
+    found: set[int] = set()
+
+    def noted(chunk: bytes) -> bytes:
+        # CR, and a byte of each byte-order mark.
+        found.update(each for each in b"\r\xef\xff" if each in chunk)
+        return chunk
+
+    deque(decoded(map(noted, read_chunks(stream))), maxlen=0)
+    return not found

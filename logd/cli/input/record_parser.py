@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import field
 from itertools import compress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple
 
 from logd_client import ProducerRecord
 from logd_wire import job_headers
@@ -15,7 +15,7 @@ from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
 from logd.cli.input.envelopes import is_bare_letter_from, read_envelope
-from logd.cli.input.lines import split, text_lines
+from logd.cli.input.lines import read_chunks, split, text_chunks
 from logd.cli.input.template import InputTemplate
 from logd.model.share_letters import WHY_BARE
 
@@ -98,17 +98,17 @@ class Parser:
         self._warn = warn
         self._topic = topic
         self._delimiter = delimiter
-        self.is_text = delimiter is None
+        self._is_text = delimiter is None
         self._parsed_lines = 0
         self._keyless = 0
         self._first_keyless = ""
         self._doubts: set[str] = set()
 
-    def chunks(self, data: Iterator[bytes]) -> Iterator[Chunk]:
-        """Yield the records of `data`. Raises BadLine and NotText."""
+    def chunks(self, stream: BinaryIO) -> Iterator[Chunk]:
+        """Yield the records of `stream`. Raises BadLine and NotText."""
         seen = 0
         try:
-            for lines in self._lines(data):
+            for lines in self._lines(stream):
                 first, seen = max(seen, self.skip) + 1, seen + len(lines)
                 if first <= seen:
                     del lines[: first - seen - 1]
@@ -127,13 +127,13 @@ class Parser:
                 f"first {self._first_keyless}; check -K, or leave out titles with --skip N"
             )
 
-    def _lines(self, data: Iterator[bytes]) -> Iterator[list[bytes]]:
+    def _lines(self, stream: BinaryIO) -> Iterator[list[bytes]]:
         recipe = self.recipe
         # Base64 and escapes make a record longer as JSON.
         bytes_max = RECORD_BYTES_MAX * (2 if recipe.envelopes else 1)
         if self._delimiter is not None:
-            return split(data, self._delimiter, bytes_max)
-        return text_lines(data, bytes_max)
+            return split(read_chunks(stream), self._delimiter, bytes_max)
+        return split(text_chunks(stream), b"\n", bytes_max)
 
     def _chunk(self, lines: list[bytes], numbers: Sequence[int]) -> Iterator[Chunk]:
         is_explicit = self.recipe.parses or self.recipe.empty_is_null or self._delimiter
@@ -142,7 +142,7 @@ class Parser:
         if self.recipe == Recipe():
             yield Chunk(lines, numbers, list(map(len, lines)))
             return
-        skips_blanks = self.recipe.envelopes or (self.is_text and self.recipe.parses)
+        skips_blanks = self.recipe.envelopes or (self._is_text and self.recipe.parses)
         # An empty or blank line sorts before every printable one.
         if skips_blanks and min(lines) < b"!":
             wanted = [bool(line.strip()) or self._blank_is_record(line) for line in lines]

@@ -29,13 +29,23 @@ def pieces_of(data: bytes, delimiter: bytes = b"\n") -> list[bytes]:
     return [piece for chunk in chunks for piece in chunk]
 
 
+class Pipe(io.RawIOBase):
+    """It gives `step` bytes at a time."""
+
+    def __init__(self, data: bytes, step: int) -> None:
+        self._chunks = (data[at : at + step] for at in range(0, len(data), step))
+
+    def read(self, _size: int = -1, /) -> bytes:
+        return next(self._chunks, b"")
+
+
 def parsed(
-    data: bytes, recipe: Recipe, step: int = 2**20, **options: Any
+    data: bytes, recipe: Recipe, step: int = 0, **options: Any
 ) -> tuple[list[ProducerRecord[bytes, bytes]], set[str]]:
-    """Records and warnings of `data`, which arrives `step` bytes at a time."""
+    """Records and warnings of `data`, in a file or in a pipe with this `step`."""
     warnings: set[str] = set()
     parser = Parser(recipe, warnings.add, **options)
-    chunks = parser.chunks(data[at : at + step] for at in range(0, len(data), step))
+    chunks = parser.chunks(cast(Any, Pipe(data, step)) if step else io.BytesIO(data))
     found = [each for chunk in chunks for each in chunk.records]
     parser.warn_of_missing_keys()
     return [ProducerRecord(each) if isinstance(each, bytes) else each for each in found], warnings
@@ -144,7 +154,7 @@ def test_text_gives_the_same_records_however_it_is_saved(
     for end in ("\n", "\r\n", "\r", "\r\r\n"):
         for lines in ([one, two, three], ["", one, "  ", "\ufeff" + two, three, "", ""]):
             data = ("\ufeff" + end.join(lines)).encode(encoding)
-            for step in (1, 7, len(data)):
+            for step in (0, 1, 7):
                 assert parsed(data, recipe, step) == (expected, set())
 
 
@@ -153,7 +163,7 @@ def test_text_gives_the_same_records_however_it_is_saved(
 def test_plain_lines_are_text(encoding: str, end: str) -> None:
     lines = ["tea", " café ", "a\u2028b\x0cc"]
     data = "".join(line + end for line in lines).encode(encoding)
-    for step in (1, len(data)):
+    for step in (0, 1):
         assert parsed(data, Recipe(), step) == ([ProducerRecord(x.encode()) for x in lines], set())
 
 
@@ -170,7 +180,7 @@ def test_plain_lines_are_text(encoding: str, end: str) -> None:
 def test_binary_data_needs_a_delimiter_and_then_keeps_every_byte(data: bytes) -> None:
     with pytest.raises(NotText):
         parsed(data, KEYED)
-    for step in (1, len(data)):
+    for step in (0, 1):
         records, _ = parsed(data, KEYED, step, delimiter=b"\n")
         assert [b":".join([r.key, r.value]) if r.key is not None else r.value for r in records] == (
             pieces_of(data)

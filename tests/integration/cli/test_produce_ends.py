@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import json
 import signal
 import subprocess
@@ -83,7 +84,7 @@ def test_counts_are_exact_after_a_signal(node: Shell, number: signal.Signals, co
 
 def test_ctrl_c_while_answers_are_counted_loses_none(node: Shell) -> None:
     node.out("topic", "create", "counted", "-c", "cleanup.policy=compact")
-    chunks = Parser(Recipe(key_delimiter=b":"), pytest.fail).chunks(iter([b"a:1\nx\nb:2\n"]))
+    chunks = Parser(Recipe(key_delimiter=b":"), pytest.fail).chunks(io.BytesIO(b"a:1\nx\nb:2\n"))
     sender = Sender(
         Producer(node.environ["LOGD_BOOTSTRAP"]),
         "counted",

@@ -1,5 +1,6 @@
 """`produce` calls a line uncertain only if it may be stored."""
 
+import io
 import json
 
 import pytest
@@ -49,7 +50,7 @@ def fate_of_lines(producer):
 
     sender = Sender(producer, "t", rate_per_second=0, on_progress=ignore, on_refused=ignore)
     with pytest.raises(LogdError):
-        sender.run(Parser(Recipe(), pytest.fail).chunks(iter([LINES])))
+        sender.run(Parser(Recipe(), pytest.fail).chunks(io.BytesIO(LINES)))
     sender.finish(0)
     return extent(sender, "line", 0).removeprefix("lines 1 to 3: ")
 
