@@ -29,7 +29,7 @@ def parse_assignment(text: str | None) -> list[list[int]] | None:
 
 def parse_pairs(option: str, items: list[str] | None) -> dict[str, str]:
     """`k=v` items as a mapping. Raises UsageProblem."""
-    pairs = {}
+    pairs: dict[str, str] = {}
     for item in items or ():
         key, equals, value = item.partition("=")
         if not key or not equals:

@@ -9,7 +9,7 @@ import yaml
 from logd_wire import exact_json
 
 
-class _Dumper(yaml.SafeDumper):
+class _Dumper(yaml.SafeDumper):  # type: ignore[misc]
     def text(self, text: str) -> yaml.ScalarNode:
         # PyYAML leaves `1e3` and `y` bare, which other readers take for a number and a boolean.
         is_word = text.isprintable() and text[:1].isalpha() and text.lower() not in ("y", "n")
