@@ -158,10 +158,14 @@ class Run:
     def settle(self, result: tuple[Any, ...] | Exception, /) -> None:
         """Give all batches an error, or the outcome of the first at their own offsets."""
 
-    def settle_on_leader(self, outcome: tuple[Any, ...], /) -> None:
-        """As `settle`, for the batches that wait for no other replica."""
+    def settle_on_leader(self, outcome: tuple[Any, ...], /) -> bool:
+        """As `settle`, for the batches that wait for no other replica. Returns whether any does.
 
-    def settle_one(self, index: int, result: tuple[Any, ...] | Exception, /) -> None: ...
+        The run lets go of its bytes, so `size`, its length and `batches` are of no use afterwards.
+        """
+
+    def settle_one(self, index: int, result: tuple[Any, ...] | Exception, /) -> None:
+        """Give one of `batches` its result. The run lets go of its bytes here too."""
 
 @final
 class Tails:

@@ -16,7 +16,8 @@ static int64_t wall_ms(hub *self, int64_t now_ns)
     return self->read_wall_ms;
 }
 
-/* 1: `Partition.submit` would queue the batch; 0: it may not. */
+/* 1: `Partition.submit` would queue the batch; 0: it may not. An ordinary batch has no attribute
+ * but its codec. */
 static int is_covered(hub *owner, tail *to, const checked_batch *it, int64_t now_ns)
 {
     const tail_terms *terms = &to->terms;
@@ -25,6 +26,7 @@ static int is_covered(hub *owner, tail *to, const checked_batch *it, int64_t now
         return -1;
     if (terms->write_epoch < 0 || (it->leader_epoch != -1 && it->leader_epoch != terms->write_epoch)
         || it->bytes.size > terms->batch_bytes_max
+        || (terms->checks_records && get_be(it->bytes.at + ATTRIBUTES_AT, 2))
         || signed_at(it->bytes.at + MAX_TIME_AT, 8) > (wide)now_ms + terms->ahead_ms_max)
         return 0;
     if (!PyDict_GET_SIZE(owner->full_topics))
@@ -59,8 +61,8 @@ static int submit(hub *owner, const checked_batch *it, claim made)
 int gather_batch(inlet *from, const checked_batch *it, request *request, uint64_t id,
                  int64_t arrived_ns)
 {
-    const claim made = {from, request, id, arrived_ns, 0, (int32_t)it->bytes.size,
-                        (int32_t)signed_at(it->bytes.at + COUNT_AT, 4), it->acks};
+    const claim made = {.from = from, .request = request, .id = id, .arrived_ns = arrived_ns,
+                        .size = (int32_t)it->bytes.size, .acks = it->acks};
     tail *to = (tail *)PyObject_GetAttr(it->partition, names.tail);
     int result = to == NULL ? -1 : 0;
     if (to != NULL && Py_IS_TYPE(to, &tail_type))

@@ -36,7 +36,7 @@ PyMODINIT_FUNC PyInit__compiled(void)
     for (size_t i = 0; module != NULL && i < Py_ARRAY_LENGTH(types); i++)
         if (PyModule_AddType(module, types[i]) < 0)
             Py_CLEAR(module);
-    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 2) < 0)
+    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 3) < 0)
         Py_CLEAR(module);
     return module;
 }

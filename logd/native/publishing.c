@@ -91,10 +91,12 @@ int settle_durable(tail *it, run *durable, settling *given)
     const int64_t records = durable->next_offset - durable->base_offset;
     if (add_number(it->traffic, names.produced_records, records) < 0)
         return -1;
-    const int waits = durable->next_offset > it->high_watermark;
-    if (settle(it, durable, waits, given) < 0)
+    if (settle(it, durable, durable->next_offset > it->high_watermark, given) < 0)
         return -1;
-    return waits ? PyList_Append(it->waiting, (PyObject *)durable) : 0;
+    if (!durable->unanswered)
+        return 0;
+    shed_answered(durable);
+    return PyList_Append(it->waiting, (PyObject *)durable);
 }
 
 static int settle_waiting(tail *it, settling *given)

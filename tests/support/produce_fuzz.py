@@ -252,7 +252,10 @@ class Rig:
                     run.settle_one(index, result)
                 self.stored[partition.key].append((batch, acks, result))
             if kind == 2:
-                run.settle_on_leader(first)
+                waiting = sum(acks == -1 for _, acks in batches)
+                assert run.settle_on_leader(first) == (waiting > 0) or self.is_hostile
+                assert not run.size and len(run) <= 2 * waiting, "it keeps what no budget counts"
+            assert kind != 1 or not (run.size or len(run))
             run.settle(_REFUSAL if kind == 0 else first)
         self.hub.flush()
 

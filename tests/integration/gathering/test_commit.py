@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import gc
+import math
 import threading
 
 import pytest
 from logd_wire.errors import StorageFullError
 from logd_wire.limits import KIB, MIB
 
+from logd.native import compiled
 from logd.runtime.adapters import ThreadDisk
 from logd.storage.real_files import RealFile
 from logd.testing import run
 from tests.integration.gathering.test_lent_sockets import lent, node_with_topic, send_lent
 from tests.integration.kafka.test_connections import stalled_disk
 from tests.integration.kafka.test_records import produced
+from tests.sim.sick.faults import stall
 from tests.support.amqp_edge import amqp_node, publishing
 from tests.support.kafka import batch, call_in, fetching, session_at
 from tests.support.loops import until
 from tests.support.needs import compiled_only
+from tests.support.replicated_topic import created, others
 
 pytestmark = compiled_only
 
@@ -186,3 +191,26 @@ async def test_durable_amqp_messages_enter_a_tail(tmp_path):
             await client.expect("basic.ack")
             counts.append(tails.appended_batches)
         assert counts[-1] - counts[1] >= 4
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_answered_batches_do_not_wait_for_a_follower_in_memory(policy):
+    async def scenario(cluster):
+        leader = await created(cluster, segment_bytes="8MiB", cleanup_policy=policy)
+        hasty = cluster.producer(acks=1, enable_idempotence=False, linger_ms=0)
+        patient = cluster.producer(linger_ms=0)
+        for each in (hasty, patient) * 3:
+            await each.send_and_wait("t", b"warm", key=b"k")
+        for each in others(leader):
+            stall(cluster, each, math.inf, ("write", "sync"))
+        waiting = await patient.send("t", b"all", key=b"k")
+        for _ in range(20):
+            await hasty.send_and_wait("t", bytes(KIB), key=b"k")
+        gc.collect()
+        runs = [each for each in gc.get_objects() if type(each) is compiled.Run]
+        assert not waiting.done() and len(runs) == 1 and runs[0].size < KIB
+        for each in others(leader):
+            stall(cluster, each, 0)
+        assert (await waiting).offset in range(6, 26)
+
+    run(scenario, nodes=3)
