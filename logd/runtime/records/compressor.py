@@ -1,4 +1,4 @@
-"""Gives producers' batches the codec of their topic, before they are queued for the disk.
+"""Inflates producers' batches, to check them or to give them the codec of their topic.
 
     Partition.submit -> the topic's backlog -> a turn on a thread -> the writer's queue
 
@@ -21,14 +21,14 @@ from logd_wire import BatchHeader
 from logd_wire.batch import CODEC_MASK, LENGTH_PREFIX_BYTES, with_header
 from logd_wire.compression import Compression, compress, decompress
 from logd_wire.errors import ErrorCode, LogdError, RecordTooLargeError
-from logd_wire.limits import BATCH_HEADER_BYTES, KIB, MIB
+from logd_wire.limits import BATCH_HEADER_BYTES, DECOMPRESSED_BYTES_MAX, KIB, MIB
 from logd_wire.records import Buffer
 
 from logd.model.ids import TopicPartitionId
 from logd.model.topic_config import TopicConfig
 from logd.runtime.ports import COMPRESS_THREADS, Disk, Spawn
 from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.disk_operations import Entry, QueuedAppend, WrittenLog
+from logd.runtime.records.disk_operations import Entry, QueuedAppend, WrittenLog, checked
 from logd.runtime.records.refusals import other_epoch
 
 #: A turn ends after so many batches, or with the one that reaches so many uncompressed bytes.
@@ -37,6 +37,8 @@ TURN_BYTES: Final = 512 * KIB
 #: The producers' budgets count batches as they are sent. Once batches have grown by this much, the
 #: compressor waits until they are written.
 GROWTH_BYTES_MAX: Final = 4 * MIB
+#: More records than this are inflated again for their check, because a copy would double them.
+_COPIED_BYTES_MAX: Final = MIB
 
 _CODECS: Final = {
     "uncompressed": Compression.NONE,
@@ -73,9 +75,10 @@ class _Backlog:
 
 
 class Compressor:
-    """The stage between a node's partitions and its writer, for topics that enforce a codec.
+    """The stage between a node's partitions and its writer, for batches that need a codec's work.
 
     `writable` returns a partition, or raises LogdError unless the node takes writes for it.
+    With less `inflated_bytes_max` than the largest batch inflates to, one thread works at a time.
     """
 
     def __init__(
@@ -86,6 +89,7 @@ class Compressor:
         spawn: Spawn,
         writable: Callable[[TopicPartitionId], CompressedLog],
         held_bytes_max: int,
+        inflated_bytes_max: int = DECOMPRESSED_BYTES_MAX,
     ) -> None:
         self._disk = disk
         self._driver = driver
@@ -95,7 +99,8 @@ class Compressor:
         #: Whether producers have to `wait_for_room`.
         self.is_full = False
         self._backlogs: dict[bytes, _Backlog] = {}
-        self._threads = asyncio.Semaphore(COMPRESS_THREADS)
+        is_roomy = inflated_bytes_max >= DECOMPRESSED_BYTES_MAX
+        self._threads = asyncio.Semaphore(COMPRESS_THREADS if is_roomy else 1)
         self._growth = 0
 
     def hold(self, target: CompressedLog, entry: Entry, marker: QueuedAppend | None = None) -> bool:
@@ -103,7 +108,7 @@ class Compressor:
         held = _Held(target, target.leader_epoch, target.config, entry, marker)
         topic_id = target.id.topic_id
         if topic_id not in self._backlogs:
-            if _new_codec(held) is None:
+            if not _has_work(held):
                 return False
             self._backlogs[topic_id] = _Backlog()
             self._spawn(self._work_off(topic_id), "compress")
@@ -176,34 +181,60 @@ def _new_codec(held: _Held) -> Compression | None:
     return None if header.is_control or codec == header.attributes & CODEC_MASK else codec
 
 
+def needs_inflating(target: WrittenLog, header: BatchHeader) -> bool:
+    """Whether a batch is compressed, and must have its records read before it is appended."""
+    if not header.attributes & CODEC_MASK or header.is_control or target.is_queue:
+        return False
+    return target.checks_records or header.max_timestamp < header.base_timestamp
+
+
+def _has_work(held: _Held) -> bool:
+    return _new_codec(held) is not None or needs_inflating(held.target, held.entry[1])
+
+
 def _convert_some(turn: list[_Held]) -> list[tuple[Buffer, BatchHeader] | LogdError]:
     """On a thread: the results of the first batches, as many as make a turn."""
     results: list[tuple[Buffer, BatchHeader] | LogdError] = []
     room = TURN_BYTES
     for held in turn:
-        batch, header = held.entry[:2]
-        if (codec := _new_codec(held)) is None:
-            results.append((batch, header))
+        if not _has_work(held):
+            results.append(held.entry[:2])
             continue
-        try:
-            area = decompress(memoryview(batch)[BATCH_HEADER_BYTES:], header.compression)
-            results.append(_rebuilt(header, compress(area, codec), codec, held.config))
-        except LogdError as error:
-            error.message = f"batch for {held.target.name}: {error.message}"
+        result, size = _convert(held)
+        if isinstance(result, LogdError):
             # The frames of its causes hold what was decompressed.
-            error.__cause__ = error.__context__ = None
+            result.__cause__ = result.__context__ = None
             # Finding the fault may have taken as long as the largest batch, so the turn ends.
-            return [*results, error.with_traceback(None)]
-        room -= len(area)
+            return [*results, result.with_traceback(None)]
+        results.append(result[:2])
+        room -= size
         if room <= 0:
             break
     return results
 
 
+def _convert(held: _Held) -> tuple[Entry | LogdError, int]:
+    """What goes to the writer, and the size of its records."""
+    target, (batch, header, acks, reply, options) = held.target, held.entry
+    try:
+        area = decompress(memoryview(batch)[BATCH_HEADER_BYTES:], header.compression)
+        size, records = len(area), batch if target.checks_records else None
+        if records is not None and header.compression and size <= _COPIED_BYTES_MAX:
+            records = _with_area(header, area, Compression.NONE)[0]
+        if (codec := _new_codec(held)) is not None:
+            batch, header = _rebuilt(header, compress(area, codec), codec, held.config)
+    except LogdError as error:
+        error.message = f"batch for {target.name}: {error.message}"
+        return error, 0
+    del area
+    entry = batch, header, acks, reply, options
+    # The writer checks what is not compressed.
+    return checked(target, entry, records) if header.compression else entry, size
+
+
 def _rebuilt(
     header: BatchHeader, area: bytes, codec: Compression, config: TopicConfig
 ) -> tuple[bytes, BatchHeader]:
-    """A batch with this record area. Of the header, only length, codec and checksum change."""
     size = BATCH_HEADER_BYTES + len(area)
     if size > config.max_message_bytes:
         raise RecordTooLargeError(
@@ -212,6 +243,13 @@ def _rebuilt(
             code=ErrorCode.BATCH_TOO_LARGE,
             hint="send smaller batches, or raise max.message.bytes of the topic",
         )
-    attributes = header.attributes & ~CODEC_MASK | codec
-    header = header._replace(batch_length=size - LENGTH_PREFIX_BYTES, attributes=attributes)
+    return _with_area(header, area, codec)
+
+
+def _with_area(header: BatchHeader, area: bytes, codec: Compression) -> tuple[bytes, BatchHeader]:
+    """A batch with this record area. Of the header, only length, codec and checksum change."""
+    length = BATCH_HEADER_BYTES + len(area) - LENGTH_PREFIX_BYTES
+    header = header._replace(
+        batch_length=length, attributes=header.attributes & ~CODEC_MASK | codec
+    )
     return with_header(bytes(BATCH_HEADER_BYTES) + area, header)

@@ -19,7 +19,7 @@ from logd.model.topic_config import ALL_TOPIC_SETTINGS
 from logd.node.broker import Broker
 from logd.rpc.produce import METHOD
 from logd.runtime.records.batch_checks import check_batch
-from logd.runtime.records.disk_operations import QueuedAppend
+from logd.runtime.records.disk_operations import QueuedAppend, checked
 from logd.runtime.records.partition import Partition
 from logd.storage import read_all
 from logd.testing import run
@@ -249,6 +249,11 @@ STEPS = {
             "self._context.compressor.hold(self, entry)",
             "self._context.compressor.hold()",
         ],
+        "checks_records, and the inlet's verification": [
+            "header.attributes & CODEC_MASK and needs_inflating(self, header)",
+            "needs_inflating()",
+            "self._use_compressor()",
+        ],
         "ahead_ms_max": [
             "self._context.wall_ms()",
             "header.max_timestamp > bound_ms or header.base_timestamp > bound_ms",
@@ -272,7 +277,13 @@ STEPS = {
         ],
     },
     QueuedAppend._checked: {
-        "`Partition.rest`": ["checks_records", "target.check_records()"],
+        "below": ["checks_records", "checked()"],
+        "nothing: they refuse no batch": [
+            "entry[1].attributes & CODEC_MASK and (not self.target.is_queue)"
+        ],
+    },
+    checked: {
+        "`Partition.rest`": ["records is not None", "target.check_records()"],
         "`check_all` in tail_append.c": [
             "header.max_timestamp < header.base_timestamp",
             "with_max_timestamp()",

@@ -15,7 +15,13 @@ from logd_wire import (
 )
 from logd_wire.batch import TRANSACTIONAL_BIT, with_header
 from logd_wire.compression import compress
-from logd_wire.errors import CorruptBatchError, LogdError, NotLeaderError, RecordTooLargeError
+from logd_wire.errors import (
+    CorruptBatchError,
+    InvalidRecordError,
+    LogdError,
+    NotLeaderError,
+    RecordTooLargeError,
+)
 from logd_wire.limits import MIB
 
 from logd.model.transactions import Marker
@@ -168,6 +174,61 @@ def test_topics_take_turns():
         await asyncio.gather(*results)
 
     run(scenario)
+
+
+def without_max_timestamp(records):
+    return with_header(records, read_header(records)._replace(max_timestamp=-1))[0]
+
+
+@pytest.mark.parametrize(
+    ("config", "sent"),
+    [
+        ({"cleanup.policy": "compact"}, batch(codec=ZSTD)),
+        ({"validate": "records"}, batch(codec=GZIP)),
+        ({}, without_max_timestamp(batch(codec=ZSTD))),
+    ],
+    ids=["compacted", "validated", "without a largest timestamp"],
+)
+def test_a_batch_is_inflated_for_its_checks_away_from_the_writer(config, sent):
+    async def scenario(cluster):
+        partition = await topic(cluster, "producer", **config)
+        other = await topic(cluster, "producer", "other", **config)
+        hang_codecs(cluster)
+        results = [append(partition, each) for each in (sent, batch())]
+        await append(other, batch())
+        assert not any(each.done() for each in results)
+        stall(cluster, 1, 0)
+        assert [(await each).base_offset for each in results] == [0, 2]
+        assert [each.max_timestamp for each in headers(cluster, partition)] == [9, 9]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("codec", ["producer", "zstd", "uncompressed"])
+@pytest.mark.parametrize(("sent", "size"), [(NONE, 9), (GZIP, 9), (GZIP, MIB)])
+def test_a_record_without_a_key_is_refused_whoever_inflates_it(codec, sent, size):
+    async def scenario(cluster):
+        config = {"cleanup.policy": "compact", "max.message.bytes": "2MiB"}
+        partition = await topic(cluster, codec, **config)
+        keyless = encode_batch([WireRecord(0, 5, None, bytes(size), ())], compression=sent)
+        with pytest.raises(InvalidRecordError, match="has no key"):
+            await append(partition, keyless)
+        assert (await append(partition, batch(codec=sent))).base_offset == 0
+
+    run(scenario)
+
+
+def test_a_turn_of_checks_ends_by_the_inflated_size():
+    async def scenario(cluster):
+        config = {"cleanup.policy": "compact"}
+        busy, quiet = [await topic(cluster, "producer", name, **config) for name in "ab"]
+        stall(cluster, 1, 50, ("compress",))
+        results = [append(busy, batch(bytes(MIB), ZSTD)) for _ in range(8)]
+        await append(quiet, batch(codec=ZSTD))
+        assert sum(each.done() for each in results) == 1, "a small node inflates one at a time"
+        await asyncio.gather(*results)
+
+    run(scenario, config={"limits.produce_bytes": "16MiB"})
 
 
 @pytest.mark.parametrize("end", ["delete", "stop"])
