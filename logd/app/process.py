@@ -76,7 +76,7 @@ async def _serve(reserved: Reserved, entries: Sequence[NodeConfigEntry], ready: 
             _logger.info("stopped before the node served")
             return
         spare_the_collector()
-        stack.callback(loop.create_task(collect_regularly()).cancel)
+        stack.callback(loop.create_task(collect_regularly(clients=node.scheduler)).cancel)
         node.scheduler.on_load = _set_switch_interval
         _set_switch_interval(0)
         ready(node.config.listeners)

@@ -4,6 +4,7 @@ import asyncio
 import gc
 import subprocess
 import sys
+import threading
 import weakref
 from contextlib import asynccontextmanager
 from functools import partial
@@ -36,12 +37,13 @@ def test_an_idle_node_frees_an_old_cycle(tmp_path):
 
 
 @asynccontextmanager
-async def collecting():
+async def collecting(clients=None):
     """Yields a call that lets the collector take one turn. It freezes after 10 000 new objects."""
     gc.collect()
     gc.freeze()
     gc.disable()
-    task = asyncio.create_task(collector.collect_regularly(0, new_blocks_max=10_000))
+    clients = clients or SimpleNamespace(connections=(), ended_connections=0)
+    task = asyncio.create_task(collector.collect_regularly(0, 10_000, clients=clients))
     await asyncio.sleep(0)
     try:
         yield partial(asyncio.sleep, 0)
@@ -120,3 +122,29 @@ async def test_frozen_garbage_is_freed_seldom_and_only_if_the_process_keeps_grow
         soon_after = garbage(50_000)
         await turn()
         assert soon_after()
+
+
+async def test_a_crowd_that_came_and_left_is_not_frozen():
+    clients = SimpleNamespace(connections=(), ended_connections=0)
+    async with collecting(clients) as turn:
+        crowd, clients.ended_connections = garbage(50_000), 1_000
+        await turn()
+        assert crowd() is None
+
+
+async def test_a_frozen_crowd_is_freed_when_it_has_left():
+    clients = SimpleNamespace(connections=range(1_000), ended_connections=0)
+    async with collecting(clients) as turn:
+        crowd = garbage(50_000)
+        for left, is_freed in ((1_000, False), (600, False), (400, True)):
+            clients.connections = range(left)
+            await turn()
+            assert (crowd() is None) is is_freed
+
+
+async def test_the_heaps_are_trimmed_after_a_collection(monkeypatch):
+    trimmed = threading.Event()
+    monkeypatch.setattr(collector, "trim_heaps", trimmed.set)
+    async with collecting() as turn:
+        await turn()
+    assert await asyncio.to_thread(trimmed.wait, 30)
