@@ -193,6 +193,8 @@ class AmqpConnection:
 
     def _channel(self, number: int) -> Channel:
         assert self._session is not None, "channel_max is 0 before"
+        self._session.channel_count = len(self.channels)
+        self._session.check_room()
         self.channels[number] = Channel(number, self._session, self.channels, self._log_error)
         return self.channels[number]
 
@@ -384,6 +386,7 @@ class AmqpConnection:
         self._assembler = Assembler()
         if self._session:
             self._session.is_ending = True
+            self._session.count_objects()
             # An ending connection gets no messages, so a get need not wait for a renewal.
             self._session.is_logged_in.set()
         if self._token:
@@ -425,6 +428,8 @@ class AmqpConnection:
         if self._session:
             # The next sweep reads on, unless the backlog has advanced by then.
             self._session.backlog_moves = False
+            self._session.channel_count = len(self.channels)
+            self._session.count_objects()
         heartbeat_ms = self._session.negotiated.heartbeat_s * 1000 if self._session else 0
         if stall := self._stall(now_ms, heartbeat_ms):
             self.fail(stall)

@@ -184,6 +184,7 @@ class Consuming:
         if self._session.subscriptions >= SUBSCRIPTIONS_MAX:
             text = f"a connection has at most {SUBSCRIPTIONS_MAX} consumers"
             raise AmqpError(Code.NOT_ALLOWED, text)
+        self._session.check_room()
         source = Source(queue, await self._messages.subscribe(queue, options))
         self._sources.add(source)
         self._session.subscriptions += 1

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from logd_wire.limits import MIB
+from logd_wire.limits import KIB, MIB
 
 from logd.amqp import methods
 from logd.amqp.deliveries import DeliveryEncoder
@@ -29,6 +29,7 @@ from logd.node.scheduler import Share
 from logd.node.services import Services
 from logd.runtime.ports import Clock
 from logd.runtime.rates import Throttle
+from logd.runtime.records.budget import Tally
 
 #: The pseudo-queue of direct reply-to. A reply address is the prefix and the name of a real queue.
 REPLY_TO: Final = "amq.rabbitmq.reply-to"
@@ -36,6 +37,9 @@ REPLY_PREFIX: Final = REPLY_TO + "."
 #: A message of basic.get up to 1 MiB is on no budget once it is written, so few are under way.
 _GETS_MAX: Final = 4
 _LARGE_BYTES: Final = 2 * MIB
+#: About the memory of a channel or a consumer, and how many a connection may always have.
+_OBJECT_BYTES: Final = 8 * KIB
+_FREE_OBJECTS: Final = 8
 
 #: What is left of a method that has to wait. The channel's next method starts after it.
 Continuation = Coroutine[Any, Any, None]
@@ -81,6 +85,8 @@ class AmqpSession:
     copies: int = 0
     transaction_bytes: int = 0
     subscriptions: int = 0
+    channel_count: int = 0
+    _objects: Tally = field(init=False)
     gets: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_GETS_MAX))
     #: The connection closes, and gets no more messages.
     is_ending: bool = False
@@ -92,11 +98,28 @@ class AmqpSession:
 
     def __post_init__(self) -> None:
         self.is_logged_in.set()
+        self._objects = self.edge.services.records.tally(
+            each_bytes=_OBJECT_BYTES, free=_FREE_OBJECTS
+        )
         self.produced = self.throttle(Measure.PRODUCE_RATE)
         self.got = self.throttle(Measure.CONSUME_RATE)
 
     def throttle(self, measure: Measure) -> Throttle:
         return self.edge.services.quotas.throttle(self.share.user, self.share.client_id, measure)
+
+    def count_objects(self) -> None:
+        """Put its channels and consumers on the node's budget, or take them off."""
+        self._objects.set(0 if self.is_ending else self.channel_count + self.subscriptions)
+
+    def check_room(self) -> None:
+        """Before a new channel or consumer. Raises AmqpError."""
+        self.count_objects()
+        if not self._objects.has_room:
+            text = (
+                "the node has no memory for further channels and consumers: close unused ones, or"
+                " raise limits.fetch_bytes"
+            )
+            raise AmqpError(Code.RESOURCE_ERROR, text)
 
     def add_backlog(self, size: int) -> None:
         self.backlog_bytes += size

@@ -23,7 +23,7 @@ from logd.kafka.edge import KafkaEdge
 from logd.kafka.server import KafkaServer
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
-from logd.model.open_files import FileShares, share_open_files
+from logd.model.open_files import LOCAL_SOCKETS, FileShares, share_open_files
 from logd.node.admission import CallLimits
 from logd.node.catching_up import SlowedConnection, catch_up
 from logd.node.logins.origin import LoginPolicy
@@ -36,6 +36,7 @@ from logd.rpc.peers.gate import NodesOnly
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
 from logd.runtime.quorum.voters import voters_of
+from logd.runtime.records.budget import OWN_BYTES
 
 _logger = logging.getLogger("logd.node")
 
@@ -47,6 +48,13 @@ STOP_GRACE_S = 5.0
 PEER_STOP_GRACE_S = 1.0
 #: The same for answers of the admin port that are on their way.
 ADMIN_STOP_GRACE_S = 1.0
+#: A gRPC connection without calls is not in `limits.connections`, and still takes memory.
+_IDLE_CONNECTIONS = 256
+#: Each call may hold `OWN_BYTES`, so a node with a small `limits.fetch_bytes` takes fewer.
+_CALLS_MIN = 2_048
+#: grpcio accepts on the socket file, and there no connection gives way to a new one. So idle ones
+#: go soon, or a leak would lock the administrator out.
+_LOCAL_LIMITS = CallLimits(sockets_max=LOCAL_SOCKETS, idle_ms=5_000)
 
 
 def file_shares(config: NodeConfig) -> FileShares:
@@ -124,9 +132,12 @@ class _ClientServers:
         edge = Edge(
             node.services, node.ports.clock, self._offload, addresses, requests, kafka_addresses
         )
+        calls_max = max(self._limits.fetch_bytes // OWN_BYTES, _CALLS_MIN)
         limits = CallLimits(
+            calls_max=min(calls_max, CallLimits().calls_max),
             calls_per_connection_max=self._limits.streams_per_connection,
             sockets_max=self._sockets_max(setting),
+            open_max=self._limits.connections + _IDLE_CONNECTIONS,
         )
         identity = ClientIdentity(
             node.services.logins,
@@ -154,7 +165,13 @@ class _ClientServers:
         identity = LocalIdentity(node.services.logins)
         try:
             address = free_socket_file(path)
-            server = RpcServer(methods, services=SERVICES, requests=requests, identity=identity)
+            server = RpcServer(
+                methods,
+                services=SERVICES,
+                limits=_LOCAL_LIMITS,
+                requests=requests,
+                identity=identity,
+            )
             await server.start(address)
             self.grpc.append(server)
         except (OSError, ValueError, ConfigError) as error:
@@ -253,8 +270,9 @@ async def peer_listener(config: NodeConfig, node: Node, tls: NodeTls) -> AsyncIt
         return
     methods = build_peer_methods(node.peers, voters_of)
     gate = NodesOnly(config.tls.peer_names) if "peer" in config.tls.listeners else None
+    limits = replace(PEER_LIMITS, sockets_max=file_shares(config).peer_sockets)
     server = RpcServer(
-        methods, services=PEER_SERVICES, limits=PEER_LIMITS, reflects=False, identity=gate
+        methods, services=PEER_SERVICES, limits=limits, reflects=False, identity=gate
     )
     try:
         await _listen(server, "peer", address, tls)

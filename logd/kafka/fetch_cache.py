@@ -1,11 +1,21 @@
-"""The bound on what the connections of one listener remember between their Fetch requests."""
+"""The bound on what the connections of one listener remember between their Fetch requests.
+
+A connection that gets no room builds its table for each request. Such requests take turns.
+"""
 
 from __future__ import annotations
 
 from typing import Final, Protocol
 
-#: Partitions and topics of all connections.
+from logd_wire.limits import MIB
+
+from logd.runtime.records.budget import ByteBudget
+
+#: Partitions and topics of all connections, which take about `_ENTRIES_BYTES`.
 ENTRIES_MAX: Final = 100_000
+_ENTRIES_BYTES: Final = 64 * MIB
+#: It holds the largest session.
+_ENTRIES_MIN: Final = 25_000
 #: A connection that has not fetched for this long gives way to others.
 STALE_MS: Final = 120_000
 _SESSION_ID_MAX: Final = 2**31 - 1
@@ -24,10 +34,17 @@ class FetchCache:
     def __init__(self, entries_max: int = ENTRIES_MAX) -> None:
         self.entries_max = entries_max
         self.entries = 0
+        #: The entries of the requests under way that are not admitted, or not yet.
+        self.turns = ByteBudget(entries_max)
         self._sizes: dict[Evictable, int] = {}
         #: The owners without a request under way, and since when; the oldest first.
         self._idle: dict[Evictable, int] = {}
         self._session_id = 0
+
+    def fit(self, bytes_max: int) -> None:
+        """Before its first use: have it take about so much memory, and as much for `turns`."""
+        self.entries_max = max(ENTRIES_MAX * bytes_max // _ENTRIES_BYTES, _ENTRIES_MIN)
+        self.turns.bytes_max = self.entries_max
 
     def new_session_id(self) -> int:
         self._session_id = self._session_id % _SESSION_ID_MAX + 1

@@ -69,7 +69,9 @@ class KafkaServer:
         )
         buffer = memoryview(bytearray(RUN_BYTES))
         read_ahead = ReadAhead(limits.produce_bytes_per_connection, limits.produce_bytes // 2)
-        self._shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), buffer, read_ahead)
+        arrivals = Arrivals(limits.produce_bytes), Arrivals(limits.fetch_bytes // 2)
+        self._shared = Shared(APIS, limits, *arrivals, buffer, read_ahead)
+        edge.fetch_cache.fit(limits.fetch_bytes)
 
     @property
     def connections(self) -> int:
@@ -124,9 +126,10 @@ class KafkaServer:
     def sweep(self, now_ms: int, only: list[KafkaConnection] | None = None) -> None:
         """Close the connections whose clients have stalled, or lack a valid login."""
         timeouts_ms = dict(PHASE_TIMEOUTS_MS)
-        if self._shared.arrivals.waiting:
+        if self._shared.arrivals.waiting or self._shared.fetch_arrivals.waiting:
             timeouts_ms[ConnectionPhase.RECEIVING] = CONTENDED_TIMEOUT_MS
-        if self._edge.services.records.readers_wait_for_memory:
+        records = self._edge.services.records
+        if records.readers_wait_for_memory or records.readers_wait_for_reserves:
             timeouts_ms[ConnectionPhase.SENDING] = CONTENDED_TIMEOUT_MS
         for each in list(self._listener.connections.values()) if only is None else only:
             each.note_progress()

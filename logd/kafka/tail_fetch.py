@@ -17,8 +17,8 @@ from logd.kafka.fetch_table import FetchTable, Row
 from logd.native import compiled
 from logd.node import limits
 from logd.node.poller import PositionReader
+from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES
 from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX
-from logd.runtime.records.fetch_session import RESERVE_BYTES
 from logd.runtime.records.waiting_readers import BYTES_PER_US, NEXT_REQUEST_US
 
 #: Earlier versions must be refused batches with zstd.
@@ -50,8 +50,8 @@ class TailFetch:
         """Every row must have its partition."""
         self._requester = requester
         self._table = table
-        self._poller = poller
         self._readers = poller.readers
+        self._memory = poller.memory
         self._reader = compiled.TailReader(self._queue)
         self._cursors: dict[bytes, dict[int, compiled.Cursor]] = {}
         self._rows: list[tuple[Row, compiled.Cursor]] = []
@@ -127,15 +127,17 @@ class TailFetch:
         reader, response = self._reader, None
         if (terms := self._requester.response_terms(now_ms)) is not None:
             bytes_max, session_id = terms
-            room, may_wait = min(bytes_max, RESERVE_BYTES), self._wait_ms > 0
+            room, may_wait = min(bytes_max, self._memory.reserve_bytes), self._wait_ms > 0
             response = reader.answer_fetch(room, may_wait, session_id)
             if reader.wants_news:
                 self._wait()
                 return
             size = reader.records_bytes
             is_short = response == b"" and size <= min(bytes_max, RESPONSE_BYTES_MAX)
-            if is_short and self._poller.borrow(size - room):
+            if is_short and self._memory.try_hold(size):
                 response = reader.answer_fetch(size, False, session_id)
+            elif response and size > OWN_BYTES:
+                self._memory.widen(size)
         self._end_request()
         if not response:
             self._requester.serve_in_python()

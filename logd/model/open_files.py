@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-#: Kept for directories, the metadata log, sidecars, the cleaner, other nodes and the admin port.
+#: Kept for directories, the metadata log, sidecars, the cleaner, other nodes, the admin port
+#: and the socket file.
 _OTHERS: Final = 192
 _SHARE_MIN: Final = 16
+#: Of those, for the commands that are run with `--local`.
+LOCAL_SOCKETS: Final = 32
+_PEER_SOCKETS_MIN: Final = 96
 
 
 class FileShares(NamedTuple):
@@ -14,6 +18,11 @@ class FileShares(NamedTuple):
 
     segments: int
     sockets: int
+
+    @property
+    def peer_sockets(self) -> int:
+        """Nodes need a few each. The bound is for a client that has the wrong port."""
+        return max(self.segments, _PEER_SOCKETS_MIN)
 
 
 def share_open_files(limit: int, *, listeners: int) -> FileShares:

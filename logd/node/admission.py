@@ -28,6 +28,10 @@ class CallLimits:
     configurable: bool = True
     #: Connections, idle ones too, beyond which the transport closes new ones; None: no limit.
     sockets_max: int | None = None
+    #: The same for their memory, whatever number of descriptors each takes.
+    open_max: int | None = None
+    #: After which grpcio closes a connection without calls; None: as on all ports.
+    idle_ms: int | None = None
 
 
 class Stoppable(Protocol):

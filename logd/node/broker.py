@@ -46,6 +46,7 @@ from logd.model.restore_source import being_restored
 from logd.model.topic_config import TopicConfig
 from logd.node.limits import READ_WAIT_MS_MAX
 from logd.node.log_maintenance import LogMaintenance
+from logd.node.reader_memory import ReaderMemory
 from logd.node.topic_commands import TopicCommands
 from logd.observe import Meters
 from logd.runtime.cluster.stall import Stall
@@ -61,7 +62,7 @@ from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.quotas.cleaning import QuotaCleaning
 from logd.runtime.quotas.keeper import QuotaKeeper
-from logd.runtime.records.budget import ByteBudget, ConnectionBudget
+from logd.runtime.records.budget import OWN_BYTES, ByteBudget, ConnectionBudget, ResponseMemory
 from logd.runtime.records.compressor import Compressor
 from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.records.fetch_once import OnceFetcher
@@ -150,8 +151,12 @@ class Broker:
         self._produce_budget = ByteBudget(config.limits.produce_bytes)
         # Streams of one holder share its budget, which goes when the last of them does.
         self._connection_budgets: WeakValueDictionary[str, ConnectionBudget] = WeakValueDictionary()
-        self._readers = WaitingReaders(self._clock)
+        # Only the budget of the queues grows with the machine, and subscriptions may too.
+        lasting_bytes = max(2 * config.limits.fetch_bytes, config.limits.queue_state_bytes // 2)
+        self._readers = WaitingReaders(self._clock, lasting_bytes)
+        self.subscriptions = self._readers.subscriptions
         self._fetch_budget = ByteBudget(config.limits.fetch_bytes)
+        self.reader_memory = ReaderMemory(self._fetch_budget, self._readers)
         self._producer_ids = ProducerIdPool()
         self._producer_ids_lock = asyncio.Lock()
         self._stopping = False
@@ -354,7 +359,7 @@ class Broker:
 
     def fetch_session(self, peer: str) -> FetchSession:
         """The reading state of one new stream from `peer`."""
-        return FetchSession(
+        session = FetchSession(
             find=self.find,
             check=self._check_readable,
             disk=self._ports.disk,
@@ -363,6 +368,8 @@ class Broker:
             meter=self._meters.requests.of("Fetch"),
             readers=self._readers,
         )
+        self.reader_memory.streams[session] = peer
+        return session
 
     def once_fetcher(self) -> OnceFetcher:
         """The reading state of one new connection that asks for each response."""
@@ -396,7 +403,15 @@ class Broker:
         if wait_ms > 0:
             wait_ms, check = min(wait_ms, READ_WAIT_MS_MAX), self._check_readable
             await wait_for_records(log, offset, wait_ms, check, committed=read_committed)
-        return await read_once(log, self._ports.disk, offset, bytes_max, committed=read_committed)
+        memory, disk = ResponseMemory(self._fetch_budget), self._ports.disk
+        try:
+            # Its response counts in the budget of the sockets from then on.
+            room = memory.widen(OWN_BYTES if self._readers.are_sockets_full else bytes_max)
+            return await read_once(
+                log, disk, offset, min(room, bytes_max), committed=read_committed
+            )
+        finally:
+            memory.sent()
 
     async def list_offset(
         self,

@@ -38,6 +38,7 @@ from logd.node.gauges import Gauges, measure
 from logd.node.logins.founding import Founding
 from logd.node.metered_scheduler import MeteredScheduler
 from logd.node.services import Services
+from logd.node.socket_buffers import SocketBuffers
 from logd.observe import Meters, NodeFacts, NodePhase
 from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.cluster.formation import Formation, founding_level
@@ -358,6 +359,7 @@ class Node:
             meters=self.meters,
         )
         self.scheduler = MeteredScheduler()
+        self.scheduler.buffers = SocketBuffers(config.limits.fetch_bytes, self.broker.reader_memory)
         self.services = Services(self.broker, ports.clock, ports.hashing, self.scheduler)
         self.peers.serve(
             queues=self.broker.messages,
@@ -490,6 +492,7 @@ class Node:
             spawn=self._spawn,
             writable=lambda key: self.broker.writable(key),  # noqa: PLW0108 - it is made later
             held_bytes_max=min(limits.produce_bytes, limits.produce_bytes_per_connection) // 4,
+            inflated_bytes_max=limits.produce_bytes,
         )
         context = PartitionContext(
             own_id=self.config.node.id,

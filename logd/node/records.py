@@ -54,7 +54,7 @@ from logd.runtime.pacing import Pacer, gather_paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.rates import Throttle
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.records.budget import ByteBudget, Tally
 from logd.runtime.records.fetch_frames import FetchFrame
 from logd.runtime.records.fetch_session import FetchSession
 from logd.runtime.records.offset_lookup import OffsetLookup
@@ -148,8 +148,7 @@ class Reader:
             self._access.check_topic_id(self._caller, Operation.READ, topic_id)
         except LogdError as error:
             return error
-        self._session.add(subscription_id, topic_id, partition, offset, leader_epoch)
-        return None
+        return self._session.add(subscription_id, topic_id, partition, offset, leader_epoch)
 
 
 class RecordService:
@@ -200,6 +199,15 @@ class RecordService:
     def readers_wait_for_memory(self) -> bool:
         """Whether an edge should end connections that do not take their records."""
         return self._broker.budgets["fetch"].has_waiters
+
+    @property
+    def readers_wait_for_reserves(self) -> bool:
+        """The same, for an edge whose readers hold reserves."""
+        return self._broker.budgets["fetch"].reserves.has_waiters
+
+    def tally(self, *, each_bytes: int, free: int) -> Tally:
+        """Counts the subscriptions of a connection whose edge keeps them."""
+        return Tally(self._broker.subscriptions, each_bytes=each_bytes, free=free)
 
     def leader_in(self, error: NotLeaderError) -> NodeImage | None:
         """The node to which a refusal sends the caller."""

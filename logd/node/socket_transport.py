@@ -16,8 +16,6 @@ from logd_wire.sockets import receive, receive_into, send
 
 from logd.node.scheduler import Share
 
-_HIGH_WATER_BYTES: Final = 64 * KIB
-_LOW_WATER_BYTES: Final = 16 * KIB
 #: One read for a protocol that has no buffer of its own.
 _RECEIVE_BYTES: Final = 128 * KIB
 #: Pieces of no more bytes together are joined, which costs less than passing a list.
@@ -43,6 +41,7 @@ class SocketTransport(asyncio.Transport):
     """The transport of an accepted, non-blocking socket, which it owns.
 
     Large output is not copied, so readers can share it. The caller must not change it later.
+    The protocol's writing is paused while any byte waits, so it knows when its memory is free.
     For a protocol without a buffer, `read_size` turns the scheduler's allowance into a read's size.
     """
 
@@ -59,7 +58,6 @@ class SocketTransport(asyncio.Transport):
         self._protocol = protocol
         self._share = share
         self._read_size = read_size
-        self._high_water, self._low_water = _HIGH_WATER_BYTES, _LOW_WATER_BYTES
         self._loop = asyncio.get_running_loop()
         #: None while the socket has taken everything.
         self._unsent: deque[Buffer] | None = None
@@ -70,6 +68,7 @@ class SocketTransport(asyncio.Transport):
         except OSError:
             accepted.close()
             raise
+        self.buffered = share.buffers.add(accepted, share, self.get_write_buffer_size, self.abort)
         protocol.connection_made(self)
 
     # --- input -------------------------------------------------------------------------------
@@ -116,7 +115,10 @@ class SocketTransport(asyncio.Transport):
     # --- output ------------------------------------------------------------------------------
 
     def write(self, data: Buffer) -> None:
-        sent = 0
+        sent, buffered = 0, self.buffered
+        buffered.credit -= len(data)
+        if buffered.credit < 0:
+            buffered.overdrawn()
         if self._unsent is None and not self._output_ended:
             try:
                 sent = send(self._fileno, data)
@@ -134,14 +136,12 @@ class SocketTransport(asyncio.Transport):
         pieces = list(list_of_data)
         if (size := sum(map(len, pieces))) <= _JOINED_BYTES_MAX:
             self.write(b"".join(pieces))
-        elif self._unsent is not None or self._output_ended:
+            return
+        self.buffered.spend(size)
+        if self._unsent is not None or self._output_ended:
             self._queue(pieces)
         elif (sent := self._send(pieces[:_PIECES_MAX])) < size:
             self._queue(_drop(sent, deque(pieces)))
-
-    def report_any_backlog(self) -> None:
-        """Pause the protocol's writing for as long as any byte waits for the socket."""
-        self._high_water = self._low_water = 0
 
     def get_write_buffer_size(self) -> int:
         return self._unsent_bytes
@@ -186,10 +186,10 @@ class SocketTransport(asyncio.Transport):
             self._loop.remove_writer(self._fileno)
 
     def _check_congestion(self) -> None:
-        if self._is_congested and self._unsent_bytes <= self._low_water:
+        if self._is_congested and not self._unsent_bytes:
             self._is_congested = False
             self._protocol.resume_writing()
-        elif not self._is_congested and self._unsent_bytes > self._high_water:
+        elif not self._is_congested and self._unsent_bytes:
             self._is_congested = True
             self._protocol.pause_writing()
 
@@ -231,6 +231,7 @@ class SocketTransport(asyncio.Transport):
         self._is_lost = self._is_closing = self._output_ended = True
         self._share.detach()
         self._drop_unsent()
+        self.buffered.end()
         self._socket.close()
         self._loop.call_soon(self._protocol.connection_lost, error)
         # The protocol refers to its transport. A cycle would keep its buffers until a collection.

@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final
 
 from logd_proto.v1 import log_pb2
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, OverloadedError
 from logd_wire.joined import Outgoing, varint, with_records
 from logd_wire.limits import MIB
 
@@ -34,6 +34,8 @@ FRAME_OVERHEAD_BYTES: Final = 128
 ABORTED_BYTES: Final = 32
 #: So many subscriptions begin in one step of the loop.
 ADDED_AT_ONCE: Final = 512
+#: A request with more refusals for lack of memory ends its stream: it would stay in memory itself.
+_OVERLOADED_MAX: Final = 32
 
 
 class FetchStream:
@@ -59,6 +61,8 @@ class FetchStream:
         while (request := await self._stream.read()) is not None:
             assert isinstance(request, log_pb2.FetchRequest)
             await self._apply(request)
+            # The first one names all partitions, and the next may never come.
+            del request
 
     async def _apply(self, request: log_pb2.FetchRequest) -> None:
         if not self._configured:
@@ -72,6 +76,7 @@ class FetchStream:
             self._configured = True
         for subscription_id in request.remove:
             self._reader.remove(subscription_id)
+        overloaded = 0
         for count, wanted in enumerate(request.add, 1):
             if not count % ADDED_AT_ONCE:
                 await self._clock.sleep_ms(0)
@@ -83,6 +88,9 @@ class FetchStream:
                 wanted.leader_epoch,
             )
             if refusal is not None:
+                overloaded += isinstance(refusal, OverloadedError)
+                if overloaded > _OVERLOADED_MAX:
+                    raise refusal
                 await self._refuse(wanted, refusal)
         if request.credit_bytes:
             self._reader.grant(request.credit_bytes)

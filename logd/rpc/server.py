@@ -70,7 +70,7 @@ def transport_options(
         ("grpc.server.max_pending_requests_hard_limit", limits.calls_max),
         ("grpc.server_handshake_timeout_ms", int(_TIMEOUTS.handshake_s * 1000)),
         # Connections without calls go after five minutes; clients connect again when they need to.
-        ("grpc.max_connection_idle_ms", _TIMEOUTS.idle_periods * ping_ms),
+        ("grpc.max_connection_idle_ms", limits.idle_ms or _TIMEOUTS.idle_periods * ping_ms),
         # Clients and other nodes may ping every second, to notice soon that this node is frozen or
         # cut off; the third ping too many ends the connection.
         ("grpc.http2.min_ping_interval_without_data_ms", 1_000),
@@ -132,10 +132,11 @@ class RpcServer:
             bound,
             streams_max=self.calls.limits.calls_per_connection_max + _STREAMS_MARGIN,
             sockets_max=self.calls.limits.sockets_max,
+            open_max=self.calls.limits.open_max,
             timeouts=_TIMEOUTS,
             metadata_bytes_max=metadata_bytes_max,
             new_share=partial((scheduler or Scheduler(has_slices=False)).share, port=name),
-            gives_way=self.calls.is_idle if connections else None,
+            gives_way=self.calls.is_idle,
         )
         self.calls.is_limited_by_transport = self._listener.is_served_by_grpcio
         share_of = self._listener.share_of

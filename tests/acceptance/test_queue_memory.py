@@ -1,10 +1,8 @@
 """A sender that never stops, and a real node in a cgroup with 512 MiB."""
 
-import os
 from contextlib import suppress
 from hashlib import shake_128
 from itertools import count
-from pathlib import Path
 from uuid import UUID
 
 import pytest
@@ -12,9 +10,8 @@ from logd_client import Admin, App, LogdError, Producer
 from logd_wire import job_headers
 from logd_wire.limits import MIB
 
-from tests.support.needs import lacking, need_linux
+from tests.support.cgroups import entering, limited_cgroup
 from tests.support.nodes import RealNode
-from tests.support.quorum import wait_for
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.long, pytest.mark.timeout(1_800)]
 
@@ -27,21 +24,8 @@ IDS = {
 
 @pytest.fixture
 def cgroup():
-    """A new one below that of this process, whose limits thus stay in force."""
-    need_linux("cgroups")
-    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().split())
-    controller, file = ("memory", "limit_in_bytes") if "memory" in own else ("", "max")
-    folder = Path("/sys/fs/cgroup", controller, own[controller][1:], f"logd-test-{os.getpid()}")
-    try:
-        folder.mkdir()
-        (folder / f"memory.{file}").write_text(str(LIMIT_BYTES))
-    except OSError as error:
-        with suppress(OSError):
-            folder.rmdir()
-        lacking(f"this user cannot make a cgroup with a memory limit: {error}")
-    yield folder
-    wait_for("the cgroup is empty", lambda: not (folder / "cgroup.procs").read_text())
-    folder.rmdir()
+    with limited_cgroup(LIMIT_BYTES) as folder:
+        yield folder
 
 
 def send_until_refused(node, id_of, accepted):
@@ -78,8 +62,7 @@ def waiting_once_loaded(node, queue):
 
 @pytest.mark.parametrize("ids", IDS)
 def test_the_sender_is_refused_and_every_accepted_job_runs(tmp_path, cgroup, record_figure, ids):
-    enter = "sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs")
-    with RealNode(tmp_path / "data").traced(*enter) as node, App(node.address) as app:
+    with RealNode(tmp_path / "data").traced(*entering(cgroup)) as node, App(node.address) as app:
         queue, accepted = app.queue("q", partitions=1), bytearray()
         assert queue.counts().waiting == 0
         send_until_refused(node, IDS[ids], accepted)

@@ -23,6 +23,9 @@ BUDGETS_MIB: Final = {
     # A start after a crash holds it in memory.
     "disk.journal_bytes": (128, 32),
 }
+#: The same for `limits.connections`. It bounds what each connection has outside all budgets: its
+#: objects, a small request and response, and the least socket buffers.
+CONNECTIONS: Final = 4_000, 500
 
 
 def queue_state_budget(root: Path = Path("/")) -> dict[str, str]:
@@ -40,6 +43,8 @@ def fitting_budgets(root: Path = Path("/")) -> dict[str, str]:
     if limit >= _ROOMY_BYTES:
         return {}
     share = (limit - _BASE_BYTES) / (_ROOMY_BYTES - _BASE_BYTES)
-    return {
+    sizes = {
         name: f"{max(int(usual * share), least)}MiB" for name, (usual, least) in BUDGETS_MIB.items()
     }
+    usual, least = CONNECTIONS
+    return sizes | {"limits.connections": str(max(int(usual * share), least))}

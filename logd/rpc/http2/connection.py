@@ -99,7 +99,8 @@ class ServerConnection(asyncio.Protocol):
         self._quiet_periods = self._idle_periods = 0
         secured = None if tls is None else TlsTransport(self, tls)
         self._plain = SocketTransport(accepted, secured or self, share, self._read_size)
-        self._plain.report_any_backlog()
+        self._buffered = self._plain.buffered
+        self._buffered.unsent = self._unsent_bytes
         self._transport = secured or self._plain
         if secured is not None:
             secured.handshake.add_done_callback(self._on_handshake)
@@ -115,6 +116,10 @@ class ServerConnection(asyncio.Protocol):
     @property
     def tasks(self) -> list[asyncio.Task[None]]:
         return [call.task for call in self._calls.values()]
+
+    def _unsent_bytes(self) -> int:
+        """With the messages that wait for the client's window."""
+        return self._plain.get_write_buffer_size() + self.http2.unsent_bytes
 
     def take(self, received: bytes) -> None:
         """Handle the bytes that the listener has read from the socket."""
@@ -167,6 +172,7 @@ class ServerConnection(asyncio.Protocol):
         is_plain = state.has_responded and not (state.is_ended or self._is_full)
         frame = self.http2.sole_frame(state, message) if is_plain else None
         if frame is None:
+            self._buffered.spend(len(message))
             self.http2.write(state, message)
             return False
         self._transport.write(frame)
@@ -259,6 +265,7 @@ class ServerConnection(asyncio.Protocol):
         if not self._is_full and (answer := self.http2.sole_answer(state, message)):
             self._transport.write(answer)
         else:
+            self._buffered.spend(len(message))
             self.http2.write(state, message)
 
     def forget(self, state: ServedCall) -> None:

@@ -49,6 +49,7 @@ class Listener:
         sockets_max: int | None,
         timeouts: Timeouts,
         new_share: Callable[[str], Share],
+        open_max: int | None = None,
         gives_way: Callable[[str], bool] | None = None,
         metadata_bytes_max: int = METADATA_BYTES_MAX,
     ) -> None:
@@ -64,6 +65,7 @@ class Listener:
         self._streams_max = streams_max
         self._metadata_bytes_max = metadata_bytes_max
         self._sockets_max = sockets_max
+        self._open_max = open_max
         self._timeouts = timeouts
         self._windows = WindowBudget()
         self._tls: Callable[[], SSLContext] | None = None
@@ -142,6 +144,10 @@ class Listener:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _has_room(self, sockets: int) -> bool:
+        # A connection that needs a proxy is counted already.
+        is_new = sockets != _PROXY_SOCKETS
+        if is_new and self._open_max is not None and len(self._connections) >= self._open_max:
+            return False
         used = len(self._connections) + _PROXY_SOCKETS * len(self._shares)
         return self._sockets_max is None or used + sockets <= self._sockets_max
 

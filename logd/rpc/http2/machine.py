@@ -111,6 +111,10 @@ class Http2Server(Multiplexer[ServedCall]):
         return bool(self._control or self._sending)
 
     @property
+    def unsent_bytes(self) -> int:
+        return sum(len(piece) for call in self._open.values() for piece in call.unsent)
+
+    @property
     def is_between_frames(self) -> bool:
         """Whether the next byte begins a frame, which may be of any type."""
         return self.is_ready and not (self._partial or self._data[2] or self._block)

@@ -12,9 +12,12 @@ from logd_wire.limits import KIB
 from logd_wire.platform.sockets import NO_SIGNAL
 
 from logd.node.scheduler import Share
+from logd.node.socket_buffers import Buffered
 
 #: What one direction holds at most.
 _STEP_BYTES: Final = 128 * KIB
+#: About what waits for a client that does not read: here, in the inner socket, and in grpcio.
+_STALLED_BYTES: Final = 4 * _STEP_BYTES
 
 
 class Proxy:
@@ -39,7 +42,11 @@ class Proxy:
         self._inward = _Inward(accepted, inner, share, stall_s, self.close)
         self._outward = _Outward(inner, accepted, share, stall_s, self.close)
         share.attach(accepted.fileno(), self._inward.receive)
+        self._outward.buffered = share.buffers.add(accepted, share, self._unsent_bytes, self.close)
         self._outward.resume_reading()
+
+    def _unsent_bytes(self) -> int:
+        return _STALLED_BYTES if self._outward.is_stalled else 0
 
     def take(self, received: bytes) -> None:
         """Pass on bytes that were read from the accepted socket."""
@@ -54,6 +61,7 @@ class Proxy:
         self._inward.stop()
         self._outward.stop()
         self.share.detach()
+        self._outward.buffered.end()
         self._accepted.close()
         self._inner.close()
         self._ended(self._accepted)
@@ -77,6 +85,10 @@ class _Direction(ABC):
         self._close = close
         self._loop = asyncio.get_running_loop()
         self._stall: asyncio.TimerHandle | None = None
+
+    @property
+    def is_stalled(self) -> bool:
+        return self._stall is not None
 
     @abstractmethod
     def pause_reading(self) -> None: ...
@@ -143,6 +155,8 @@ class _Inward(_Direction):
 class _Outward(_Direction):
     """The direction from grpcio, which the event loop reads."""
 
+    buffered: Buffered
+
     def pause_reading(self) -> None:
         self._loop.remove_reader(self._source.fileno())
 
@@ -150,5 +164,6 @@ class _Outward(_Direction):
         self._loop.add_reader(self._source.fileno(), self.receive)
 
     def count(self, size: int) -> None:
+        self.buffered.spend(size)
         self._share.writes += 1
         self._share.bytes_out += size

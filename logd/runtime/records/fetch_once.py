@@ -9,8 +9,8 @@ those that were moved, were notified, or are behind, so an idle partition costs 
 only to await a reader thread. A connection that keeps up with small batches does not come here: its
 positions `rest`, and the tails answer it.
 
-Memory is shared with `fetch_session`, by the same rule: a small reserve is always there, and more
-is borrowed from the node's budget until the response is sent.
+Memory is shared with `fetch_session`, by the same rule: a response holds a reserve and a loan from
+the node's budgets until it is sent.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.records.budget import Account, ByteBudget
+from logd.runtime.records.budget import RESERVE_BYTES, ByteBudget, ResponseMemory
 from logd.runtime.records.fetch_positions import (
     Done,
     Find,
@@ -38,10 +38,7 @@ from logd.runtime.records.fetch_positions import (
     read_all,
     reads_of,
 )
-from logd.runtime.records.fetch_session import (
-    RECENT_MS,
-    RESERVE_BYTES,
-)
+from logd.runtime.records.fetch_session import RECENT_MS
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.waiting_readers import (
     BYTES_PER_US,
@@ -67,8 +64,7 @@ class OnceFetcher:
         self._disk = disk
         self._clock = clock
         self._shared = budget
-        self._budget = Account(budget)
-        self._borrowed = 0
+        self.memory = ResponseMemory(budget)
         #: These three are ordered sets.
         self.positions: dict[Position, None] = {}
         self._touched: dict[Position, None] = {}
@@ -108,6 +104,13 @@ class OnceFetcher:
         self._behind.pop(position, None)
         self._listen(position, None)
 
+    def clear(self) -> None:
+        """Forget all positions, and the last request, whose `done` refers to them."""
+        for position in self.positions:
+            self._listen(position, None)
+        self.positions.clear()
+        self._touched, self._behind, self._request = {}, {}, None
+
     def touch_all(self) -> None:
         """Have the next fetch look at every position."""
         self._touched.update(self.positions)
@@ -124,7 +127,7 @@ class OnceFetcher:
         return self._behind | self._touched
 
     def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
-        """Call `done` once, now or later. The caller calls `sent` afterwards."""
+        """Call `done` once, now or later. The caller calls `memory.sent` afterwards."""
         self._request, self._steps = (find, terms, done), None
         if (listeners := self.readers.reads.listeners).due:
             # A fetch must see what was acknowledged before it, also if it does not wait.
@@ -152,13 +155,7 @@ class OnceFetcher:
         if self._task is not None:
             self._task.cancel()
         self._request = self._steps = self._task = None
-        self.sent()
-
-    def sent(self) -> None:
-        """Give back the memory of the last response."""
-        if self._borrowed:
-            self._budget.release(self._borrowed)
-            self._borrowed = 0
+        self.memory.sent()
 
     def _listen(self, position: Position, partition: Partition | None) -> None:
         if position.partition is not None:
@@ -293,35 +290,24 @@ class OnceFetcher:
             readers.spent_us += len(step) * PARTITION_US + size // BYTES_PER_US
             if len(results) < at + len(step):
                 break
-        return results if size <= RESERVE_BYTES else None
+        return results if size <= RESERVE_BYTES and self.memory.try_hold(size) else None
 
     async def _read(self, reads: list[Read], bytes_max: int) -> Results:
         # A quarter of what is free, so that stalled clients leave some to the others.
-        free = self._shared.bytes_max - self._shared.held
-        self.borrow(min(bytes_max - RESERVE_BYTES, free // 4))
+        memory, free = self.memory, max(self._shared.bytes_max - self._shared.held, 0)
+        room = memory.widen(min(bytes_max, RESERVE_BYTES + free // 4))
         while True:
-            room = RESERVE_BYTES + self._borrowed
             results: Results = {}
             size = await self._disk.read(
-                partial(read_all, self.readers.reads, reads, min(room, bytes_max), results, 0)
+                partial(read_all, self.readers.reads, reads, room, results, 0)
             )
-            if size <= room or self.borrow(size - room):
-                unused = min(max(room - size, 0), self._borrowed)
-                self._borrowed -= unused
-                self._budget.release(unused)
+            if memory.try_hold(size):
+                memory.trim(size)
                 return results
             # One batch is larger than the room, and may not wait in memory without a budget.
             results.clear()
-            self.sent()
-            await self._budget.acquire(size)
-            self._borrowed = size
-
-    def borrow(self, count: int) -> bool:
-        """Take memory beyond the reserve until `sent`, if it is free."""
-        if count <= 0 or not self._budget.try_acquire(count):
-            return False
-        self._borrowed += count
-        return True
+            await memory.hold(size)
+            room = min(size, bytes_max)
 
     def _news(self, survey: Survey, reads: list[Read], results: Results) -> News:
         """Also notes what the client is told, and which position is read next."""

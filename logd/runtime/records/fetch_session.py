@@ -2,11 +2,11 @@
 
     client --add/remove/grant--> FetchSession --frames--> edge --written--> sent()
 
-Every session may hold a small reserve at any time; more comes from the node's shared budget, only
+A session gets a small reserve from a budget of those; more comes from the shared budget, only
 while it is free, and only for readers who have shown that they read: by granting credit again
 after they got data. (That the transport took the bytes shows nothing: it buffers.) A reader that
 stalls keeps what it holds until its frames are written, so stalled readers can exhaust the shared
-part, but never the reserve of the others.
+part. If they exhaust the reserves too, and others wait for one, they lose their connections.
 
 Only subscriptions are looked at where something happened since, or that are next to be read:
 what a record costs does not grow with the partitions that a stream reads.
@@ -25,14 +25,14 @@ from functools import partial
 from itertools import islice
 
 from logd_wire.batch import INT64_MAX
-from logd_wire.errors import InvalidRequestError, LogdError
+from logd_wire.errors import InvalidRequestError, LogdError, OverloadedError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB, MIB
 
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.native import IS_COMPILED, compiled
 from logd.observe import ApiMeter
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.records.budget import Account, ByteBudget
+from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget, ResponseMemory, Tally
 from logd.runtime.records.fetch_frames import (
     FetchFrame,
     Read,
@@ -47,13 +47,16 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.waiting_readers import BYTES_PER_US, PARTITION_US, WaitingReaders
 from logd.storage import LogView
 
-#: What a session may hold without asking the shared budget.
-RESERVE_BYTES = 128 * KIB
 FRAME_BYTES_DEFAULT = MIB
 MAX_WAIT_MS_DEFAULT = 500
 SUBSCRIPTIONS_MAX = 20_000
+#: About the memory of one, and how many a stream may have whatever the others have.
+SUBSCRIPTION_BYTES = 600
+FREE_SUBSCRIPTIONS = 16
 #: A write that took longer than this shows a slow reader: its next frames are small again.
 SLOW_WRITE_MS = 1_000
+#: While others wait for a reserve, its holder has so long to take its frames, and for each MiB.
+CONTENDED_WRITE_MS = 2_000
 #: So little that was written so short a time ago is in memory, and is read without another thread.
 RECENT_BYTES_MAX = 32 * KIB
 RECENT_MS = 1_000
@@ -98,7 +101,10 @@ class FetchSession:
         self._check = check
         self._disk = disk
         self._clock = clock
-        self._budget = Account(budget)
+        self._memory = ResponseMemory(budget)
+        self._tally = Tally(
+            readers.subscriptions, each_bytes=SUBSCRIPTION_BYTES, free=FREE_SUBSCRIPTIONS
+        )
         self._meter = meter
         self._subscriptions: dict[int, Subscription] = {}
         #: Those that have more to read; who was served last is last.
@@ -113,7 +119,8 @@ class FetchSession:
         self._proven_bytes = 0
         self._pushed = False
         self._chunk_bytes = RESERVE_BYTES
-        self._borrowed = 0
+        #: Whether the edge has frames from `next_frames`, and has not called `sent`.
+        self._is_writing = False
         #: When all subscriptions were looked at last, or woken for what had just come.
         self._looked_ms = 0
         #: When there was something to read for the frames on their way; None: they are only news.
@@ -152,8 +159,11 @@ class FetchSession:
 
     def add(
         self, subscription_id: int, topic_id: bytes, partition: int, offset: int, leader_epoch: int
-    ) -> None:
-        """Start reading. A refusal becomes an error frame of this subscription."""
+    ) -> OverloadedError | None:
+        """Start reading. A refusal becomes an error frame of this subscription.
+
+        That for a lack of memory is returned, because frames wait in memory.
+        """
         if subscription_id in self._subscriptions:
             raise InvalidRequestError(
                 f"subscription id {subscription_id} is in use on this stream",
@@ -164,6 +174,11 @@ class FetchSession:
             raise InvalidRequestError(
                 f"this stream has {SUBSCRIPTIONS_MAX} subscriptions, the most there may be",
                 hint="open another fetch stream",
+            )
+        if not self._tally.has_room:
+            return OverloadedError(
+                "the node has no memory for further subscriptions",
+                hint="close unused consumers, or raise limits.fetch_bytes",
             )
         try:
             led = self._find(TopicPartitionId(TopicId(topic_id), partition), leader_epoch)
@@ -185,7 +200,9 @@ class FetchSession:
             )
             self._readers.reads.join(led, listener)
             self._touch(subscription_id)
+            self._tally.set(len(self._subscriptions))
         self._wake.set()
+        return None
 
     def _touch(self, subscription_id: int) -> None:
         subscription = self._touched[subscription_id] = self._subscriptions[subscription_id]
@@ -249,7 +266,7 @@ class FetchSession:
         """Send what the cursors lack, and return the number of frames."""
         tails, offer = self._tails, self._offer_encoded
         assert tails is not None and offer is not None, "there is no cursor without them"
-        room = min(self._credit, self._frame_bytes_max, RESERVE_BYTES)
+        room = self._offered_bytes_max(RESERVE_BYTES)
         response, size, told, left = tails.encode_frames(room)
         tails.wants_news = True
         if told and not offer(response, size):
@@ -259,6 +276,11 @@ class FetchSession:
         self._readers.spent_us += size // BYTES_PER_US
         self._leave_tails(left)
         return len(told)
+
+    def _offered_bytes_max(self, usual: int) -> int:
+        """What is offered counts only in the budget of the sockets."""
+        most = OWN_BYTES if self._readers.are_sockets_full else usual
+        return min(self._credit, self._frame_bytes_max, most)
 
     def _leave_tails(self, cursors: list[compiled.Cursor]) -> None:
         """Have Python read for these again, from where they are."""
@@ -292,7 +314,7 @@ class FetchSession:
     def _fresh_frames(self) -> list[tuple[int, FetchFrame]]:
         """Whatever is not fresh, small and within the stream's limits stays touched."""
         readers, frames = self._readers, []
-        left = room = min(self._credit, self._frame_bytes_max, RECENT_BYTES_MAX)
+        left = room = self._offered_bytes_max(RECENT_BYTES_MAX)
         for item in self._touched.values():
             if (
                 not item.caught_up
@@ -326,6 +348,7 @@ class FetchSession:
         """Stop reading; unknown ids are ignored (the subscription may have just failed)."""
         subscription = self._subscriptions.pop(subscription_id, None)
         if subscription is not None:
+            self._tally.set(len(self._subscriptions))
             self._touched.pop(subscription_id, None)
             self._behind.pop(subscription_id, None)
             self._stop_listening(subscription)
@@ -358,6 +381,7 @@ class FetchSession:
         for subscription in self._subscriptions.values():
             self._stop_listening(subscription)
         self._subscriptions.clear()
+        self._tally.set(0)
         self._touched.clear()
         self._behind.clear()
         self._give_back()
@@ -382,8 +406,10 @@ class FetchSession:
             if frames and not self._closed:
                 self._count_failures(frames)
                 self._looked_ms = self._clock.monotonic_ms()
-                self._pushed = True
+                self._pushed = self._is_writing = True
                 return frames
+            # A read may have given no frame.
+            self._memory.sent()
             self._is_idle = (
                 bool(self._offer) and self._min_bytes == 1 and not (self._behind or self._touched)
             )
@@ -431,9 +457,16 @@ class FetchSession:
                 self._meter.failed(frame.error.code.name)
 
     def _give_back(self) -> None:
-        if self._borrowed:
-            self._budget.release(self._borrowed)
-            self._borrowed = 0
+        self._is_writing = False
+        self._memory.sent()
+
+    @property
+    def withholds_reserve(self) -> bool:
+        """Whether its client is late in taking frames that hold one."""
+        if not (self._is_writing and self._memory.reserved):
+            return False
+        allowed_ms = CONTENDED_WRITE_MS * (1 + self._memory.size // MIB)
+        return self._clock.monotonic_ms() - self._looked_ms > allowed_ms
 
     async def _read_ready(self) -> list[FetchFrame]:
         ready = self._ready()
@@ -448,7 +481,8 @@ class FetchSession:
         if not ready:
             return []
         self._read_from_ns = self._clock.monotonic_ns()
-        room = self._borrow(min(self._chunk_bytes, self._frame_bytes_max, max(self._credit, 1)))
+        memory = self._memory
+        room = memory.widen(min(self._chunk_bytes, self._frame_bytes_max, max(self._credit, 1)))
         while not self._closed:
             now = min(room, RECENT_BYTES_MAX) if recent else room
             reads, share = self._plan(ready, now)
@@ -458,8 +492,8 @@ class FetchSession:
             self._reads_max = min(2 * len(results), READS_MAX) if is_full else READS_MAX
             sizes = [len(result[0]) for result in results if isinstance(result, tuple)]
             size = sum(sizes)
-            if size <= room or self._budget.try_acquire(size - room):
-                self._borrowed += max(size - room, 0)
+            if memory.try_hold(size):
+                memory.trim(size)
                 return self._frames(reads, results)
             if len(sizes) > 1:
                 # The last one was too much, and is the first that is read next time.
@@ -467,9 +501,8 @@ class FetchSession:
             # A batch larger than the room. It may not stay in memory unaccounted: let go of it,
             # wait for the bytes, read it again.
             del results
-            self._give_back()
-            await self._budget.acquire(size)
-            self._borrowed = room = size
+            await memory.hold(size)
+            room = size
         return []
 
     def _are_recent(self, ready: list[Subscription]) -> bool:
@@ -534,16 +567,6 @@ class FetchSession:
                 await asyncio.wait_for(self._wake.wait(), left_ms / 1000)
             except TimeoutError:
                 return
-
-    def _borrow(self, wanted: int) -> int:
-        """Take what a chunk needs beyond the reserve from the shared budget, if it is free."""
-        extra = wanted - RESERVE_BYTES
-        if extra <= 0:
-            return wanted
-        if self._budget.try_acquire(extra):
-            self._borrowed += extra
-            return wanted
-        return RESERVE_BYTES
 
     def _frame(self, read: Read, result: tuple[bytes, int] | LogdError) -> FetchFrame:
         subscription, view, offset, limit_offset = read

@@ -6,6 +6,7 @@ See docs/internals/loop.md.
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections import OrderedDict
 from typing import Final
 
@@ -13,6 +14,7 @@ from logd_wire.limits import KIB
 
 from logd.runtime.callbacks import READERS, Callback, CallbackQueue
 from logd.runtime.ports import Clock
+from logd.runtime.records.budget import ByteBudget
 from logd.runtime.records.fetch_frames import FetchFrame
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.shared_reads import SharedReads
@@ -34,10 +36,14 @@ LINGER_MS_MAX: Final = 4
 class WaitingReaders(CallbackQueue):
     """The queue of the readers that have news, and the deadlines of those that have none."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, subscription_bytes_max: int = sys.maxsize) -> None:
         super().__init__(READERS)
         self._clock = clock
         self.reads = SharedReads()
+        #: For the subscriptions of streams, and AMQP's channels and consumers.
+        self.subscriptions = ByteBudget(subscription_bytes_max)
+        #: Whether the node's connections hold too much output already.
+        self.are_sockets_full = False
         #: When the current pass began.
         self.now_ms = 0
         #: The frames of the current pass, by partition, offset and `read_committed`. A pass is

@@ -16,9 +16,8 @@ from logd_wire.errors import ErrorCode, LogdError, OffsetOutOfRangeError
 
 from logd.groups.share.window import Acknowledgement, Demand, Run, not_held
 from logd.model.ids import TopicPartitionId
-from logd.runtime.records.budget import Account, ByteBudget
+from logd.runtime.records.budget import RESERVE_BYTES, ResponseMemory
 from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX, STEP_POSITIONS
-from logd.runtime.records.fetch_session import RESERVE_BYTES
 from logd.runtime.records.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.driver import WindowDriver
@@ -57,33 +56,6 @@ class Delivery(NamedTuple):
 
 
 Deliveries = dict[TopicPartitionId, Delivery | LogdError]
-
-
-class ResponseMemory:
-    """What one response holds: a reserve, and more from the node's budget until it is `sent`."""
-
-    def __init__(self, budget: ByteBudget) -> None:
-        self._account = Account(budget)
-        self._borrowed = 0
-
-    def try_hold(self, size: int) -> bool:
-        """Whether the response may have this size."""
-        if (lacking := size - RESERVE_BYTES - self._borrowed) > 0:
-            if not self._account.try_acquire(lacking):
-                return False
-            self._borrowed += lacking
-        return True
-
-    async def hold(self, size: int) -> None:
-        """Wait for room for a response that has nothing yet."""
-        self.sent()
-        await self._account.acquire(size)
-        self._borrowed = size
-
-    def sent(self) -> None:
-        if self._borrowed:
-            self._account.release(self._borrowed)
-            self._borrowed = 0
 
 
 class _Fetch:
@@ -382,7 +354,7 @@ class ShareSession:
         wanted = min(count, config.locks_max) * record_bytes + batch_bytes or RESERVE_BYTES
         bytes_max = min(wanted, fetch.bytes_max - fetch.size)
         if not fetch.memory.try_hold(fetch.size + bytes_max):
-            bytes_max = min(bytes_max, max(RESERVE_BYTES - fetch.size, 1))
+            bytes_max = min(bytes_max, max(fetch.memory.size - fetch.size, 1))
         work = partial(read_batches, self._context.reads, place, bytes_max)
         if bytes_max <= RESERVE_BYTES:
             try:

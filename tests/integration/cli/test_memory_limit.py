@@ -46,6 +46,7 @@ def test_queue_state_follows_the_cgroup_or_the_machine(tmp_path, limit, budget):
 
 def test_the_table_has_the_built_in_sizes():
     usual = {name: f"{size}MiB" for name, (size, _) in memory_limit.BUDGETS_MIB.items()}
+    usual["limits.connections"] = str(memory_limit.CONNECTIONS[0])
     assert load_node_config(flags=usual)[0] == load_node_config()[0]
 
 
@@ -53,5 +54,6 @@ def test_settings_stay_and_remain_valid(monkeypatch):
     monkeypatch.setattr(memory_limit, "memory_limits", lambda _: [256 * MIB])
     limits = _load(None, None, {}, {"limits.fetch_bytes": "99MiB"}, dev=False)[0].limits
     assert (limits.produce_bytes, limits.fetch_bytes) == (16 * MIB, 99 * MIB)
+    assert limits.connections == 571
     assert limits.queue_state_bytes == 42 * MIB
     assert _load(None, None, {}, {"limits.produce_bytes_per_connection": "64MiB"}, dev=False)

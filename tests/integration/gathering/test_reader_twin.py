@@ -19,7 +19,7 @@ from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.metadata import TransferLeader
 from logd.node.logins.origin import Origin
-from logd.runtime.records.fetch_session import RESERVE_BYTES
+from logd.runtime.records.budget import RESERVE_BYTES
 from logd.testing import run
 from tests.integration.kafka.test_fetch_sessions import FetchSession, answers
 from tests.integration.kafka.test_quotas import alter

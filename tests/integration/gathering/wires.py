@@ -122,7 +122,7 @@ async def kafka_in_memory(cluster, meters):
     ann = replace(ANN, user_id=node.broker.image.access.users["ann"].user_id)
     session.log_in(Login(ann, lambda: True))
     buffer, read_ahead = memoryview(bytearray(RUN_BYTES)), ReadAhead(0, 0)
-    shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), buffer, read_ahead)
+    shared = Shared(APIS, limits, Arrivals(limits.produce_bytes), Arrivals(0), buffer, read_ahead)
     connection, reader = KafkaConnection(session, shared), asyncio.StreamReader()
     connection.stream.connection_made(transport := _Transport(connection.stream, reader))
     serving = asyncio.create_task(connection.run())

@@ -6,15 +6,18 @@ import asyncio
 import socket
 import urllib.request
 from contextlib import AsyncExitStack, closing, suppress
+from dataclasses import replace
 
 import grpc
 import pika
 import pytest
 from logd_client import aio
 from logd_wire.errors import BootstrapError, OverloadedError
+from logd_wire.http2 import frames
 
+from logd.app import listeners
 from logd.cli.exits import one_line
-from logd.model.open_files import FileShares
+from logd.model.open_files import LOCAL_SOCKETS, FileShares
 from logd.node.admission import CallLimits
 from logd.node.caller import Caller
 from logd.node.client_calls import ClientCalls
@@ -143,3 +146,47 @@ async def test_with_no_socket_left_the_error_points_to_the_local_one(tmp_path, m
         assert "--local DATA_DIR" in one_line(raised.value)
         async with aio.Admin(f"unix:{node.config.listeners.local}") as local:
             assert len((await local.list_clients()).connections) >= 4
+
+
+async def test_idle_connections_give_way_beyond_the_limit_of_connections(tmp_path, monkeypatch):
+    monkeypatch.setattr(listeners, "_IDLE_CONNECTIONS", 2)
+    monkeypatch.setattr("logd.rpc.http2.listener._GRACE_S", 0)
+    opening = frames.frame(frames.SETTINGS, 0, 0, frames.SETTING.pack(frames.OWN_CLIENT, 1))
+    async with node_at(tmp_path, SETTINGS, enforced=False) as node, AsyncExitStack() as stack:
+        for _ in range(20):
+            idle = socket.create_connection(node.config.listeners.grpc.split(":"))
+            stack.enter_context(idle).sendall(frames.PREFACE + opening)
+            assert await asyncio.to_thread(idle.recv, 1)
+        assert len(node.scheduler.connections) == 12
+
+
+def over_the_socket_file(node, stack):
+    """A connection that stays idle; None if it is refused."""
+    leaked = stack.enter_context(socket.socket(socket.AF_UNIX))
+    leaked.settimeout(30)
+    with suppress(ConnectionError):
+        leaked.connect(node.config.listeners.local)
+        leaked.sendall(frames.PREFACE + frames.frame(frames.SETTINGS, 0, 0))
+        if leaked.recv(4_096):
+            leaked.sendall(frames.frame(frames.SETTINGS, frames.ACK, 0))
+            return leaked
+    return None
+
+
+async def test_the_socket_file_takes_few_connections(tmp_path, monkeypatch):
+    monkeypatch.setattr(listeners, "_LOCAL_LIMITS", replace(listeners._LOCAL_LIMITS, idle_ms=None))
+    async with node_at(tmp_path) as node, AsyncExitStack() as stack:
+        leaked = [await asyncio.to_thread(over_the_socket_file, node, stack) for _ in range(40)]
+        assert sum(map(bool, leaked)) == LOCAL_SOCKETS
+
+
+async def test_the_socket_file_ends_idle_connections(tmp_path, monkeypatch):
+    limits = replace(listeners._LOCAL_LIMITS, idle_ms=500)
+    monkeypatch.setattr(listeners, "_LOCAL_LIMITS", limits)
+    async with node_at(tmp_path) as node, AsyncExitStack() as stack:
+        leaked = await asyncio.to_thread(over_the_socket_file, node, stack)
+        with suppress(ConnectionError):
+            while await asyncio.to_thread(leaked.recv, 4_096):
+                pass
+        async with aio.Admin(f"unix:{node.config.listeners.local}") as local:
+            assert await local.list_clients()

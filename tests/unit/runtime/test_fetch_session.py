@@ -19,11 +19,10 @@ from logd.metadata import PartitionImage
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
 from logd.model.topic_config import parse_topic_config
 from logd.observe import ApiMeter, Traffic
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget
 from logd.runtime.records.fetch_session import (
     RECENT_BYTES_MAX,
     RECENT_MS,
-    RESERVE_BYTES,
     SUBSCRIPTIONS_MAX,
     CheckPartition,
     FetchFrame,
@@ -360,6 +359,7 @@ async def test_a_record_costs_no_look_at_the_other_partitions() -> None:
 
 async def test_a_stalled_reader_keeps_its_bytes_and_others_go_on_with_their_reserve() -> None:
     node = Node(budget_bytes=16 * RESERVE_BYTES)
+    node.budget.reserves.bytes_max = 21 * RESERVE_BYTES
     partition = node.partition(0)
     for _ in range(40):
         put(partition, size=60_000)
@@ -417,7 +417,7 @@ async def test_a_batch_larger_than_the_room_waits_for_it_and_holds_nothing_meanw
     assert node.budget.held == 1_000_000
     node.budget.release(1_000_000)
     assert offsets(await waiting) == list(range(10))
-    assert 1_000_000 <= node.budget.held <= node.budget.bytes_max
+    assert 1_000_000 - OWN_BYTES <= node.budget.held <= node.budget.bytes_max
     session.sent()
     assert node.budget.held == 0
 

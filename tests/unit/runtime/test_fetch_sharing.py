@@ -188,7 +188,7 @@ async def test_each_reader_of_a_large_batch_pays_for_it_until_it_is_sent_or_canc
     put(partition, size=500_000)
     assert await got.get() is await got.get()
     held = node.budget.held
-    one.sent()
+    one.memory.sent()
     assert 2 * node.budget.held == held > 500_000
     other.cancel()
     assert node.budget.held == 0
