@@ -29,7 +29,7 @@ class Setup(NamedTuple):
 class Fleet:
     """Starts a server at its first use, and deletes its data at its end."""
 
-    def __init__(self, data_dir: Path) -> None:
+    def __init__(self, data_dir: Path | None) -> None:
         self._data_dir = data_dir
         self._running: dict[Setup, Running] = {}
 

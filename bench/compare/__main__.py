@@ -79,7 +79,7 @@ def _run_round(arguments: argparse.Namespace, number: int, results: Results) -> 
                 else:
                     results.calls[name] = figures
     if number and QUIET in arguments.only:
-        place, seconds = arguments.data_dir or options.disk(), turns * _QUIET_TURN_S
+        place, seconds = arguments.data_dir, turns * _QUIET_TURN_S
         waits = {
             f"{name}.p95": rig.quiet_wait_us(it, place, seconds) for name, it in checkouts.items()
         }
