@@ -62,23 +62,21 @@ def counts(stats: QueueStats) -> JsonObject:
 
 
 def message_stats(stats: QueueStats) -> JsonObject:
-    """The parts of `deliver_get` are absent where they are unknown."""
     totals = {
         "publish": (stats.published, stats.publish_rate),
         "deliver_get": (stats.delivered, stats.deliver_rate),
         "ack": (stats.acknowledged, stats.acknowledge_rate),
     }
-    if stats.has_parts:
-        others = {
-            "deliver_no_ack": (stats.delivered_no_ack, stats.deliver_no_ack_rate),
-            "get": (stats.got, stats.get_rate),
-            "get_no_ack": (stats.got_no_ack, stats.get_no_ack_rate),
-        }
-        count = stats.delivered_no_ack + stats.got + stats.got_no_ack
-        rate = stats.deliver_no_ack_rate + stats.get_rate + stats.get_no_ack_rate
-        # A difference of floats may be just below 0.
-        totals["deliver"] = stats.delivered - count, max(0.0, stats.deliver_rate - rate)
-        totals |= others | {"redeliver": (stats.redelivered, stats.redeliver_rate)}
+    others = {
+        "deliver_no_ack": (stats.delivered_no_ack, stats.deliver_no_ack_rate),
+        "get": (stats.got, stats.get_rate),
+        "get_no_ack": (stats.got_no_ack, stats.get_no_ack_rate),
+    }
+    count = stats.delivered_no_ack + stats.got + stats.got_no_ack
+    rate = stats.deliver_no_ack_rate + stats.get_rate + stats.get_no_ack_rate
+    # A difference of floats may be just below 0.
+    totals["deliver"] = stats.delivered - count, max(0.0, stats.deliver_rate - rate)
+    totals |= others | {"redeliver": (stats.redelivered, stats.redeliver_rate)}
     fields: JsonObject = {}
     for name, (count, rate) in totals.items():
         fields |= {name: count, f"{name}_details": {"rate": round(rate, 1)}}

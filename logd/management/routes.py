@@ -251,7 +251,7 @@ async def nodes(call: Call) -> bytes:
 async def node_memory(call: Call) -> bytes:
     node_id = _nodes(call)[0].node_id
     if (status := (await call.services.status.nodes(call.caller, [node_id])).get(node_id)) is None:
-        raise RefusalError(503, f"node {node_id} is down or older; see `logd cluster health`")
+        raise RefusalError(503, f"node {node_id} is down; see `logd cluster health`")
     memory = {"strategy": "rss", "total": {"rss": status.resident_bytes}}
     return encode_one(call, {"memory": memory if status.resident_bytes else None})
 

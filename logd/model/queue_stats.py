@@ -29,7 +29,7 @@ class QueueStats(NamedTuple):
     deliver_no_ack_rate: float = 0.0
     get_rate: float = 0.0
     get_no_ack_rate: float = 0.0
-    #: False: a node of an earlier release has not told those parts.
+    #: A node of 0.6.0 shows those parts only if another tells it this.
     has_parts: bool = True
 
 
@@ -38,7 +38,7 @@ def summed(parts: Sequence[QueueStats]) -> QueueStats:
         return QueueStats()
     total = QueueStats._make(map(sum, zip(*parts, strict=True)))
     idle_ms = min(each.idle_ms for each in parts)
-    return total._replace(idle_ms=idle_ms, has_parts=all(each.has_parts for each in parts))
+    return total._replace(idle_ms=idle_ms, has_parts=True)
 
 
 def of_partitions(parts: Sequence[QueueStats]) -> QueueStats:

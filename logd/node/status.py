@@ -237,8 +237,7 @@ class StatusService:
             return await self._broker.ask(node_id, call, timeout_ms=PATIENCE_MS)
         except (LogdError, TimeoutError) as error:
             raise NotLeaderError(
-                f"the connections of node {node_id} are unknown: it does not answer, "
-                "or runs an older release",
+                f"the connections of node {node_id} are unknown: it does not answer",
                 hint="try again, and see `logd cluster health`",
             ) from error
 

@@ -21,7 +21,6 @@ from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
 from logd_wire.errors import (
-    ErrorCode,
     InvalidRequestError,
     LogdError,
     NotLeaderError,
@@ -368,10 +367,9 @@ class TopologyService:
                 async with self._large_release if count > _FEW_QUEUES else self._small_releases:
                     await self._submit(ReleaseOwner(node_id, owner.owner_id))
                 await self._broker.messages.wait_propagated()
-            except LogdError as error:
-                if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                    await self._clock.sleep_ms(_RETRY_MS)
-                    continue
+            except LogdError:
+                await self._clock.sleep_ms(_RETRY_MS)
+                continue
             owner.may_have_queues = owner.owner_id in self.current.in_memory.get(node_id, ())
 
     def _queue(self, owner: Owner, name: str) -> QueueRef:

@@ -70,8 +70,6 @@ class ClockGuard:
         self.standing = Standing.BOOTED if saved else Standing.NEW
         if saved and boot_id and saved.boot_id == boot_id and boot_ms >= saved.boot_ms:
             self.saved, self.standing = saved, Standing.RESTARTED
-        #: False beside a controller of an older release, whose queues know no steps.
-        self.counts_steps = True
         self._corrects_until_ms = boot_ms + CORRECTION_MS
 
     @property
@@ -138,7 +136,7 @@ class ClockGuard:
         state = before._replace(calendar_offset_ms=calendar_ms - before.steady_ms)
         if state.resumed_ms:
             state = _with_corrected_downtime(state)
-        if self.counts_steps and _undoes_recent_steps(state):
+        if _undoes_recent_steps(state):
             state = _stepped(state)
         elif abs(state.calendar_offset_ms) <= SKEW_MS_MAX:
             state = _slewed(state._replace(braked=False, braked_for_ms=0), slew_ms)
@@ -151,8 +149,6 @@ class ClockGuard:
             state = state._replace(braked=True, braked_for_ms=0)
         elif state.braked_for_ms >= SETTLE_MS:
             state = _stepped(state)
-        if not self.counts_steps:
-            state = state._replace(steps=before.steps, stepped_ms=before.stepped_ms)
         self._set(state, boot_ms)
 
 

@@ -176,8 +176,7 @@ def _refusals_of_grpc(address: str, ca: str) -> list[str]:
         except grpc.RpcError as error:
             _, failed, why = str(error.details()).lower().partition("handshake failed")
             if failed:
-                users = "gRPC's clients and earlier releases"
-                return [f"is refused by gRPC, which {users} use: {why.strip(' :')}"]
+                return [f"is refused by gRPC, which other clients use: {why.strip(' :')}"]
     return []
 
 

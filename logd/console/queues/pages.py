@@ -46,18 +46,13 @@ async def queues(request: PageRequest) -> Response:
     return request.page("queues/list.html", sparkline=sparkline, memory=memory, **context)
 
 
-async def _in_memory(request: PageRequest) -> Paged[MemoryQueueInfo] | LogdError:
-    """The page `?memory=` of the queues in memory, or why the cluster does not list them."""
+async def _in_memory(request: PageRequest) -> Paged[MemoryQueueInfo]:
+    """The page `?memory=` of the queues in memory."""
     number = request.integer("memory", 1, low=1, high=2**20)
     skip = (number - 1) * _QUEUES_A_PAGE
-    try:
-        found, total = await request.admin.list_memory_queues(
-            request.text("q"), skip=skip, limit=_QUEUES_A_PAGE
-        )
-    except LogdError as error:
-        if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-            raise
-        return error
+    found, total = await request.admin.list_memory_queues(
+        request.text("q"), skip=skip, limit=_QUEUES_A_PAGE
+    )
     return Paged(found, number, max(1, -(-total // _QUEUES_A_PAGE)), total)
 
 
@@ -155,10 +150,10 @@ async def _contents(
 
 
 async def _busiest_keys(named: NamedQueue) -> list[KeyCount]:
-    """Empty if the queue does not count its jobs by key, or its leader is too old for that."""
+    """Empty if the queue does not count its jobs by key."""
     try:
         return await named.admin.busiest_keys()
     except LogdError as error:
-        if error.code not in (ErrorCode.CONFIG, ErrorCode.UNSUPPORTED_VERSION):
+        if error.code is not ErrorCode.CONFIG:
             raise
         return []

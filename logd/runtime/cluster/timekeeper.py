@@ -74,14 +74,13 @@ class Timekeeper:
         calendar_ms, is_confirmed = calendar_at_start(walls, stopped_ms)
         if abs(calendar_ms - own.wall_ms) <= NOISE_MS:
             calendar_ms = own.wall_ms
-        self._guard.counts_steps = all(each for each, _ in heard)
         self._guard.resume(calendar_ms, boot_ms, is_confirmed=is_confirmed)
         self._decide_by(calendar_ms - boot_ms if len(readings) > 1 else None)
 
     async def _ask_all(
         self, cluster_id: ClusterId, addresses: Sequence[str]
     ) -> list[tuple[ClockReading | None, int]]:
-        """The answers and when each came. An older release has no reading."""
+        """The answers and when each came."""
         heard: list[tuple[ClockReading | None, int]] = []
 
         async def ask(transport: PeerTransport, address: str) -> None:
@@ -121,7 +120,6 @@ class Timekeeper:
 
     def follow(self, controllers: ClockReading | None, age_ms: int) -> None:
         """Take the controller's answer, which is at most `age_ms` old."""
-        self._guard.counts_steps = controllers is not None
         if controllers is None:
             self._decide_by(None)
         elif controllers.standing is Standing.RUNNING:
@@ -143,7 +141,6 @@ class Timekeeper:
 
     def lead(self, nodes: int) -> None:
         """On the controller of so many nodes: set the calendar by most of them."""
-        self._guard.counts_steps = True
         boot_ms, calendar = self._boot_ms(), self._calendar
         own_ms = calendar.machine.wall_ms() - boot_ms
         present_ms = own_ms if calendar.booted_ms is None else calendar.booted_ms

@@ -3,11 +3,7 @@
 import asyncio
 
 import pytest
-from logd_proto.v1 import peer_pb2
 
-from logd.management.fields import message_stats
-from logd.model.queue_stats import QueueStats, summed
-from logd.rpc.peers.status_codec import decode_queues_answer
 from logd.testing import run
 from tests.integration.node.test_messages_faults import at_follower
 from tests.support.amqp_edge import amqp_node, publishing
@@ -221,11 +217,3 @@ def test_redeliveries_have_a_rate_at_every_node_and_outlast_a_failover():
         assert deliveries(answer[1]) == [17, 0, 0, 1, 16, 18]
 
     run(scenario, nodes=3)
-
-
-def test_what_an_earlier_release_does_not_count_is_absent_and_not_zero():
-    told = peer_pb2.AskQueuesResponse(stats=[{"known": True, "delivered": 7}])
-    [older] = decode_queues_answer(told).stats
-    for stats in (older, summed([QueueStats(), older])):
-        fields = message_stats(stats)
-        assert fields["deliver_get"] == 7 and fields.keys() & MANNERS == {"deliver_get"}

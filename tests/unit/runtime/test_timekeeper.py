@@ -34,14 +34,6 @@ def test_a_controller_that_does_not_know_the_time_yet_is_ignored():
     assert steady.wall_ms() == NOW
 
 
-def test_beside_an_older_controller_queues_keep_to_the_time_of_its_leaders():
-    machine, steady, keeper = follower(ClockState(NOW))
-    queue = QueueClock(steady)
-    machine.jump_wall(200 * HOUR_MS)
-    keeper.follow(None, 0)
-    assert queue.wall_ms() == steady.wall_ms() == machine.wall_ms()
-
-
 @pytest.mark.parametrize(
     ("steps", "cluster", "lag_ms"),
     [(1, b"ours", 5_007), (1, b"else", 37), (3, b"ours", 37), (0, b"", 0)],
