@@ -15,12 +15,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from logd_client import App, Producer, ProducerRecord
-from logd_wire import job_headers
+from logd_client import App
 
 from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from tests.acceptance.upgrade_load import KeyedLoad
-from tests.compat.cluster.contents import check, fill, old_cli
+from tests.compat.cluster.contents import ReleaseCluster, check, fill, old_cli, run_release
 from tests.support.nodes import START_S, RealNode, installed_environment
 from tests.support.path_counter import SHIPPED, shipped_chunks
 from tests.support.quorum import RealCluster, wait_for
@@ -39,32 +38,24 @@ def old() -> Path:
     return release(FLOOR_LEVEL)
 
 
-def cluster_of(installation: Path, folder: Path) -> RealCluster:
-    made = RealCluster(folder)
-    for node in made.nodes.values():
-        node.installation = installation
-    return made
-
-
 @pytest.fixture
 def cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
-    with cluster_of(old, tmp_path) as made:
+    with ReleaseCluster(old, tmp_path) as made:
         yield made
 
 
 @pytest.fixture
 def low_cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
     """It runs the previous release, at the level of the one before."""
-    with cluster_of(release(20), tmp_path) as made:
+    with ReleaseCluster(release(20), tmp_path) as made:
         stop_and_start(made, old)
         assert versions(made) == (20, FLOOR_LEVEL, FLOOR_LEVEL, FLOOR_LEVEL)
         yield made
 
 
-def stop_and_start(cluster: RealCluster, installation: Path | None) -> None:
+def stop_and_start(cluster: ReleaseCluster, installation: Path | None) -> None:
     cluster.stop()
-    for node in cluster.nodes.values():
-        node.installation = installation
+    cluster.install(installation)
     cluster.start()
 
 
@@ -131,7 +122,7 @@ def test_an_upgraded_node_waits_while_the_level_cannot_rise(low_cluster):
 @pytest.mark.parametrize("level", [6, 20])
 def test_a_release_before_the_previous_one_and_this_one_refuse_each_other(level, tmp_path):
     older = release(level)
-    with cluster_of(older, tmp_path) as cluster:
+    with ReleaseCluster(older, tmp_path) as cluster:
         node = cluster.nodes[3]
         assert node.stop() == 0
         said = last_words(node, None)
@@ -266,29 +257,38 @@ def test_the_backup_and_the_tables_of_a_release_go_on(level, tmp_path):
     assert rows("taken") == [*"1234"]
 
 
+_JOBS = """
+import sys
+from logd_client import Producer, ProducerRecord
+sent, bulk = map(int, sys.argv[2:])
+def job(n):
+    headers = [("logd-name", b"task"), ("logd-id", b"order-%d" % n)]
+    return ProducerRecord(b'{"n":%d}' % n, b"customer-%d" % (n % 5_000), headers)
+with Producer(sys.argv[1]) as producer:
+    numbers = [*range(0, sent, 100), *range(sent, sent + bulk)]
+    producer.send_many("q", [job(n) for n in numbers]).result()
+"""
+
+
 def test_a_deep_queue_goes_up_and_back_and_becomes_fair(old, tmp_path):
     """Each stage adds enough jobs for a checkpoint, which the leader of the next stage loads.
 
     Those of the first release are plain.
     """
-    cluster, bulk, sent = cluster_of(release(16), tmp_path), 40_000, 0
-
-    def job(n):
-        headers = [(job_headers.NAME, b"task"), (job_headers.ID, b"order-%d" % n)]
-        return ProducerRecord(b'{"n":%d}' % n, b"customer-%d" % (n % 5_000), headers)
+    cluster, bulk, sent = ReleaseCluster(release(16), tmp_path), 40_000, 0
 
     def add_jobs_and_change_to(installation):
         nonlocal sent
-        with Producer(cluster.bootstrap) as producer:
-            numbers = [*range(0, sent, 100), *range(sent, sent + bulk)]
-            producer.send_many("q", [job(n) for n in numbers]).result()
+        run_release(
+            cluster.nodes[1].installation or old, "-c", _JOBS, cluster.bootstrap, sent, bulk
+        )
         sent += bulk
         stop_and_start(cluster, installation)
         assert queue.counts().waiting == sent
 
     with cluster, App(cluster.bootstrap) as app:
-        queue, ran = app.queue("q", partitions=1, per_key=1), []
-        assert queue.counts().waiting == 0
+        old_cli(release(16), cluster, "queue", "create", "q", "-c", "queue.per_key=1")
+        queue, ran = app.queue("q"), []
         for installation in (None, old, None):
             add_jobs_and_change_to(installation)
         old_cli(Path(sys.executable), cluster, "topic", "alter", "q", "-c", "queue.fair=true")

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from logd.model.levels import SCHEMA_LEVEL
 from tests.support.nodes import ROOT, installed_environment
 
 #: The commit of each release, by the highest level that it reads.
@@ -35,13 +36,13 @@ def export_release(commit: str, folder: Path) -> None:
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
 
 
-def install_release(commit: str, folder: Path) -> Path:
+def install_release(commit: str, folder: Path, node: str = ".") -> Path:
     """Install a commit into a new virtual environment in `folder`; returns its Python."""
     source, python = folder / "source", folder / "venv" / "bin" / "python"
     export_release(commit, source)
     subprocess.run([sys.executable, "-m", "venv", folder / "venv"], check=True)
     subprocess.run(
-        [python, "-m", "pip", "install", "--quiet", "-c", "constraints.txt", "./client", "."],
+        [python, "-m", "pip", "install", "--quiet", "-c", "constraints.txt", "./client", node],
         cwd=source,
         env=installed_environment(),
         check=True,
@@ -59,5 +60,5 @@ def release(level: int) -> Path:
         if not (folder / "venv" / "bin" / "logd").exists():
             shutil.rmtree(folder, ignore_errors=True)
             folder.mkdir()
-            install_release(RELEASES[level], folder)
+            install_release(RELEASES[level], folder, ".[schemas]" if level >= SCHEMA_LEVEL else ".")
     return folder / "venv" / "bin" / "python"

@@ -177,7 +177,7 @@ class FakeBroker:
 
     def __init__(self, *, produce_bytes: int | None = None) -> None:
         self.config, self.config_entries = load_node_config()
-        self.identity = SimpleNamespace(cluster_id=CLUSTER_ID, node_id=1, version="0.0.0-test")
+        self.identity = SimpleNamespace(cluster_id=CLUSTER_ID, node_id=1, version="99.0.0-test")
         self.stall = Stall(1)
         self._machine = MetadataMachine(MetadataSettings())
         #: The metadata quorum: this node leads it.

@@ -6,8 +6,7 @@ import json
 import subprocess
 from pathlib import Path
 
-import pytest
-from logd_client import Admin, App, AuthenticationError, Consumer, Producer
+from logd_client import Admin, App, Consumer, Producer
 from logd_client.schemas import SchemaRegistry
 
 from logd.model import levels
@@ -48,6 +47,18 @@ with Producer(servers) as producer:
 """
 
 
+_WAIT = """
+import contextlib, sys, time
+from logd_client import Admin, LogdError
+while True:
+    with contextlib.suppress(LogdError), Admin(sys.argv[1]) as admin:
+        members = admin.describe_cluster().members
+        if sum(each.voter and not each.fenced for each in members) == 3:
+            break
+    time.sleep(0.2)
+"""
+
+
 def run_release(python: Path, *arguments: object, stdin: str = "") -> str:
     done = subprocess.run(
         [python, *map(str, arguments)],
@@ -65,6 +76,24 @@ def run_release(python: Path, *arguments: object, stdin: str = "") -> str:
 
 def old_cli(python: Path, cluster: RealCluster, *words: str, stdin: str = "") -> str:
     return run_release(python, "-m", "logd", *words, "-b", cluster.bootstrap, stdin=stdin)
+
+
+class ReleaseCluster(RealCluster):
+    """Three nodes that begin as a release, whose own client waits for them while any runs it."""
+
+    def __init__(self, python: Path, folder: Path) -> None:
+        super().__init__(folder)
+        self.install(python)
+
+    def install(self, python: Path | None) -> None:
+        for node in self.nodes.values():
+            node.installation = python
+
+    def wait_complete(self) -> None:
+        if python := next(filter(None, (it.installation for it in self.nodes.values())), None):
+            run_release(python, "-c", _WAIT, self.bootstrap)
+        else:
+            super().wait_complete()
 
 
 def fill(cluster: RealCluster, python: Path, level: int) -> None:
@@ -125,11 +154,10 @@ def _check_records(cluster: RealCluster, admin: Admin) -> None:
 
 
 def _check_user(cluster: RealCluster) -> None:
-    with Admin(cluster.bootstrap, sasl_username="ann", sasl_password=PASSWORD) as ann:
-        assert ann.whoami().principal == "ann"
-    wrong = Admin(cluster.bootstrap, sasl_username="ann", sasl_password="another password")
-    with pytest.raises(AuthenticationError), wrong:
-        wrong.whoami()
+    for password, principal in ((PASSWORD, "User:ann"), ("another", "User:ANONYMOUS")):
+        login = {"sasl_plain_username": "ann", "sasl_plain_password": password}
+        with Admin(cluster.bootstrap, **login) as admin:
+            assert admin.whoami().principal == principal, "mode open serves a failed login"
 
 
 def _check_queues(cluster: RealCluster, level: int) -> None:

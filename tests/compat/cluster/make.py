@@ -12,21 +12,17 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from tests.compat.cluster.contents import fill
+from tests.compat.cluster.contents import ReleaseCluster, fill
 from tests.support.quorum import RealCluster
 from tests.support.releases import release
 
 
 def stopped_cluster(level: int, folder: Path) -> RealCluster:
     """Three nodes that a release has filled. They start as this checkout next."""
-    python, cluster = release(level), RealCluster(folder)
-    for node in cluster.nodes.values():
-        node.installation = python
-    with cluster:
-        fill(cluster, python, level)
+    with ReleaseCluster(release(level), folder) as cluster:
+        fill(cluster, release(level), level)
         cluster.stop()
-    for node in cluster.nodes.values():
-        node.installation = None
+    cluster.install(None)
     return cluster
 
 

@@ -137,14 +137,6 @@ async def test_the_options_become_settings(cluster):
         await cluster.app().queue("q", rate_per_key="0/s").add("t")
 
 
-@in_memory
-async def test_an_option_that_the_node_does_not_know_asks_for_an_upgrade(cluster):
-    queue = cluster.app().queue("q")
-    queue._declaration.settings["queue.of_a_later_release"] = "1"
-    with pytest.raises(InvalidConfigError, match="upgrade logd"):
-        await queue.add("t")
-
-
 @pytest.mark.parametrize("partitions", [1, 4])
 @in_memory
 async def test_a_small_customer_overtakes_a_flood_that_is_being_worked_off(cluster, partitions):

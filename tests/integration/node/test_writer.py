@@ -50,7 +50,8 @@ def test_jobs_start_at_once_and_a_flow_waits_for_its_queue_with_those_behind_it(
         results = asyncio.Queue()
         writer = writer_of(cluster, ROOT, lambda *answer: results.put_nowait(answer))
         job = batch_of([record(name="task", priority=1)])
-        lost = encode_batch(flow(node("q/0/p", node("missing/0/x"))), compression=compression)
+        records = enumerate(flow(node("q/0/p", node("missing/0/x"))))
+        lost = encode_batch([it._replace(offset=n) for n, it in records], compression=compression)
         sent = [Batch(0, writer.topic_id("q"), 0, -1, -1, each) for each in (job, job, lost, job)]
         assert [writer.start([each]) for each in sent[:2]] == [None, None]
         assert [each.records for each in sent[:2]] == [b"", b""]

@@ -41,7 +41,7 @@ async def test_hello_tells_who_answers_and_the_limits(edge: Serving) -> None:
     )
     answer = await call(edge.channel, LOG + "Hello", request, log_pb2.HelloResponse)
     assert answer.cluster_id == format_id(CLUSTER_ID)
-    assert (answer.node_id, answer.version) == (1, "0.0.0-test")
+    assert (answer.node_id, answer.version) == (1, "99.0.0-test")
     assert answer.protocol_version_min <= 1 <= answer.protocol_version_max
     assert answer.limits.batch_bytes_max == limits.BATCH_BYTES_MAX
     assert answer.limits.message_bytes_max == limits.MESSAGE_BYTES_MAX
