@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import threading
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+#: The reason of damage whose bytes may be intact.
+READ_ERROR: Final = "the disk cannot read them"
 
 
 class Damage(NamedTuple):
@@ -58,6 +61,10 @@ class DamageMap:
             return None
         hits = [d for d in self.ranges if d.start_offset <= offset < d.end_offset]
         return max(hits, key=lambda damage: damage.end_offset, default=None)
+
+    def has_unreadable(self, segment_base: int) -> bool:
+        """Whether a segment is known to have a bad sector."""
+        return any(d.segment_base == segment_base and d.reason == READ_ERROR for d in self.ranges)
 
     def below(self, offset: int) -> DamageMap:
         """Return a map of what lies below `offset`, where the log is cut.

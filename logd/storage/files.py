@@ -13,10 +13,17 @@ write and name by name, in any order.
 from __future__ import annotations
 
 import errno
-from collections.abc import Sequence
-from typing import NamedTuple, Protocol
+import logging
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final, NamedTuple, Protocol
 
 from logd.model.disk_space import DiskSpace
+
+_logger = logging.getLogger("logd.partitions")
+
+#: What a bad sector takes with it, because the page cache reads no less.
+_BLOCK_BYTES: Final = 4096
 
 
 class Entry(NamedTuple):
@@ -27,12 +34,18 @@ class Entry(NamedTuple):
     size: int
 
 
-class File(Protocol):
-    """An open file. Positioned reads and writes only, so that threads may share it."""
+class Readable(Protocol):
+    """The reading side of an open file."""
 
     def pread(self, size: int, position: int) -> bytes:
         """Read up to `size` bytes; fewer only at the end of the file."""
         ...
+
+    def size(self) -> int: ...
+
+
+class File(Readable, Protocol):
+    """An open file. Positioned reads and writes only, so that threads may share it."""
 
     def pwrite(self, buffers: Sequence[bytes | memoryview], position: int) -> int:
         """Write the buffers one behind the other; return the bytes written, which may be fewer."""
@@ -43,8 +56,6 @@ class File(Protocol):
         ...
 
     def truncate(self, size: int) -> None: ...
-
-    def size(self) -> int: ...
 
     def allocate(self, size: int) -> None:
         """Grow the file to `size` bytes of zeros that later writes need no new space for."""
@@ -134,13 +145,66 @@ def join(directory: str, name: str) -> str:
     return f"{directory}/{name}" if directory else name
 
 
-def read_all(files: Files, path: str) -> bytes:
-    """Return the whole content of a small file."""
+class Salvaged:
+    """A file whose unreadable blocks read as garbage, so that its checksums show them as damage."""
+
+    def __init__(self, file: Readable) -> None:
+        self._file = file
+        #: Where the blocks begin that could not be read.
+        self.unreadable: set[int] = set()
+
+    def size(self) -> int:
+        return self._file.size()
+
+    def pread(self, size: int, position: int) -> bytes:
+        if (data := self._attempt(size, position)) is not None:
+            return data
+        parts, end = [], min(position + size, self.size())
+        for block in range(position - position % _BLOCK_BYTES, end, _BLOCK_BYTES):
+            begin = max(block, position)
+            length = min(block + _BLOCK_BYTES, end) - begin
+            if block in self.unreadable or (data := self._attempt(length, begin)) is None:
+                self.unreadable.add(block)
+                # Zeros would pass for a place that was never written.
+                data = b"\xff" * length
+            parts.append(data)
+        return b"".join(parts)
+
+    def _attempt(self, size: int, position: int) -> bytes | None:
+        try:
+            return self._file.pread(size, position)
+        except OSError as error:
+            if error.errno != errno.EIO:
+                raise
+            return None
+
+    def has_failed_in(self, begin: int, end: int) -> bool:
+        """Whether a read has met an unreadable block between these positions."""
+        return any(begin < block + _BLOCK_BYTES and block < end for block in self.unreadable)
+
+
+@contextmanager
+def salvaging(files: Files, path: str) -> Iterator[Salvaged]:
+    """Open a file for reading, and log at the end if some of it was unreadable."""
     file = files.open(path, read_only=True)
+    salvaged = Salvaged(file)
     try:
-        return file.pread(file.size(), 0)
+        yield salvaged
     finally:
         file.close()
+        if blocks := salvaged.unreadable:
+            _logger.error(
+                "%s: the disk cannot read %d bytes, the first at byte %d; they count as damaged",
+                path,
+                len(blocks) * _BLOCK_BYTES,
+                min(blocks),
+            )
+
+
+def read_all(files: Files, path: str) -> bytes:
+    """Return the whole content of a small file, with garbage for what is unreadable."""
+    with salvaging(files, path) as file:
+        return file.pread(file.size(), 0)
 
 
 def pwrite_all(file: File, data: bytes | memoryview, position: int) -> None:

@@ -17,7 +17,7 @@ from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.storage.damage import Damage, DamageMap
 from logd.storage.epochs import LeaderEpochs
-from logd.storage.files import File, Files
+from logd.storage.files import Files, Readable, Salvaged
 from logd.storage.handles import Handle, HandleCache
 from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
 from logd.storage.sidecar import identity_of
@@ -60,7 +60,7 @@ def index_of(context: LogContext, handle: Handle) -> SegmentIndex:
         segment = handle.segment
         # A pin does not keep the index of a file that was dropped meanwhile.
         while (index := segment.index) is None:
-            _load(context, segment, handle.file)
+            _load(context, segment, readable(context, handle))
         return index
 
 
@@ -72,12 +72,19 @@ def summarize(context: LogContext, segment: Segment) -> None:
     try:
         with handle.lock:
             if not segment.summarized:
-                _rebuild(context, segment, handle.file)
+                _rebuild(context, segment, readable(context, handle))
     finally:
         context.handles.release(handle)
 
 
-def _load(context: LogContext, segment: Segment, file: File) -> None:
+def readable(context: LogContext, handle: Handle) -> Readable:
+    """The file of a segment. Once it has a bad sector, the batches around that stay readable."""
+    if context.damage.has_unreadable(handle.segment.base_offset):
+        return Salvaged(handle.file)
+    return handle.file
+
+
+def _load(context: LogContext, segment: Segment, file: Readable) -> None:
     has_digest = segment.summarized or segment.load_digest(context.files, context.identity)
     if (
         has_digest
@@ -106,7 +113,7 @@ def _load(context: LogContext, segment: Segment, file: File) -> None:
         )
 
 
-def ends_match(segment: Segment, file: File) -> bool:
+def ends_match(segment: Segment, file: Readable) -> bool:
     """Whether the first and the last batch are those that the counters speak of."""
     if not segment.batches:
         return segment.size == 0
@@ -122,7 +129,7 @@ def ends_match(segment: Segment, file: File) -> bool:
     return header.next_offset == segment.next_offset
 
 
-def _rebuild(context: LogContext, segment: Segment, file: File) -> bool:
+def _rebuild(context: LogContext, segment: Segment, file: Readable) -> bool:
     """Walk the segment, replace counters and index; return whether damage was found.
 
     The append times stay as far as the digest and the time index still have them.

@@ -69,14 +69,18 @@ class RealFile:
             if (cached := read_cached(self.fd, size, position)) is None:
                 raise WouldWait
             return cached
-        data = os.pread(self.fd, size, position)
-        if len(data) == size or not data:
-            return data
-        parts = [data]
-        read = len(data)
-        while read < size and (data := os.pread(self.fd, size - read, position + read)):
-            parts.append(data)
-            read += len(data)
+        try:
+            data = os.pread(self.fd, size, position)
+            if len(data) == size or not data:
+                return data
+            parts = [data]
+            read = len(data)
+            while read < size and (data := os.pread(self.fd, size - read, position + read)):
+                parts.append(data)
+                read += len(data)
+        except OSError as error:
+            error.filename = self._path
+            raise
         return b"".join(parts)
 
     def pwrite(self, buffers: Sequence[bytes | memoryview], position: int) -> int:
@@ -104,13 +108,15 @@ class RealFile:
         return OSError(number, os.strerror(number), self._path)
 
     def truncate(self, size: int) -> None:
-        os.ftruncate(self.fd, size)
+        with _named(self._path):
+            os.ftruncate(self.fd, size)
 
     def size(self) -> int:
         return os.fstat(self.fd).st_size
 
     def allocate(self, size: int) -> None:
-        allocate(self.fd, size)
+        with _named(self._path):
+            allocate(self.fd, size)
 
     def close(self) -> None:
         fd, self.fd = self.fd, -1
@@ -236,12 +242,13 @@ class RealFiles:
         return RealFile(fd, path, self._synced)
 
     def list_dir(self, path: str) -> list[Entry]:
-        directory = self._directories.get(path)
         entries = []
-        for name in sorted(os.listdir(directory.fd)):
-            info = os.stat(name, dir_fd=directory.fd, follow_symlinks=False)
-            is_dir = stat.S_ISDIR(info.st_mode)
-            entries.append(Entry(name, is_dir, 0 if is_dir else info.st_size))
+        with _named(path):
+            directory = self._directories.get(path)
+            for name in sorted(os.listdir(directory.fd)):
+                info = os.stat(name, dir_fd=directory.fd, follow_symlinks=False)
+                is_dir = stat.S_ISDIR(info.st_mode)
+                entries.append(Entry(name, is_dir, 0 if is_dir else info.st_size))
         return entries
 
     def make_dir(self, path: str) -> None:

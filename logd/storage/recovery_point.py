@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
 
-from logd.storage.files import File, Files, is_no_space, join, pwrite_all
+from logd.storage.files import File, Files, Readable, is_no_space, join, pwrite_all, salvaging
 from logd.storage.layout import RECOVERY_POINT, SNAPSHOT_SUFFIX, TEMPORARY_SUFFIX
 from logd.storage.log_context import LogContext, ends_match, take_counters
 from logd.storage.producers import SNAPSHOT_MAGIC, ProducerState, encode_snapshot, parse_snapshot
@@ -100,15 +100,12 @@ def _prefix(
         and segment.take_index(read, context.identity)
     ):
         return None
-    file = context.files.open(segment.path, read_only=True)
-    try:
+    with salvaging(context.files, segment.path) as file:
         is_there = ends_match(segment, file) and _ends_whole(context, segment, file)
-    finally:
-        file.close()
     return segment if is_there else None
 
 
-def _ends_whole(context: LogContext, segment: Segment, file: File) -> bool:
+def _ends_whole(context: LogContext, segment: Segment, file: Readable) -> bool:
     """Verify a last batch that may depend on the journal's last frame, whose damage looks torn."""
     if segment.size - segment.last_position > STAGED_BYTES_MAX:
         return True

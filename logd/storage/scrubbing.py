@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import errno
 from bisect import bisect_right
-from typing import Final
 
-from logd.storage.damage import Damage
+from logd.storage.damage import READ_ERROR, Damage
 from logd.storage.holes import missing_file
 from logd.storage.log_context import LogContext
 from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
 from logd.storage.segment_reader import ReadResult, read_segment
-
-#: The reason of damage whose bytes may be intact.
-READ_ERROR: Final = "the disk cannot read them"
 
 
 def read_stored(

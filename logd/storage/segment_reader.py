@@ -18,7 +18,7 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_BYTES_MAX, BATCH_HEADER
 
 from logd.storage.damage import Damage
 from logd.storage.handles import Handle
-from logd.storage.log_context import LogContext, index_of
+from logd.storage.log_context import LogContext, index_of, readable
 from logd.storage.walk import Walker
 
 _HEAD = struct.Struct(">qiibIhi")
@@ -71,6 +71,10 @@ def read_segment(
     try:
         return _read_fast(context, handle, want)
     except _Unreadable:
+        return _read_slowly(context, handle, want)
+    except OSError:
+        if not context.damage.has_unreadable(base):
+            raise
         return _read_slowly(context, handle, want)
 
 
@@ -178,7 +182,7 @@ def walk_segment(
 ) -> Walker:
     """Walk from the batch at `position`, whose base offset is `expected`, past any damage."""
     return Walker(
-        handle.file,
+        readable(context, handle),
         segment_base=handle.segment.base_offset,
         position=position,
         end_position=handle.segment.size,

@@ -24,9 +24,9 @@ from logd_wire.checksum import crc32c
 from logd_wire.errors import CorruptBatchError
 from logd_wire.limits import BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 
-from logd.storage.damage import Damage
+from logd.storage.damage import READ_ERROR, Damage
 from logd.storage.epochs import LeaderEpochs
-from logd.storage.files import File, Files
+from logd.storage.files import Files, Readable, Salvaged, salvaging
 
 _LENGTH = struct.Struct(">i")
 _LENGTH_POSITION = 8
@@ -63,7 +63,7 @@ class Walker:
 
     def __init__(
         self,
-        file: File,
+        file: Readable,
         *,
         segment_base: int,
         position: int,
@@ -105,9 +105,8 @@ class Walker:
         bound: int = OFFSET_MAX,
         resync: bool = False,
     ) -> Iterator[Walker]:
-        """Open a file for one walk."""
-        file = files.open(path, read_only=True)
-        try:
+        """Open a file for one walk, to which an unreadable sector is damage."""
+        with salvaging(files, path) as file:
             yield cls(
                 file,
                 segment_base=segment_base,
@@ -118,8 +117,6 @@ class Walker:
                 bound=bound,
                 resync=resync,
             )
-        finally:
-            file.close()
 
     @property
     def run_end(self) -> int:
@@ -187,7 +184,9 @@ class Walker:
         found = self._resynchronise()
         end_offset = found.header.base_offset if found else self._bound
         if end_offset < OFFSET_MAX:
-            yield self._damage(end_offset, "damaged bytes")
+            file, end = self._file, found.position if found else self._end
+            is_unread = isinstance(file, Salvaged) and file.has_failed_in(self.position, end)
+            yield self._damage(end_offset, READ_ERROR if is_unread else "damaged bytes")
         if found is None:
             self.expected = self._bound
             self._end = self.position
