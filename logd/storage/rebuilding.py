@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from logd_wire import iter_headers, read_header, verify_batch
@@ -14,12 +15,12 @@ from logd.storage.aborted import AbortedIndex
 from logd.storage.cleaner.output import gap_batches
 from logd.storage.cleaner.result import CleanedFile
 from logd.storage.cleaner.swap import discard
-from logd.storage.damage import Damage
+from logd.storage.damage import READ_ERROR, Damage
 from logd.storage.files import join, pwrite_all, write_plain
 from logd.storage.holes import hole_batch
 from logd.storage.layout import CLEANED_SUFFIX
 from logd.storage.log_context import LogContext
-from logd.storage.scrubbing import READ_ERROR, read_stored
+from logd.storage.scrubbing import read_stored
 from logd.storage.segment import Segment, SegmentIndex, segment_name
 from logd.storage.walk import Found
 
@@ -86,14 +87,26 @@ class SegmentRebuild:
             new.aborted = new.aborted or AbortedIndex()
             new.aborted.add(*entry)
 
+    def add_lost(self, end: int) -> None:
+        """As `add_hole`, for offsets that no replica has. Their abort markers are made anew."""
+        self._add_around_aborts(end, self.add_hole)
+
     def add_gap(self, end: int) -> None:
-        """Give the offsets below `end` up. Abort markers are made anew from their index."""
+        """Give the offsets below `end` up. Their abort markers are made anew."""
         epochs = self._context.epochs
+        self._add_around_aborts(
+            end, lambda until: self._write(list(gap_batches(self.offset, until, epochs)), -1)
+        )
+
+    def _add_around_aborts(self, end: int, fill: Callable[[int], None]) -> None:
+        """Only a marker hides aborted records in a new replica or a backup, which have no index."""
         for producer_id, first, offset, stable_end in self._aborts(self.offset, end):
+            if self.offset < offset:
+                fill(offset)
             marker = encode_placed_marker(producer_id, 0, MarkerRecord(False, 0, first, stable_end))
-            placed = stamp(marker, offset, epochs.epoch_at(offset))
-            self._write([*gap_batches(self.offset, offset, epochs), placed], -1)
-        self._write(list(gap_batches(self.offset, end, epochs)), -1)
+            self._write([stamp(marker, offset, self._context.epochs.epoch_at(offset))], -1)
+        if self.offset < end:
+            fill(end)
 
     def _aborts(self, start: int, end: int) -> list[tuple[int, int, int, int]]:
         return [entry for entry in self.old.aborted or () if start <= entry[2] < end]

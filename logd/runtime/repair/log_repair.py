@@ -2,7 +2,8 @@
 
     intact here                copied from the old file
     intact on another replica  fetched from there
-    intact nowhere             stays damaged, or becomes a gap if the operator gives it up
+    intact nowhere             stays damaged, or becomes a gap if the operator gives it up;
+                               abort markers are made anew from their index
 
 Replicas compact on their own. If one has dropped a tombstone that the other has not applied yet, a
 mix of their batches would bring the deleted key back. Then the segments that can hold the key or
@@ -74,6 +75,11 @@ class LogRepair:
                 await self._repair(offset, found)
             elif self._gives_up(start, damage.end_offset):
                 await self._repair(start, found)
+            elif (
+                not self._sources.silent
+                and (marker := self._log.view.restorable_abort(damage)) is not None
+            ):
+                await self._repair(marker, found)
             else:
                 left.add(damage)
         return frozenset(left)
@@ -167,7 +173,8 @@ class LogRepair:
                 await self._disk.read(partial(rebuild.add_gap, until))
                 gaps.append((offset, until))
             else:
-                await self._disk.read(partial(rebuild.add_hole, until))
+                add = rebuild.add_hole if self._sources.silent else rebuild.add_lost
+                await self._disk.read(partial(add, until))
         return gaps
 
     async def _fetch(self, rebuild: SegmentRebuild, end: int) -> int:
@@ -201,11 +208,12 @@ class LogRepair:
             _logger.warning("%s: offsets %d to %d are given up", name, start, end - 1)
         unrepaired = [*gaps, *(one[:2] for one in view.damage)]
         nodes = " and ".join(map(str, sorted(self._sources.used)))
+        source = f"node {nodes}" if nodes else "the index of aborts"
         for damage in before:
             if not any(damage.overlaps(*span) for span in unrepaired):
                 self._context.meters.repaired_ranges += 1
                 where = damage.located(view.directory)
-                _logger.warning("%s: repaired from node %s: %s", name, nodes, where)
+                _logger.warning("%s: repaired from %s: %s", name, source, where)
 
     async def _on_writer(self, work: Callable[[], T]) -> T:
         def unless_closed() -> T:

@@ -111,21 +111,43 @@ def test_a_trim_gives_up_an_oldest_segment_that_is_removed_everywhere():
     run(scenario, nodes=3, config=UNSCRUBBED)
 
 
-def test_a_transaction_stays_aborted_when_its_marker_is_given_up():
+async def abort_the_second_of_three(cluster):
+    """Each transaction has a record and a marker, so the abort marker has offset 3."""
+    await cluster.create_topic("t")
+    producer = cluster.producer(transactional_id="id")
+    for number in range(3):
+        with contextlib.suppress(KeyError):
+            async with producer.transaction():
+                await send(producer, number, 1)
+                if number == 1:
+                    raise KeyError
+    await asyncio.sleep(1)
+
+
+def test_a_lost_abort_marker_is_made_anew_between_lost_records():
     async def scenario(cluster):
-        await cluster.create_topic("t")
-        producer = cluster.producer(transactional_id="id")
-        for number in range(3):
-            with contextlib.suppress(KeyError):
-                async with producer.transaction():
-                    await send(producer, number, 1)
-                    if number == 1:
-                        raise KeyError
-        damage(cluster, 1, 3)
-        assert await give_up(cluster) == (range(3, 4),)
-        assert await values(cluster.consumer("t", auto_offset_reset="earliest"), 2) == [0, 2]
+        await abort_the_second_of_three(cluster)
+        for offset in (4, 3, 2):
+            damage(cluster, 1, offset)
+        assert await give_up(cluster) == (range(2, 3), range(4, 5))
+        assert await values(cluster.consumer("t", auto_offset_reset="earliest"), 1) == [0]
 
     run(scenario, config=SCRUBBED)
+
+
+def test_a_new_replica_hides_a_transaction_whose_abort_marker_all_others_had_lost():
+    async def scenario(cluster):
+        await abort_the_second_of_three(cluster)
+        for node in NODES:
+            damage(cluster, node, 3)
+        await replace(cluster, 3)
+        await until(lambda: partition_of(cluster, "t", 0, 3).high_watermark == 6)
+        await until(lambda: not partition_of(cluster, "t", 0, 3).is_damaged)
+        segments = partition_of(cluster, "t", 0, 3).view.segments
+        assert [entry[1:3] for each in segments for entry in each.aborted or ()] == [(2, 3)]
+        assert await values(cluster.consumer("t", auto_offset_reset="earliest"), 2) == [0, 2]
+
+    run(scenario, nodes=3, config=SCRUBBED)
 
 
 @pytest.mark.parametrize("what", ["job", "turn", "checkpoint"])
