@@ -146,8 +146,8 @@ class Node:
         ports, config = self.ports, self.config
         check_standing(self._directory)
         self._ledger = await ports.disk.write(partial(Ledger.open, ports.files, "ledger"))
-        await replay_journal(self._directory, self._ledger, ports.disk)
         self._steady = await ports.disk.write(partial(SteadyClock, self._calendar, ports.files))
+        await replay_journal(self._directory, self._ledger, ports.disk, self._steady.wall_ms())
         self._timekeeper = self.peers.timekeeper = Timekeeper(self._steady, ports.transport)
         self._driver = DiskDriver(
             disk=ports.disk,
@@ -331,11 +331,14 @@ class Node:
         # Before the controller counts on this node, and may let it lead.
         await self._damage.all_of(self._partitions.all())
         await self._damage.ends_in_doubt(
-            member.metadata.image,
             self._partitions,
             was_clean=self._directory.was_clean,
-            went_back=member.went_back,
+            doubts_all=self._directory.doubts_all_ends or member.went_back,
+            session_ms=config.node.session_ms,
         )
+        self._directory.has_told_ends = True
+        if self._directory.has_noted_doubt:
+            await ports.disk.write(self._directory.forget_doubt)
         await member.serve()
         self.broker = Broker(
             identity=NodeIdentity(member.cluster_id, config.node.id, self._version),

@@ -5,6 +5,8 @@
     clean-stop     there only between a clean stop and the next start
     ledger         durable end offsets (`ledger`)
     journal/       copies of small batches whose segments may not be synced (`journal`)
+    *.expected     one for each file that the journal must have (`journal_format`)
+    ends-in-doubt  there from a start that finds logs may lack their ends, until it has told so
     partitions/<topic id, 32 hex digits>-<partition>/     one partition log each
     raft/          the log of the metadata quorum
     quarantine/<unix ms>-<name>/                          what metadata does not know, for a day
@@ -21,6 +23,7 @@ Crash windows:
   never tell of an earlier stop; it is written and synced last. It names the directory id.
 * `meta.json` says format 2 before `journal/` is made, and until its removal is durable. Releases
   that read only format 1 thus never open the directory without the journal's records.
+* `ends-in-doubt` is durable before the start destroys the evidence: the journal, or a log's tail.
 * Deleting a partition renames it to `<name>-delete` (synced) first; a start finishes what it finds
   under such a name. Moving to quarantine is one rename.
 * `topic-deleted` in a partition's directory is not synced: if it is lost, quarantine takes over.
@@ -46,6 +49,7 @@ from logd.storage.files import (
     remove_tree,
     write_atomic,
 )
+from logd.storage.journal_format import expected_files
 from logd.storage.ledger import LogKey, partition_label
 
 FORMAT_VERSION = 2
@@ -59,6 +63,7 @@ _FORMAT_WITHOUT_JOURNAL = 1
 _META = "meta.json"
 _LOCK = "lock"
 _CLEAN_STOP = "clean-stop"
+_ENDS_IN_DOUBT = "ends-in-doubt"
 _DELETE_SUFFIX = "-delete"
 _TOPIC_DELETED = "topic-deleted"
 _TOPIC_ID_HEX = 32
@@ -176,6 +181,12 @@ class DataDirectory:
         self.meta = meta
         self.was_clean = was_clean
         self.is_new = is_new
+        #: Whether any log here may lack its last records, although they were synced.
+        self.doubts_all_ends = files.exists(_ENDS_IN_DOUBT)
+        #: Whether `ends-in-doubt` exists.
+        self.has_noted_doubt = self.doubts_all_ends
+        #: Set once the controller knows the doubts. Nothing would report a later one.
+        self.has_told_ends = False
         self._lock = lock
 
     @classmethod
@@ -255,6 +266,11 @@ class DataDirectory:
         was_clean = not is_new and _take_clean_stop(files, meta)
         directory = cls(files, lock, meta, was_clean=was_clean, is_new=is_new)
         directory._finish_deletions()
+        # A release that knows neither kind of file may have used the directory meanwhile.
+        if was_clean:
+            directory.forget_doubt()
+        if not meta.has_journal and expected_files(files):
+            directory.expect_no_journal()
         return directory
 
     def join(self, cluster_id: bytes, *, founder: bool) -> None:
@@ -270,6 +286,26 @@ class DataDirectory:
         """Say whether there may be a journal; durable on return. Raises OSError."""
         if has_journal != self.meta.has_journal:
             self._store(replace(self.meta, has_journal=has_journal))
+
+    def expect_no_journal(self) -> None:
+        """Let the journal's files be deleted without a suspicion; durable on return."""
+        for name in expected_files(self.files):
+            self.files.unlink(name.witness)
+        self.files.sync_dir("")
+
+    def note_doubt(self) -> None:
+        """Let later starts doubt all ends until `forget_doubt`. Any thread; durable."""
+        if not self.has_told_ends:
+            self.has_noted_doubt = True
+            self.files.open(_ENDS_IN_DOUBT, create=True).close()
+            self.files.sync_dir("")
+
+    def forget_doubt(self) -> None:
+        """Let the next start judge the ends by what it finds; durable on return."""
+        self.doubts_all_ends = self.has_noted_doubt = False
+        if self.files.exists(_ENDS_IN_DOUBT):
+            self.files.unlink(_ENDS_IN_DOUBT)
+            self.files.sync_dir("")
 
     def note_left_behind(self, addresses: tuple[tuple[int, str], ...]) -> None:
         """Remember where this node must not connect; durable on return. Raises OSError."""
@@ -319,8 +355,7 @@ class DataDirectory:
             if entry.is_dir and self.files.exists(join(path, _TOPIC_DELETED)):
                 remove_tree(self.files, path)
                 continue
-            target = join(QUARANTINE, f"{now_ms}-{entry.name}")
-            self.files.rename(path, target)
+            self.files.rename(path, self.quarantine_path(entry.name, now_ms))
             moved.append(entry.name)
         if moved:
             self.files.sync_dir(QUARANTINE)
@@ -380,9 +415,13 @@ class DataDirectory:
         """Move a closed partition log to quarantine, where it stays for a day."""
         path = self.partition_path(key)
         if self.files.exists(path):
-            self.files.rename(path, join(QUARANTINE, f"{now_ms}-{path.rpartition('/')[2]}"))
+            self.files.rename(path, self.quarantine_path(partition_name(key), now_ms))
             self.files.sync_dir(QUARANTINE)
             self.files.sync_dir(PARTITIONS)
+
+    def quarantine_path(self, name: str, now_ms: int) -> str:
+        """Return the place in quarantine for something that is to stay there for a day."""
+        return join(QUARANTINE, f"{now_ms}-{name}")
 
     def unlink_deleted_log(self, path: str | None) -> None:
         """Unlink the files that `delete_partition` has named.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import closing
 
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.config import LogConfig
@@ -11,10 +12,11 @@ from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import Files, is_no_space, join
 from logd.storage.handles import HandleCache
 from logd.storage.journal import Journal
-from logd.storage.layout import LOG_START
+from logd.storage.layout import LOG_START, read_layout
 from logd.storage.ledger import FORGOTTEN, Ledger, LogKey
 from logd.storage.partition_log import PartitionLog
 from logd.storage.recovery import RecoveryReport
+from logd.storage.segment import Segment
 from logd.storage.sync import full_error
 
 
@@ -65,6 +67,8 @@ def open_partition(
                 return create_log(files, path, config, now_ms=now_ms, handles=handles)
             # It was here and is gone. An empty directory opens as what it is: damage.
             files.make_dir(path)
+        if directory.doubts_all_ends:
+            _sync_last_segments(files, path)
         return PartitionLog.open(
             files,
             path,
@@ -73,11 +77,22 @@ def open_partition(
             clean=directory.was_clean,
             now_ms=now_ms,
             handles=handles,
+            on_doubt=directory.note_doubt,
         )
     except OSError as error:
         if is_no_space(error):
             raise full_error(path) from error
         raise
+
+
+def _sync_last_segments(files: Files, path: str) -> None:
+    """Batches whose frames are lost may be in the page cache alone, although the ledger has them.
+
+    Only the last segment takes journaled batches, or the one before it during a roll.
+    """
+    for base in sorted(read_layout(files.list_dir(path)).segments)[-2:]:
+        with closing(files.open(Segment(path, base).path)) as file:
+            file.sync()
 
 
 def forget_partition(

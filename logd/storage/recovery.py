@@ -58,6 +58,7 @@ segments: a read needs their aborted transactions at once.
 from __future__ import annotations
 
 from bisect import insort
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -90,6 +91,8 @@ class RecoveryReport:
     skipped_bytes: int = 0
     cut_bytes: int = 0
     copied_bytes: int = 0
+    #: Whether synced batches may have followed the end that it has now.
+    is_end_in_doubt: bool = False
     damage: tuple[Damage, ...] = ()
     rebuilt: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
@@ -122,7 +125,10 @@ class _Walked(NamedTuple):
 class Recovery:
     """One opening; `run` does it."""
 
-    def __init__(self, context: LogContext, config: LogConfig) -> None:
+    def __init__(
+        self, context: LogContext, config: LogConfig, on_doubt: Callable[[], None]
+    ) -> None:
+        self._on_doubt = on_doubt
         self._context = context
         self._config = config
         self._files = context.files
@@ -150,7 +156,7 @@ class Recovery:
         self._load_epochs(found)
         start = log_start.offset or 0
         if not (clean and self._open_clean(found, layout, start, durable_end)):
-            self._open_unclean(found, layout, start, durable_end or 0)
+            self._open_unclean(found, layout, start, durable_end or 0, crashed=not clean)
         self._drop_from_behind(found)
         found.report.damage = self._context.damage.ranges
         found.report.removed = tuple(found.removed)
@@ -173,6 +179,9 @@ class Recovery:
                 found.log_start.write(found.log_start.offset)
             return
         # Both slots gone: only before the first use, or damaged. Then no trim is remembered.
+        if self._files.exists(path := join(self._directory, LOG_START)):
+            # A write into a bad sector would have to read it first.
+            self._files.unlink(path)
         found.log_start.write(min(layout.segments, default=0))
         found.rebuilt.append(LOG_START)
 
@@ -248,7 +257,9 @@ class Recovery:
 
     # -- after anything else ---------------------------------------------------------------
 
-    def _open_unclean(self, found: Recovered, layout: Layout, start: int, durable_end: int) -> None:
+    def _open_unclean(
+        self, found: Recovered, layout: Layout, start: int, durable_end: int, *, crashed: bool
+    ) -> None:
         ledger_end = max(start, durable_end)
         below = [base for base in _live_bases(layout, start) if base < ledger_end]
         first = below[0] if below else ledger_end
@@ -283,6 +294,13 @@ class Recovery:
             count=self._scan.count,
         )
         found.report.scanned_bytes += tail.size
+        # A damaged batch beyond the ledger looks torn, and what has destroyed the last batches that
+        # the ledger knows may have taken later ones.
+        end = tail.begin.offset
+        ends_in_damage = self._context.damage.find(end - 1) and end not in layout.segments
+        if tail.cut_bytes or (crashed and ends_in_damage):
+            found.report.is_end_in_doubt = True
+            self._on_doubt()
         if not self._epochs_known:
             ends = [last.segment] if last else []
             self._collect_epochs([*sealed[:-1], *ends, *(file.segment for file in tail.files)])

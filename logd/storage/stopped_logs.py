@@ -74,7 +74,9 @@ class StoppedLogs:
         files.sync_dir(folder)
 
 
-def merge_logs(directory: DataDirectory, sources: Mapping[LogKey, StoppedLogs]) -> None:
+def merge_logs(
+    directory: DataDirectory, sources: Mapping[LogKey, StoppedLogs], now_ms: int
+) -> None:
     """Replace logs of `directory` by those of other nodes. Raises StorageFullError, OSError."""
     files = directory.files
     remove_tree(files, _MERGING)
@@ -85,7 +87,7 @@ def merge_logs(directory: DataDirectory, sources: Mapping[LogKey, StoppedLogs]) 
     with closing(Ledger.open(files, LEDGER)) as ledger:
         journal = Replay(files, ledger.floors)
         journal.restore(journal.logs)
-        journal.finish(directory, ledger)
+        journal.finish(directory, ledger, now_ms)
         for key, source in sources.items():
             source.copy(key, files, _MERGING)
             files.sync_dir("")

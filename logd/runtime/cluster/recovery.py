@@ -185,7 +185,7 @@ class Recovery:
         snapshot = Snapshot(SnapshotMeta(point, to_voters(image.voters)), encode_image(image))
         sources = self._logs_to_copy()
         directory.note_lineage(directory.meta.lineage, Standing.RECOVERING)
-        merge_logs(directory, sources)
+        merge_logs(directory, sources, now_ms)
         for path in self.orphans():
             keep_as_orphan(self._files, path)
         state = HardState(point.term, NO_NODE, self.identity, founder=False)

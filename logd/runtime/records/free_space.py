@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
 from typing import Final
 
@@ -11,6 +12,8 @@ from logd_wire.limits import MIB
 
 from logd.runtime.records.disk_operations import Operation, QueuedAppend, QueuedCopy
 from logd.storage import LogKey
+
+_logger = logging.getLogger("logd.partitions")
 
 #: What logs that use the reserve leave of it for metadata, trims and deletions: a quarter, up to
 #: this much.
@@ -41,6 +44,12 @@ class Shortage:
 
     def is_out_of_space(self, now_ms: int) -> bool:
         return self.no_space_ms is not None and abs(now_ms - self.no_space_ms) < _NO_SPACE_MS
+
+    def note_delayed_write(self, refusal: StorageFullError, now_ms: int) -> None:
+        """A write in the background has found no room. No client gets that error."""
+        if not self.is_out_of_space(now_ms):
+            _logger.error("batches wait in memory for their segment: %s", refusal.message)
+        self.no_space_ms = now_ms
 
 
 def check_room(

@@ -28,7 +28,8 @@ FULL_PAUSE_MS: Final = 1_000
 class JournalCheckpoints:
     """Syncs the segments behind each sealed file of the journal, then has the file deleted.
 
-    `on_writer` queues work for the writer. `on_failure` gets the error of a sync.
+    `on_writer` queues work for the writer. `on_full` hears of a write that is repeated for want of
+    space, and `on_failure` gets the error of a sync.
     """
 
     def __init__(
@@ -36,11 +37,13 @@ class JournalCheckpoints:
         journal: Journal,
         disk: Disk,
         on_writer: Callable[[Callable[[], Any]], Awaitable[Any]],
+        on_full: Callable[[StorageFullError], None],
         on_failure: Callable[[OSError], None],
     ) -> None:
         self._journal = journal
         self._disk = disk
         self._on_writer = on_writer
+        self._on_full = on_full
         self._on_failure = on_failure
         self._task: Task | None = None
         #: Set while the last checkpoint has failed for want of space.
@@ -88,7 +91,8 @@ class JournalCheckpoints:
                 logs = await self._on_writer(journal.sealed_spans)
                 try:
                     await _in_parallel(self._disk, _sync, logs, CHECKPOINT_THREADS)
-                except StorageFullError:
+                except StorageFullError as refusal:
+                    self._on_full(refusal)
                     loop = asyncio.get_running_loop()
                     self._retry = loop.call_later(FULL_PAUSE_MS / 1000, self._try_again, spawn)
                     break
@@ -108,16 +112,19 @@ def _sync(logs: Sequence[UnsyncedSpans]) -> None:
         spans.log.sync.guarded(spans.sync)
 
 
-async def replay_journal(directory: DataDirectory, ledger: Ledger, disk: Disk) -> None:
+async def replay_journal(directory: DataDirectory, ledger: Ledger, disk: Disk, now_ms: int) -> None:
     """Restore what the journal holds, and delete it. Raises StorageFullError and OSError."""
     replay = await disk.write(partial(Replay, directory.files, ledger.floors))
     for damage in replay.damage:
         _logger.error("the journal is damaged: %s", damage)
+    for end in replay.open_ends:
+        _logger.warning("the journal is damaged, or a crash has torn its last write: %s", end)
     await _in_parallel(disk, replay.restore, list(replay.logs), REPLAY_THREADS)
-    await disk.write(partial(replay.finish, directory, ledger))
+    for note in await disk.write(partial(replay.finish, directory, ledger, now_ms)):
+        _logger.error("%s for a day", note)
     if replay.logs:
         logs = counted(len(replay.logs), "log")
-        _logger.info("journal replayed: %d bytes of %s", replay.size_bytes, logs)
+        _logger.info("journal replayed: %d bytes of %s", replay.restored_bytes, logs)
 
 
 async def _in_parallel(

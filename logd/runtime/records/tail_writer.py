@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -13,6 +12,7 @@ from logd_wire.limits import KIB
 
 from logd.native import compiled
 from logd.runtime.ports import Disk
+from logd.runtime.records.disk_operations import WrittenLog
 from logd.storage import PartitionLog
 
 #: The time between two looks at the tails, while any has memory.
@@ -27,17 +27,23 @@ _KEPT_LOOKS: Final = 20
 class TailWriter:
     """The timer that looks at the tails, and its one write under way. `on_failure` gets its error.
 
-    A write that finds the disk full is repeated. The journal has the batches meanwhile.
+    A write that finds the disk full is repeated, and `on_full` hears of it. The journal has the
+    acknowledged batches meanwhile.
     """
 
     def __init__(
-        self, tails: compiled.Tails, disk: Disk, on_failure: Callable[[BaseException], None]
+        self,
+        tails: compiled.Tails,
+        disk: Disk,
+        on_full: Callable[[StorageFullError], None],
+        on_failure: Callable[[BaseException], None],
     ) -> None:
         self._tails = tails
         self._disk = disk
+        self._on_full = on_full
         self._on_failure = on_failure
         self._timer: asyncio.TimerHandle | None = None
-        self._writing: asyncio.Future[None] | None = None
+        self._writing: asyncio.Future[StorageFullError | None] | None = None
         self._is_stopped = False
         self._batches = self._looks = 0
 
@@ -63,20 +69,37 @@ class TailWriter:
         if self._writing is None:
             writes_all = is_short or is_idle or self._looks >= _OWED_LOOKS
             self._looks = 0 if writes_all else self._looks
-            if logs := [each.log for each in tails.owing(1 if writes_all else PIECE_BYTES)]:
+            if targets := tails.owing(1 if writes_all else PIECE_BYTES):
+                logs = [each.log for each in targets]
                 self._writing = asyncio.ensure_future(self._disk.sync(partial(_write, logs)))
-                self._writing.add_done_callback(self._end)
+                self._writing.add_done_callback(partial(self._end, targets))
         tails.trim(0 if is_short else _KEPT_LOOKS)
         self.look_later()
 
-    def _end(self, work: asyncio.Future[None]) -> None:
+    def _end(
+        self, targets: Sequence[WrittenLog], work: asyncio.Future[StorageFullError | None]
+    ) -> None:
         self._writing = None
-        if not work.cancelled() and (error := work.exception()) is not None:
+        if work.cancelled():
+            return
+        if (error := work.exception()) is not None:
             self.stop()
             self._on_failure(error)
+            return
+        if (refusal := work.result()) is not None:
+            self._on_full(refusal)
+        for target in targets:
+            if not (self._is_stopped or target.sync_before_ack or target.log.closed):
+                # Readers get the batches that had no room in their own round.
+                target.published()
 
 
-def _write(logs: Sequence[PartitionLog]) -> None:
+def _write(logs: Sequence[PartitionLog]) -> StorageFullError | None:
+    """Return one of the refusals, if the disk has no room for some."""
+    refusal = None
     for log in logs:
-        with suppress(StorageFullError):
+        try:
             log.write_owed()
+        except StorageFullError as error:
+            refusal = error
+    return refusal

@@ -10,18 +10,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from logd_wire.errors import LogdError
 
-from logd.metadata import ClusterImage, PartitionEnd, ReportDamage, ReportEnds
+from logd.metadata import PartitionEnd, ReportDamage, ReportEnds
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.model.settings import FlushMode
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.replica import Replica
 from logd.runtime.replicas.partitions import Partitions
+from logd.storage.recovery import RecoveryReport
 
 _logger = logging.getLogger("logd.replication")
 
@@ -30,6 +31,9 @@ REPORT_TIMEOUT_MS: Final = 5_000
 RETRY_MS: Final = 250
 #: Partitions in one report.
 REPORTED_MAX: Final = 1_000
+#: Within so many sessions, a node that has died is fenced, even if the controller changes once.
+_FENCING_SESSIONS: Final = 2
+_LOOK_MS: Final = 50
 
 
 class DamageReports:
@@ -75,28 +79,48 @@ class DamageReports:
             await self._damaged(tuple(damaged[begin : begin + REPORTED_MAX]))
 
     async def ends_in_doubt(
-        self,
-        image: ClusterImage,
-        partitions: Partitions,
-        *,
-        was_clean: bool,
-        went_back: bool = False,
+        self, partitions: Partitions, *, was_clean: bool, doubts_all: bool, session_ms: int
     ) -> None:
-        """Tell where the logs end that may have lost acknowledged records with an unclean stop,
-        or all of them if the directory `went_back` in time; returns once the controller knows."""
+        """Tell where the logs end that may have lost acknowledged records; returns once the
+        controller knows. Of a log without other replicas, the operator is told."""
+        doubted = [it for it in partitions.all() if doubts_all or it.log.recovery.is_end_in_doubt]
+        await self._await_dead_leaders(doubted, session_ms)
+        image = self._metadata.image
         ends: list[PartitionEnd] = []
+        alone: dict[str, list[str]] = {}
         for key, state in image.partitions_of(self._own_id):
-            flush = partitions.topic_config(image.topic(key.topic_id)).flush
-            if len(state.replicas) == 1 or (flush.mode is FlushMode.BATCH and not went_back):
-                continue
-            partition = partitions.get(key)
-            if partition is None and (went_back or not was_clean):
-                # It could not be opened yet: nobody is to count on what it holds.
-                ends.append(PartitionEnd(key, -1, 0))
-            elif partition is not None and (went_back or not partition.log.recovery.clean):
-                ends.append(_end_of(partition))
+            topic, partition = image.topic(key.topic_id), partitions.get(key)
+            recovery = partition.log.recovery if partition else RecoveryReport(clean=was_clean)
+            has_evidence = doubts_all or recovery.is_end_in_doubt
+            is_lazy = partitions.topic_config(topic).flush.mode is not FlushMode.BATCH
+            if len(state.replicas) == 1:
+                if has_evidence:
+                    end = f"offset {partition.log.written_end}" if partition else "its end"
+                    alone.setdefault(topic.name, []).append(f"partition {key.partition} from {end}")
+            elif has_evidence or (is_lazy and not recovery.clean):
+                # Nobody is to count on what a log holds that could not be opened yet.
+                ends.append(_end_of(partition) if partition else PartitionEnd(key, -1, 0))
+        for name, places in alone.items():
+            _logger.warning(
+                "%s may have lost acknowledged records, and has no other replica: %s; new records "
+                "get these offsets",
+                name,
+                ", ".join(places),
+            )
         for begin in range(0, len(ends), REPORTED_MAX):
             await self._told(tuple(ends[begin : begin + REPORTED_MAX]))
+
+    async def _await_dead_leaders(self, doubted: Sequence[Replica], session_ms: int) -> None:
+        """Give the controller time to fence leaders that have crashed together with this node.
+
+        It keeps the end of an eligible replica only if nobody leads, and such a leader may return
+        with less.
+        """
+        deadline_ms = self._clock.monotonic_ms() + _FENCING_SESSIONS * session_ms
+        while self._clock.monotonic_ms() < deadline_ms and any(
+            each.state.isr and self._own_id in each.state.eligible for each in doubted
+        ):
+            await self._clock.sleep_ms(_LOOK_MS)
 
     def leader_lacks_records(self, partition: Replica) -> None:
         """Depose a leader that lacks committed records, if an eligible replica has them all."""

@@ -8,13 +8,21 @@ from pathlib import Path
 from logd_wire import stamp
 
 from logd.storage import DataDirectory, HandleCache, Ledger, RealFiles, Replay, open_partition
+from logd.storage.journal_format import end_mark
 from tests.compat.storage import golden, golden_journal
 from tests.unit.storage.kit import read_from
 
 
-def test_the_same_bytes_are_written_today() -> None:
+def test_the_same_frames_are_written_today() -> None:
+    """The first release of the format passes over end marks and witnesses."""
     released = json.loads(golden_journal.PATH.read_text())
-    assert golden.contents(golden_journal.crashed_directory()) == released
+    written = golden.contents(golden_journal.crashed_directory())
+    for path in [each for each in released if each.startswith("journal/")]:
+        assert written.pop(f"{path.removeprefix('journal/')}.expected") == ""
+        frames, mark, rest = bytes.fromhex(written.pop(path)).partition(end_mark(b"a marker"))
+        assert mark and not any(rest)
+        assert frames.rstrip(b"\0") == bytes.fromhex(released.pop(path)).rstrip(b"\0")
+    assert written == released
 
 
 def test_a_released_journal_is_replayed(tmp_path: Path) -> None:
@@ -25,9 +33,9 @@ def test_a_released_journal_is_replayed(tmp_path: Path) -> None:
     )
     ledger = Ledger.open(files, "ledger")
     replay = Replay(files, ledger.floors)
-    assert (replay.frames, replay.damage) == (4, [])
+    assert (replay.frames, replay.is_complete) == (4, True)
     replay.restore(replay.logs)
-    replay.finish(directory, ledger)
+    replay.finish(directory, ledger, 0)
     for key, numbers in golden_journal.BATCHES.items():
         log = open_partition(
             directory, ledger, key, golden_journal.CONFIG, now_ms=0, handles=HandleCache(files)

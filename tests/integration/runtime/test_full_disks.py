@@ -205,6 +205,7 @@ def test_a_replica_without_room_says_so_once(caplog: pytest.LogCaptureFixture) -
         topic = await cluster.create_topic("t", replication_factor=3)
         first, _, full = topic.partitions[0].replicas
         files = cluster.processes[full].files
+        await until(cluster.processes[full].node._partitions.all)
         capacity, files.capacity = files.capacity, files.capacity - files.free_bytes()
         async with cluster.producer(node=first) as producer:
             for _ in range(2):

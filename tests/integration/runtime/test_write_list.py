@@ -26,8 +26,8 @@ class Rig:
         self.files = files = RealFiles(root, synced=lambda path, _: self.synced.append(path))
         opened = [files.open(name, create=True) for name in "ab"]
         self.writes = [PlannedWrite(each, b"run", 1, lambda: None) for each in opened]
-        self.journal = SimpleNamespace(file=files.open("journal", create=True), position=2, size=9)
-        self.frame = Frame(SimpleNamespace(sequence=0), self.journal, b"frame")
+        self.journal = SimpleNamespace(file=files.open("journal", create=True), position=2, size=17)
+        self.frame = Frame(SimpleNamespace(sequence=0), self.journal, b"frame" + b"end mark")
 
     def start(self):
         ended = asyncio.get_running_loop().create_future()
@@ -49,7 +49,7 @@ async def rig(tmp_path):
 async def test_a_list_is_written_and_synced_without_the_python_writer(rig):
     before = set(threading.enumerate())
     assert await rig.start() is None
-    assert rig.contents() == [b"\0run", b"\0run", b"\0\0frame"]
+    assert rig.contents() == [b"\0run", b"\0run", b"\0\0frameend mark"]
     assert (rig.synced, rig.frame.done, rig.journal.position) == (["journal"], True, 7)
     (thread,) = set(threading.enumerate()) - before
     assert thread.name == ("test-lists" if HAS_WRITE_THREAD else "test-write")
@@ -64,7 +64,7 @@ async def test_a_write_that_fails_keeps_its_error_to_itself(rig):
         rig.writes[0].finish()
     assert (raised.value.errno, raised.value.filename) == (errno.EBADF, "a")
     assert rig.writes[1].finish()
-    assert (rig.contents(), rig.frame.done) == ([b"", b"\0run", b"\0\0frame"], True)
+    assert (rig.contents(), rig.frame.done) == ([b"", b"\0run", b"\0\0frameend mark"], True)
 
 
 # On Linux, the null device takes writes and refuses a sync.

@@ -100,7 +100,7 @@ class Rig:
             files, node_id=1, cluster_id=None, new_ids=lambda: bytes(16)
         )
         self.ledger = Ledger.open(files, "ledger")
-        await replay_journal(self.directory, self.ledger, self._disk)
+        await replay_journal(self.directory, self.ledger, self._disk, NOW_MS)
         self.marker = self.rng.randbytes(MARKER_BYTES)
         self.journal = Journal(
             self.directory, self.ledger, bytes_max=self.journal_bytes, marker=self.marker

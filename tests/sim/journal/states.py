@@ -48,6 +48,9 @@ def replay_now(files):
     try:
         replay = Replay(files, Ledger.read(files, "ledger").floors)
         _restore(replay, replay.logs)
+        for entry in files.list_dir(""):
+            if entry.name.endswith(".expected"):
+                files.unlink(entry.name)
         remove_tree(files, "journal")
         files.sync_dir("")
     finally:

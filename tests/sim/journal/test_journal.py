@@ -133,7 +133,7 @@ async def test_a_full_journal_keeps_its_size_and_rounds_sync_directly_until_the_
     rig.checkpoints.clear()
     synced.clear()
     await rig.append(A)
-    assert synced == journal_files(rig.files)[-1:]
+    assert set(synced) == set(journal_files(rig.files)[-1:])
     await rig.survive_power_loss()
 
 

@@ -210,7 +210,7 @@ async def test_floors_that_a_full_disk_has_left_in_the_ledger_void_no_later_fram
 
 @pytest.mark.parametrize("kept", [0, 7, 12, 23, 24, 60, 100])
 @on_virtual_time
-async def test_a_torn_last_frame_is_ignored_without_a_word(kept, caplog):
+async def test_a_torn_last_frame_is_ignored_and_is_no_certain_damage(kept, caplog):
     rig = await warm()
     promises = rig.promises.copy()
     await rig.append(A)
@@ -222,7 +222,8 @@ async def test_a_torn_last_frame_is_ignored_without_a_word(kept, caplog):
     await rig.start()
     rig.check()
     assert len(rig.read(A)) == 1
-    assert not [record for record in caplog.records if record.levelno >= logging.WARNING]
+    assert rig.directory.doubts_all_ends
+    assert not [record for record in caplog.records if record.levelno > logging.WARNING]
 
 
 @pytest.mark.parametrize("at", [0, 8, 19, 20, 40, 100], ids="byte {}".format)

@@ -117,3 +117,26 @@ def test_the_longest_of_those_that_are_left_leads(machine: MetadataMachine) -> N
     run(machine, ends(3, 0, 10))
     state = state_of(machine)
     assert (state.leader_id, state.isr, state.loss_epoch) == (3, (3,), state.leader_epoch)
+
+
+@pytest.mark.parametrize(
+    ("told", "leader"), [((0, 8), 3), ((0, 7), 1), ((0, 6), 1), ((1, 9), 1), ((-1, 9), 1)]
+)
+def test_a_replica_outside_the_sets_leads_only_if_it_continues_the_longest_log(
+    machine: MetadataMachine, told: tuple[int, int], leader: int
+) -> None:
+    in_sync(machine, 1, 2)
+    fence(machine, 2, 1)
+    come_back(machine, 2, 0, 5)
+    assert come_back(machine, 1, 0, 7).leader_id == NO_NODE, "node 3 is in service, and is asked"
+    run(machine, ends(3, *told))
+    assert state_of(machine).leader_id == leader
+
+
+def test_a_replica_outside_the_sets_is_not_waited_for_while_it_is_down(
+    machine: MetadataMachine,
+) -> None:
+    in_sync(machine, 1, 2)
+    fence(machine, 3, 2, 1)
+    come_back(machine, 2, 0, 5)
+    assert come_back(machine, 1, 0, 7).leader_id == 1
