@@ -17,7 +17,7 @@ from tests.support.flips import flip, intact_batches, unobserved
 
 NAME = "bit_rot"
 #: These faults destroy a copy, which may be the spared one.
-EXCLUDED = ("older_disk", "damage", "reassign", "drain")
+EXCLUDED = ("older_disk", "damage", "bad_journal", "reassign", "drain")
 SCRUBBER = {"scrub.interval_ms": "2s", "scrub.bytes_per_second": "16MiB"}
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.sim.bad_journal import KINDS
 from tests.sim.journal.states import JOURNAL_STATES
 from tests.sim.replicas.shipping import SHIPPING_STATES
 
@@ -23,6 +24,7 @@ STATES = (
     "in-sync set grown",
     "in-sync set shrunk",
     *JOURNAL_STATES,
+    *(f"journal: {kind}" for kind in KINDS),
     "leader compacted",
     "leadership handed over",
     "leadership moved",

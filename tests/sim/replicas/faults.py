@@ -16,6 +16,7 @@ from logd.testing.network import LinkProfile, SimNetwork
 from logd.testing.process import SimProcess
 from logd.testing.rng import SimRng
 from logd.testing.trace import Trace
+from tests.sim.bad_journal import KINDS, spoil_journal
 from tests.sim.coverage import Sometimes
 from tests.sim.older_disk import roll_back
 from tests.sim.replicas import trimmed
@@ -42,6 +43,8 @@ FAULTS = (
     "drain",
     "transfer",
 )
+#: It is drawn apart from the others, which never spoil what was just acknowledged.
+BAD_JOURNAL = "bad_journal"
 CAPACITY = 1 << 40
 #: Longer than `node.session_ms` and the news of it take.
 FENCED_MS = 2_500
@@ -213,6 +216,33 @@ class Nemesis:
             self._trace(f"damage {process.name} {key}")
             self._sometimes("stored range damaged")
             self.damaged[process.config.node.id, key] = None
+
+    async def _bad_journal(self) -> None:
+        """Nodes crash just after an acknowledgement, and one finds its journal spoiled. Another one
+        stays away for a while, although it may have the only copy by now."""
+        victim, late, third = self._rng.sample(tuple(self._processes.values()), 3)
+        for _ in range(100):
+            if victim.up and victim.node._driver._ledger_due:
+                break
+            await self._clock.sleep_ms(5)
+        await self._clock.sleep_ms(self._rng.uniform(0, 30))
+        if self.damaged or not victim.up:
+            return
+        copies = [(victim.config.node.id, each.id) for each in victim.node._partitions.all()]
+        held = self._held[late.name] = asyncio.Event()
+        try:
+            power_loss = self._rng.chance(0.5)
+            for process in (victim, late, third)[: self._rng.choice((1, 2, 3, 3, 3))]:
+                self._crash(process, power_loss=power_loss)
+            kind = self._rng.choice(KINDS)
+            if spoil_journal(victim.files, kind, self._rng.choice((0, 1, 3))):
+                self._trace(f"journal of {victim.name}: {kind}")
+                self._sometimes(f"journal: {kind}")
+                self.damaged.update(dict.fromkeys(copies))
+            await self._clock.sleep_ms(self._rng.uniform(0, 2 * FENCED_MS))
+        finally:
+            del self._held[late.name]
+            held.set()
 
     def _held_elsewhere(self, process: SimProcess) -> list[TopicPartitionId]:
         """Partitions in sync on this node and on another one, of which no copy is damaged."""

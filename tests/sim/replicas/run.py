@@ -10,14 +10,14 @@ import sys
 from tests.sim.commands import Command
 from tests.sim.replicas import bit_rot
 from tests.sim.replicas.coverage import RARE, STATES
-from tests.sim.replicas.faults import FAULTS
+from tests.sim.replicas.faults import BAD_JOURNAL, FAULTS
 from tests.sim.replicas.simulation import run_seed
 
 COMMAND = Command(
     "tests.sim.replicas.run",
     __doc__,
     run_seed,
-    (*FAULTS, bit_rot.NAME),
+    (*FAULTS, BAD_JOURNAL, bit_rot.NAME),
     STATES,
     RARE,
     {

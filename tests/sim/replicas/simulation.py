@@ -37,7 +37,7 @@ from tests.sim.replicas import bit_rot
 from tests.sim.replicas.changes import Changes
 from tests.sim.replicas.copies import KeyedCopies
 from tests.sim.replicas.coverage import RARE, STATES
-from tests.sim.replicas.faults import Nemesis, draw_plan
+from tests.sim.replicas.faults import BAD_JOURNAL, Nemesis, draw_plan
 from tests.sim.replicas.operator import Operator
 from tests.sim.replicas.shipping import noting_shipping_states
 from tests.sim.replicas.trimmed import TrimmedWorker
@@ -142,7 +142,8 @@ class ReplicaSimulation:
     def _choose_faults(self, only: tuple[str, ...]) -> None:
         self.rots = bit_rot.NAME in only if only else self.rng.child(bit_rot.NAME).chance(0.25)
         left_out = (bit_rot.NAME, *bit_rot.EXCLUDED) if self.rots else ()
-        faults = tuple(name for name in only or self.plan.faults if name not in left_out)
+        drawn = self.plan.faults + (BAD_JOURNAL,) * self.rng.child(BAD_JOURNAL).chance(0.3)
+        faults = tuple(name for name in only or drawn if name not in left_out)
         self.plan = replace(self.plan, faults=faults)
 
     def run(self) -> Outcome:
