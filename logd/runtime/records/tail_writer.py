@@ -35,11 +35,13 @@ class TailWriter:
         self,
         tails: compiled.Tails,
         disk: Disk,
+        on_written: Callable[[Sequence[WrittenLog]], None],
         on_full: Callable[[StorageFullError], None],
         on_failure: Callable[[BaseException], None],
     ) -> None:
         self._tails = tails
         self._disk = disk
+        self._on_written = on_written
         self._on_full = on_full
         self._on_failure = on_failure
         self._timer: asyncio.TimerHandle | None = None
@@ -88,10 +90,7 @@ class TailWriter:
             return
         if (refusal := work.result()) is not None:
             self._on_full(refusal)
-        for target in targets:
-            if not (self._is_stopped or target.sync_before_ack or target.log.closed):
-                # Readers get the batches that had no room in their own round.
-                target.published()
+        self._on_written(targets)
 
 
 def _write(logs: Sequence[PartitionLog]) -> StorageFullError | None:
