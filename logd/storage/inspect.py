@@ -13,6 +13,7 @@ from logd.storage.damage import Damage
 from logd.storage.data_dir import LEDGER, PARTITIONS, QUARANTINE, RAFT, parse_partition_name
 from logd.storage.epochs import LeaderEpochs, load_epochs
 from logd.storage.files import Files, join
+from logd.storage.journal_format import JOURNAL
 from logd.storage.layout import LOG_START, Layout, offset_in_name, read_layout, swap_name
 from logd.storage.ledger import Ledger, LogKey
 from logd.storage.real_files import RealFiles
@@ -105,7 +106,7 @@ def _verify_data_directory(root: Path, report: VerifyReport) -> None:
         for entry in files.list_dir(parent) if files.exists(parent) else ():
             key = parse_partition_name(entry.name)
             end = ends.get(key) if key is not None else None
-            if entry.is_dir:
+            if entry.is_dir and not entry.name.endswith(f"-{JOURNAL}"):
                 report.partitions.append(verify_log(files, join(parent, entry.name), end))
     if files.exists(f"{RAFT}/log"):
         end = Ledger.peek(files, f"{RAFT}/{LEDGER}").get(_RAFT_KEY)
