@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -14,7 +14,11 @@ from bench.runs import Running
 from bench.servers.peers import start_kafka, start_logd, start_rabbitmq, start_redis
 from tools.processes import Processes
 
-_PEERS = {"kafka": start_kafka, "rabbitmq": start_rabbitmq, "redis": start_redis}
+_PEERS: dict[str, Callable[[Processes, str, int], str]] = {
+    "kafka": start_kafka,
+    "rabbitmq": start_rabbitmq,
+    "redis": start_redis,
+}
 
 
 class Setup(NamedTuple):

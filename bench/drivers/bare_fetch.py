@@ -24,7 +24,7 @@ def fetcher(task: Task, stack: ExitStack, batch_records: int = _STORED) -> Calla
         {"bootstrap.servers": task.address, "linger.ms": 1_000, "batch.num.messages": batch_records}
     )
     for key, value, headers in records:
-        producer.produce(task.topic, value, key, headers=headers)
+        producer.produce(task.topic, value, key, headers=[*headers])
     producer.flush()
     size_min, request = sum(len(key) + len(value) for key, value, _ in records), _request(task)
     host, _, port = task.address.rpartition(":")
