@@ -173,8 +173,8 @@ def idempotent(
     key. A repeated call returns None. With `tx=` a call joins that transaction.
 
     `key` gets the same arguments; by default it is the record's place in its topic. Keys count
-    within `name`, by default the function's module and name. They are kept for `keep` (30 days;
-    None: for ever).
+    within `name`, which is required: functions of one name skip each other's keys. They are kept
+    for `keep` (30 days; None: for ever).
     """
     checked_database(database, Database)
     return lambda function: Once(database, function, key, name, keep).wrapper()

@@ -6,6 +6,7 @@ Each step is a job, and commits its rows together with the job of the next step.
 from __future__ import annotations
 
 import os
+from functools import partial
 
 import providers
 from logd_client import App, exponential
@@ -22,10 +23,10 @@ outbox = Outbox(db, "orders")
 app = App()
 steps = app.queue("order-saga")
 step = steps.task(attempts=20, backoff=exponential(0.5, max=60))
-once_per_order = idempotent(db, key=lambda order_id, *details: order_id)
+once_per_order = partial(idempotent, db, key=lambda order_id, *details: order_id)
 
 
-@once_per_order
+@once_per_order(name="saga.place")
 def place(tx: Cursor, order_id: str, user_id: str, item: str, amount: int) -> None:
     row = (order_id, user_id, item, amount)
     tx.execute("INSERT INTO orders VALUES (%s, %s, %s, %s, 'STARTED')", row)
@@ -33,7 +34,7 @@ def place(tx: Cursor, order_id: str, user_id: str, item: str, amount: int) -> No
 
 
 @step
-@once_per_order
+@once_per_order(name="saga.reserve")
 def reserve(tx: Cursor, order_id: str) -> None:
     user_id, item, amount = read_order(tx, order_id)
     take = "UPDATE stock SET available = available - 1 WHERE item = %s AND available > 0"
@@ -71,13 +72,13 @@ def confirm(order_id: str, user_id: str) -> None:
     complete(order_id)
 
 
-@once_per_order
+@once_per_order(name="saga.complete")
 def complete(tx: Cursor, order_id: str) -> None:
     set_status(tx, order_id, "COMPLETED")
 
 
 @step
-@once_per_order
+@once_per_order(name="saga.release")
 def release(tx: Cursor, order_id: str) -> None:
     """The compensation of `reserve`."""
     _, item, _ = read_order(tx, order_id)

@@ -23,7 +23,7 @@ def store(value):
         insert(tx, value.decode())
 
 
-@idempotent(database, key=lambda job_id, value: job_id)
+@idempotent(database, key=lambda job_id, value: job_id, name="send_once")
 def send_once(tx, job_id, value):
     insert(tx, value)
 

@@ -16,7 +16,7 @@ emails = App().queue("emails")
 def confirm(order: int) -> None: ...
 
 
-@idempotent(db)
+@idempotent(db, name="credit")
 def credit(tx: Cursor, record: Record[bytes, bytes]) -> int:
     return tx.execute("UPDATE accounts SET cents = %s", (record.value,)).rowcount
 

@@ -66,7 +66,9 @@ class Once:
         check_function("the idempotent function", function, can_await=True)
         check_function("key", key or None, can_await=False)
         self._key = key or _place_of
-        self._name = checked_name("name", _name_of(function) if name is None else name)
+        if name is None:
+            raise _lacks_name(function)
+        self._name = checked_name("name", name)
         self._keep_ms = _FOR_EVER_MS if keep is None else positive_ms("keep", keep)
         self._calls = itertools.count()
 
@@ -149,11 +151,14 @@ class Once:
         return inserted.rowcount == 1
 
 
-def _name_of(function: Any) -> str:
-    if not hasattr(function, "__qualname__"):
-        raise ConfigError(f"{type(function).__name__} has no name", hint='pass name="…"')
-    module = str(function.__module__).replace("__mp_main__", "__main__")
-    return f"{module}.{function.__qualname__}"[-NAME_BYTES_MAX:]
+def _lacks_name(function: Any) -> ConfigError:
+    """No default would do: two services may each have a `handle` in `__main__`, or in `app`."""
+    hint = "pass a name= that no other function of this database has"
+    if hasattr(function, "__qualname__"):
+        module = str(function.__module__).replace("__mp_main__", "__main__")
+        stored = f"{module}.{function.__qualname__}"[-NAME_BYTES_MAX:]
+        hint += f"; name={stored!r} keeps the keys that it has stored without one"
+    return ConfigError("an idempotent function needs a name for its keys", hint=hint)
 
 
 def _place_of(record: object = None, *_others: object, **_named: object) -> str:

@@ -146,7 +146,7 @@ async def test_a_policy_gets_the_error(cluster, shop, is_method):
 def test_handlers_with_a_database_are_inspected(shop, tmp_path):
     assert _takes_one_argument(shop.handle)
     with Database(f"sqlite:///{tmp_path}/a.db") as database:
-        book = idempotent(database, key=str)(shop.book)
+        book = idempotent(database, key=str, name="once")(shop.book)
         assert list(inspect.signature(book).parameters) == ["record"]
         assert [book("tea"), book("tea")] == ["tea", None]
 

@@ -32,7 +32,9 @@ class Line:
 
 
 def check_joins(connection, db):
-    once = idempotent(db, str)(lambda tx, value: Outbox(db).add(tx, "t", value, key=b"\0%s"))
+    once = idempotent(db, str, name="once")(
+        lambda tx, value: Outbox(db).add(tx, "t", value, key=b"\0%s")
+    )
     with pytest.raises(TransactionStateError, match="no transaction is open"):
         once("alone", tx=connection)
     for value, end in (("lost", connection.rollback), ("kept", connection.commit)):
@@ -75,7 +77,9 @@ async def test_a_connection_of_asyncpg_is_joined(postgres):
     url = postgres.new_database()
     async with aio.Database(url) as db, asyncpg.create_pool(url, min_size=1) as pool:
         outbox = aio.Outbox(db)
-        once = aio.idempotent(db, str)(lambda tx, value: outbox.add(tx, "t", [value], key=value))
+        once = aio.idempotent(db, str, name="once")(
+            lambda tx, value: outbox.add(tx, "t", [value], key=value)
+        )
         async with pool.acquire() as connection:
             made = await connection.fetchval("SELECT gen_random_uuid()")
             with pytest.raises(TransactionStateError, match="no transaction is open"):

@@ -39,7 +39,7 @@ def test_records_pass_a_pooler_and_leave_nothing_in_its_sessions(
         with psycopg.connect(url) as connection, connection.transaction():
             for _ in range(8):
                 outbox.add(connection, topic, "unsent")
-        with running(member(address, topic), db, idempotent(db)(apply)) as run:
+        with running(member(address, topic), db, idempotent(db, name="once")(apply)) as run:
             until(lambda: run.done() or "h" in effects(db))
         assert effects(db) == list("abcdefgh")
         assert state_of_both_sessions(url) == []

@@ -47,7 +47,7 @@ def test_a_second_delivery_has_no_effect_with_a_database(db, address, topic, pro
             effect(tx, f"naive {consumer.getone(timeout=60).value.decode()}")
     run_until(1, member(address, topic), db)
     producer.send_and_wait(topic, "b")
-    run_until(2, member(address, topic), db, idempotent(db)(apply))
+    run_until(2, member(address, topic), db, idempotent(db, name="once")(apply))
     assert effects(db) == ["a", "b", "naive a", "naive a"]
 
 

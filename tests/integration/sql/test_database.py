@@ -104,7 +104,7 @@ def test_a_refused_login_is_typed_and_hides_the_password(postgres):
 def test_a_credit_that_is_delivered_twice_is_20_without_the_helper_and_10_with_it(db):
     query(db, "CREATE TABLE accounts AS SELECT 0 AS naive, 0 AS helped")
 
-    @idempotent(db)
+    @idempotent(db, name="credit")
     def credit(tx, record):
         tx.execute("UPDATE accounts SET helped = helped + %s", (int(record.value),))
         return "credited"
@@ -118,7 +118,9 @@ def test_a_credit_that_is_delivered_twice_is_20_without_the_helper_and_10_with_i
 
 def run_concurrent_duplicates(db):
     calls, together = [], threading.Barrier(4)
-    once = idempotent(db, key=lambda record: record.key)(lambda tx, it: calls.append(it))
+    once = idempotent(db, key=lambda record: record.key, name="once")(
+        lambda tx, it: calls.append(it)
+    )
 
     def deliver(_):
         together.wait()
@@ -139,7 +141,7 @@ def test_a_database_in_memory_serves_too():
 
 
 def test_a_failed_call_frees_its_key_also_in_a_transaction_that_commits(db):
-    @idempotent(db, key=lambda what, fails: what)
+    @idempotent(db, key=lambda what, fails: what, name="apply")
     def apply(tx, what, fails):
         effect(tx, what)
         if fails:
@@ -160,7 +162,7 @@ def test_keys_count_within_their_name_and_may_be_long(db):
             idempotent(db, str, name=name)(lambda tx, key: effect(tx, key[-1]))(key)
     assert effects(db) == ["a", "a", "b", "b"]
     with pytest.raises(ConfigError, match="the key is None"):
-        idempotent(db, lambda record: None)(effect)(RECORD)
+        idempotent(db, lambda record: None, name="once")(effect)(RECORD)
 
 
 def test_expired_keys_are_deleted(db):
@@ -176,7 +178,7 @@ def test_expired_keys_are_deleted(db):
 async def test_with_asyncio(db, database_url):
     async with aio.Database(database_url) as other:
 
-        @aio.idempotent(other)
+        @aio.idempotent(other, name="apply")
         async def apply(tx, record):
             await tx.execute("INSERT INTO effects VALUES (%s) RETURNING what", ("a",))
             return await tx.fetchone()
@@ -202,3 +204,14 @@ async def test_a_cancelled_task_rolls_back_and_frees_its_connection(db, database
         async with other.transaction() as tx:
             assert [row async for row in await tx.execute("SELECT * FROM effects")] == []
         await asyncio.wait([task])
+
+
+def test_a_function_without_a_name_is_refused_with_that_of_its_stored_keys(db):
+    def handle(tx, record):
+        return "applied"
+
+    handle.__module__, handle.__qualname__ = "__mp_main__", "handle"
+    with pytest.raises(ConfigError, match=r"name='__main__\.handle' keeps"):
+        idempotent(db)(handle)
+    services = [idempotent(db, name=name)(handle) for name in ("billing", "loyalty", "billing")]
+    assert [each(RECORD) for each in services] == ["applied", "applied", None]

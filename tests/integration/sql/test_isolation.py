@@ -108,7 +108,7 @@ def test_a_write_that_the_application_has_forbidden_is_no_outage(url, address, t
 
 
 def test_a_conflict_in_a_statement_of_logd_is_the_drivers_error(db):
-    once = idempotent(db, str)(effect)
+    once = idempotent(db, str, name="once")(effect)
     with pytest.raises(SerializationFailure), db.transaction() as tx:
         tx.execute("SELECT 1")
         once("a")
@@ -128,23 +128,23 @@ def test_run_repeats_a_transaction(db, address, topic, producer, way):
 @pytest.mark.parametrize("way", WAYS)
 def test_an_idempotent_function_is_repeated(db, way):
     handle, calls = losing_once(db, way)
-    idempotent(db, str)(handle)("a")
+    idempotent(db, str, name="once")(handle)("a")
     assert (calls, effects(db)) == (["a", "a"], ["done"])
 
 
 def test_an_idempotent_function_gets_no_used_iterator(db):
     handle, _ = losing_once(db, "at the commit")
     with pytest.raises(SerializationFailure):
-        idempotent(db, str)(handle)(iter("ab"))
+        idempotent(db, str, name="once")(handle)(iter("ab"))
 
 
 async def test_repeating_ends_with_the_timeout(url):
     calls = []
     async with aio.Database(url, timeout=0.01) as db:
         with pytest.raises(SerializationFailure):
-            await aio.idempotent(db, str)(lambda tx, it: calls.append(it) or tx.execute(CONFLICT))(
-                1
-            )
+            await aio.idempotent(db, str, name="once")(
+                lambda tx, it: calls.append(it) or tx.execute(CONFLICT)
+            )(1)
     assert len(calls) > 1
 
 
@@ -205,7 +205,7 @@ def test_tables_keys_order_and_offsets_hold(postgres, pooler, address, topic, *,
         setup.execute(f"ALTER DATABASE {name} SET default_transaction_isolation = '{level}'")
     with Database(pooler(url) if is_pooled else url) as db:
 
-        @idempotent(db, str)
+        @idempotent(db, str, name="count")
         def count(tx, _key):
             [(seen,)] = tx.execute("SELECT n FROM counter")
             tx.execute("UPDATE counter SET n = %s", (seen + 1,))

@@ -73,7 +73,7 @@ def test_a_failed_call_takes_only_its_own_objects_from_a_session(db, database_ur
         __tablename__ = "effects"
         what = mapped_column(sqlalchemy.Text, primary_key=True)
 
-    @idempotent(db, key=lambda what: "one key")
+    @idempotent(db, key=lambda what: "one key", name="apply")
     def apply(session, what):
         session.flush()
         session.add(Effect(what=what))
@@ -134,7 +134,7 @@ with contextlib.suppress(KeyError), transaction.atomic():
     queue.add("work", "lost", tx=connection)
     raise KeyError
 with transaction.atomic() as nothing:
-    once = idempotent(db, str)(lambda tx, value: outbox.add(tx, "t", value))
+    once = idempotent(db, str, name="once")(lambda tx, value: outbox.add(tx, "t", value))
     once("kept", tx=connection), once("kept", tx=connection)
     with contextlib.suppress(ConfigError):
         queue.add("work", tx=nothing)

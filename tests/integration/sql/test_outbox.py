@@ -229,7 +229,7 @@ def test_jobs_and_flows_are_added_after_the_commit(db, address, logd_prefix):
         parts = app.queue(f"{logd_prefix}parts")
 
         @queue.task
-        @idempotent(db, key=lambda what: what)
+        @idempotent(db, key=lambda what: what, name="note")
         def note(tx, what: str):
             effect(tx, what)
             return what

@@ -112,7 +112,7 @@ def test_a_row_stays_behind_one_that_waits_for_a_flush(db, engine):
 
 
 def test_a_failed_call_inside_a_flush_keeps_the_changes_of_the_flush(db, engine):
-    @idempotent(db, key=lambda number: "one key")
+    @idempotent(db, key=lambda number: "one key", name="apply")
     def apply(session, number):
         session.add(Order(id=number, status="new"))
         Outbox(db).add(session, "t", number)
@@ -135,7 +135,9 @@ def test_a_failed_call_inside_a_flush_keeps_the_changes_of_the_flush(db, engine)
 def test_of_several_binds_that_of_the_outbox_is_joined(db, engine):
     other = sqlalchemy.create_engine("sqlite://")
     with Session(binds={Base: other, Order: engine}) as session, session.begin():
-        idempotent(db, str)(lambda tx, value: Outbox(db).add(tx, "t", value))("a", tx=session)
+        idempotent(db, str, name="once")(lambda tx, value: Outbox(db).add(tx, "t", value))(
+            "a", tx=session
+        )
         with pytest.raises(ConfigError, match="which of its databases"):
             App().queue("q").add("lost", tx=session)
     with Session(binds={Order: engine}) as session, session.begin():

@@ -88,7 +88,7 @@ def test_a_role_without_create_does_everything_in_a_named_schema(postgres, url, 
         assert [each["waiting"] for each in json.loads(status.stdout)["backlog"]] == [2, 1]
         with relaying(outbox, address) as relay:
             until(lambda: relay.done() or not query(db, 'SELECT 1 FROM "logd_My-1".logd_outbox'))
-        handler = idempotent(db)(lambda tx, record: seen.append(record.value))
+        handler = idempotent(db, name="once")(lambda tx, record: seen.append(record.value))
         with running(member(address, topic), db, handler) as run:
             until(lambda: run.done() or len(seen) == 2)
         assert (seen, queue.get(job.id).state) == ([b"own", b"joined"], "waiting")

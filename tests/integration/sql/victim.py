@@ -89,7 +89,7 @@ def consume(db, number):
 
     with consumer:
         if SCENE == "idempotent":
-            once = idempotent(db)(apply)
+            once = idempotent(db, name="once")(apply)
             consumer.seek(partition, 2 * number - 2)
             for _ in range(2):
                 once(consumer.getone(timeout=60))
