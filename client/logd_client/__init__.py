@@ -23,6 +23,7 @@
 # _loan         lets a lone caller write its record itself
 # _compressing  compresses batches on other threads
 # consumer      `Consumer`; `_consumer` has its parts
+# _plain_loop   keeps commits behind the work of a program that reads without `run`
 # on_error      what `Consumer.run` does when a handler raises; `rebalance` has its listener
 # incidental    sends that are not a handler's output, such as those of logging
 # app           `App`, its queues and tasks; `_jobs` has its parts

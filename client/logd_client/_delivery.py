@@ -19,6 +19,7 @@ from logd_wire.shield import shield, wake
 
 from logd_client import _fork, _threads
 from logd_client._core.claim import Claim
+from logd_client._core.producer.unseen import see
 from logd_client._core.sends import current_sends, is_stored, when_done
 from logd_client._io_thread import check_uninterrupted, wait_event
 from logd_client.values import RecordMetadata
@@ -65,6 +66,10 @@ class DeliveryHandle(Receipt):
         """The error of the last failed attempt while the record is pending, and otherwise None."""
         return None if self._batch.done else self._batch.last_error
 
+    def _see(self) -> None:
+        if not is_stored(self._batch):
+            see(self._batch, [self._index])
+
     def _outcome(self) -> RecordMetadata:
         return self._batch.metadata(self._index, self._timestamp_ms)
 
@@ -83,6 +88,7 @@ class Delivery(DeliveryHandle):
         if not is_stored(self._batch):
             with _Claiming([self._batch], self._index):
                 wait_for_batches([self._batch], timeout)
+            self._see()
         return self._outcome()
 
 
@@ -97,6 +103,7 @@ class AsyncDelivery(DeliveryHandle):
             with _Claiming([self._batch], self._index):
                 if not self._batch.done:
                     yield from await_batch(self._batch).__await__()
+            self._see()
         return self._outcome()
 
 
@@ -111,6 +118,8 @@ def result_on(loan: Loan, delivery: Delivery, timeout: float | None) -> RecordMe
     loan.wait(batch, timeout)
     if not batch.done:
         wait_for_batches([batch], timeout, time.monotonic() - batch.created_ms / 1000)
+    if batch.error is not None:
+        delivery._see()
     return batch.metadata(0, delivery._timestamp_ms)
 
 
@@ -156,6 +165,13 @@ class BulkHandle:
             for index in range(first, first + count):
                 yield batch, index, stamp
 
+    def _see(self, only: ProducerBatch | None = None) -> None:
+        runs = self._runs
+        for at in range(0, len(runs), 4):
+            batch, first, count = runs[at : at + 3]
+            if only in (None, batch) and not is_stored(batch):
+                see(batch, range(first, first + count))
+
     def _metadata(self) -> list[RecordMetadata]:
         if self._are_whole():
             firsts, runs = {batch: batch.metadata() for batch in self._batches()}, self._runs
@@ -164,11 +180,13 @@ class BulkHandle:
                 pairs = zip(runs[::4], runs[3::4], strict=True)
                 runs[3::4] = [batch.metadata(0, stamp).timestamp_ms for batch, stamp in pairs]
             return locate(runs, firsts)
+        self._see()
         return [batch.metadata(index, stamp) for batch, index, stamp in self._records()]
 
     def _outcomes(self) -> list[RecordMetadata | LogdError]:
         if self._are_whole():
             return [*self._metadata()]
+        self._see()
         return [batch.outcome(index, stamp) for batch, index, stamp in self._records()]
 
 

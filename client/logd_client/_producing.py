@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar, Unpack, cast
 
 from logd_wire import Receipt, Runs, deferred
-from logd_wire.errors import ConfigError, ForkError, RecordTooLargeError
+from logd_wire.errors import ConfigError, ForkError, LogdError, RecordTooLargeError
 from logd_wire.lazy import is_lazy
 
 from logd_client import _fork, _threads
@@ -17,7 +18,7 @@ from logd_client._config import Acks, CompressionName, cluster_config, producer_
 from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import TopicQueues
-from logd_client._core.sends import BulkSend, current_sends, note_send
+from logd_client._core.sends import BulkSend, current_sends, handlers_sends, note_send
 from logd_client._delivery import place_of
 from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import Loan, LoneRecord
@@ -57,6 +58,8 @@ class BaseProducer:
     """
 
     _environment: Environment = Environment()
+    #: The last error of `_raise_unseen`.
+    _raised: LogdError | None = None
 
     def __init__(
         self,
@@ -115,6 +118,31 @@ class BaseProducer:
         """
         is_idle = FlushLimit.is_over if self._life.closed else self._life.engine is None
         return None if is_idle else self._appender.use()
+
+    def _raise_unseen(self, *, is_last: bool) -> None:
+        """Raise for the failed records that no callback or caller has seen.
+
+        A handler must not fail for the sends of others, unless nobody can be told later.
+        """
+        sends, engine, error = handlers_sends(), self._life.engine, None
+        if engine is not None and (is_last or sends is None):
+            with self._appender.lock:
+                error = engine.losses.unseen.take()
+        elif sends is not None and sends.progress is not None:
+            error = sends.failures().get(sends.progress.resolved_offset)
+        if error is not None:
+            self._raised = error
+            raise error
+
+    @contextmanager
+    def _ending_block(self, under_way: BaseException | None) -> Iterator[None]:
+        """Failed records must not hide the exception that ends the block, so they are its note."""
+        try:
+            yield
+        except LogdError as error:
+            if error is not self._raised or under_way is None or _ends_well(under_way):
+                raise
+            under_way.add_note(f"When the producer was closed: {error}")
 
     def _begin_close(self, timeout: float | None) -> float | None:
         """Tell the engine the seconds that `close(timeout)` has, and return them."""
@@ -402,6 +430,11 @@ class Appender:
             else:
                 value, _, partition = converted(topic, each, None, None)
                 yield value if partition is None else ProducerRecord(value, None, (), partition)
+
+
+def _ends_well(error: BaseException) -> bool:
+    """Whether nobody would read a note on it: it ends a generator, or the program with code 0."""
+    return isinstance(error, GeneratorExit) or (isinstance(error, SystemExit) and not error.code)
 
 
 def chunks_of(values: Iterable[object]) -> Iterable[Sequence[object]]:

@@ -14,6 +14,7 @@ from logd_wire.errors import (
     TransactionStateError,
 )
 
+from logd_client._plain_loop.transaction_inputs import Block
 from logd_client._producing import Appender, BaseProducer
 from logd_client.transaction_values import EndedTransaction, TransactionId
 from logd_client.values import Committable
@@ -37,6 +38,7 @@ class Transaction:
         self._appender = appender
         self._life = appender.life
         self._progress: Progress | None = None
+        self._block: Block | None = None
 
     @property
     def id(self) -> TransactionId:
@@ -52,6 +54,8 @@ class Transaction:
 
     def __enter__(self) -> Self:
         self._begin()
+        assert self._progress is not None
+        self._block = Block(self._appender, self._progress)
         return self
 
     def __exit__(
@@ -60,14 +64,21 @@ class Transaction:
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        if exc_type is None:
-            self._commit()
-            return
+        try:
+            if exc_type is None:
+                self._commit()
+            else:
+                self._give_up(exc_value)
+        finally:
+            if self._block is not None:
+                self._block.end()
+
+    def _give_up(self, cause: BaseException | None) -> None:
         try:
             self._abort()
         except FencedError as fenced:
             # Whoever is told to do it again has to learn that this is of no use.
-            if isinstance(exc_value, TransactionAbortedError):
+            if isinstance(cause, TransactionAbortedError):
                 raise fenced from None
 
     def _begin(self) -> None:
@@ -107,6 +118,10 @@ class TransactionCalls(BaseProducer):
         first transaction fences earlier producers with the same `transactional_id`. Without that
         option, the call raises ConfigError.
 
+        Records that a group's consumer returns inside the block, or has just returned, are not
+        committed automatically before the transaction is. After an abort the next read returns them
+        again, unless the program has repeated the transaction, committed them or sought.
+
         The block raises TransactionAbortedError if nothing took effect: repeat it. It raises
         FencedError if another producer has taken the id: stop this one. After OutcomeUnknownError,
         `last_transaction` tells whether it was committed.
@@ -133,6 +148,7 @@ class TransactionCalls(BaseProducer):
             )
         reader = consumer._life.use()
         membership.group_of(reader, "send_offsets")
+        membership.note_offsets(self._appender)
         call = engine.send_offsets(reader, lambda: membership.offsets_of(reader, offsets))
         self._life.run(call, "send_offsets")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future
+from threading import get_ident
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack, overload
 
@@ -16,6 +17,7 @@ from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
 from logd_client._consumer.time_search import time_range
 from logd_client._consumer.to_end import ReadToEnd
+from logd_client._plain_loop.callers import Caller, known_caller
 from logd_client._user_functions import check_function
 from logd_client.values import Committable, Deserializer, Record, Time, TopicPartition
 
@@ -41,11 +43,13 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     read. The consumer connects at its first use. Options that end in `_ms` are in milliseconds,
     sizes are in bytes, and `timeout` arguments are in seconds.
 
-    In a group, a returned record counts as finished when the application asks for more. With
-    `enable_auto_commit`, finished records are committed periodically, when their partition is
-    revoked, and at `close`. If several threads or tasks read, commit the records explicitly
-    instead. Heartbeats are sent in the background, so a slow handler keeps its partitions. Only
-    when one of them is revoked must the handler return within `rebalance_timeout_ms`.
+    In a group, a returned record counts as finished when its thread or task asks for more, and what
+    that has sent meanwhile is stored. If such a send fails, a read raises its error, and the record
+    comes again. With `enable_auto_commit`, finished records are committed periodically, when their
+    partition is revoked, and at `close`; a read then raises ConfigError while another thread or
+    task has an unfinished record of its partitions. Heartbeats are sent in the background, so a
+    slow handler keeps its partitions. Only when one of them is revoked must the handler return
+    within `rebalance_timeout_ms`.
 
     * `bootstrap_servers`: addresses of nodes to ask first, as `"a:7171,b:7171"` or a sequence; by
       default those of LOGD_BOOTSTRAP, or else localhost.
@@ -130,11 +134,19 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         The iteration ends after `wakeup` or `close`, or after `consumer_timeout_ms` without a
         record if that is set. Raises ReadError if a partition cannot be read further.
         """
+        return self._records(self._read_state.note_caller())
+
+    def _records(self, maker: Caller | None) -> Iterator[Record[K_co, V_co]]:
         state, fetcher = self._read_state, self._read_state.fetcher
         while True:
+            if not state.is_resumed_by(maker):
+                if (record := state.take_decoded()) is not None:
+                    yield record
+                    continue
             # Not started: another subscription is to take effect.
-            if state.started:
-                yield from fetcher.outlet
+            elif state.started:
+                yield from state.outlet()
+                state.note_caller()
             try:
                 record = fetcher.take_one() if state.started else None
                 if record is None:
@@ -178,6 +190,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     def _records_to_end(self, read: ReadToEnd) -> Iterator[Record[K_co, V_co]]:
         fetcher = self._reader()
         while True:
+            self._read_state.note_caller()
             self._tell()
             if (record := read.take()) is not None:
                 yield record
@@ -195,8 +208,12 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         Returns None after `timeout` seconds or after `wakeup`. Raises ReadError if a partition
         cannot be read further.
         """
-        record = None if partitions else self._read_state.take_decoded()
+        state = self._read_state
+        if state.has_group and ((it := known_caller()) is None or it.ident != get_ident()):
+            state.note_caller()
+        record = None if partitions else state.take_decoded()
         if record is None:
+            state.note_caller()
             record = self._reader().take_one(only_of(partitions))
         return self._wait_one(only_of(partitions), timeout) if record is None else record
 
@@ -244,6 +261,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             if may_wait:
                 self._hand_over()
         finally:
+            self._read_state.end_loop()
             engine = self._life.end()
             if engine is not None:
                 engine.fetcher.close()

@@ -254,10 +254,14 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
     def flush(self, timeout: float | None = None) -> None:
         """Wait until every record sent so far is acknowledged or has failed.
 
-        A failed record is reported by its handle, not by this call. Raises TimeoutError after
-        `timeout` seconds, while delivery continues. Raises ConfigError in a signal handler that has
-        interrupted a `send`.
+        Raises the error of the first failed record that no callback or caller has seen, with their
+        number. Each is reported once. Raises TimeoutError after `timeout` seconds, while delivery
+        continues. Raises ConfigError in a signal handler that has interrupted a `send`.
         """
+        self._flush(timeout)
+        self._raise_unseen(is_last=False)
+
+    def _flush(self, timeout: float | None) -> None:
         engine = self._started()
         if engine is not None:
             check_uninterrupted(self._appender.lock)
@@ -271,6 +275,8 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
 
     def close(self, timeout: float | None = None) -> None:
         """Flush the pending records, abort any open transaction, and close the producer.
+
+        Once it is closed, it raises for failed records as `flush` does.
 
         Waits up to `timeout` seconds, or by default until `delivery_timeout_ms`. If records are
         still unacknowledged after `timeout`, they fail with ClosedError, and the call raises
@@ -286,11 +292,12 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
             return
         if life.closed:
             life.wait_closed(timeout)
+            self._raise_unseen(is_last=True)
             return
         check_may_wait()
         follows_ctrl_c, wait_s = isinstance(sys.exception(), KeyboardInterrupt), None
         try:
-            self.flush(self._begin_close(timeout))
+            self._flush(self._begin_close(timeout))
         except TimeoutError:
             if self._appender.has_pending():
                 raise
@@ -305,6 +312,7 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
                 life.close(engine)
             if not life.wait_closed(wait_s):
                 life.warn_if_closing()
+        self._raise_unseen(is_last=True)
 
     def __enter__(self) -> Self:
         return self
@@ -315,7 +323,8 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self.close()
+        with self._ending_block(exc_value):
+            self.close()
 
 
 #: Whoever overrides or wraps `send` sees the records of `send_and_wait` too.

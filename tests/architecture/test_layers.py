@@ -71,6 +71,7 @@ MODULES = [
     "client/logd_client/_config.py",
     "client/logd_client/_consumer.py",
     "client/logd_client/_jobs.py",
+    "client/logd_client/_plain_loop.py",
     "client/logd_client/_runtime.py",
     *(f"logd/node/{path.name}" for path in (ROOT / "logd/node").glob("*.py")),
     *(f"logd/runtime/{name}.py" for name in ("ports", "peers")),

@@ -6,7 +6,6 @@ membership      the application's side of a group: subscribing, and the offsets 
 idle_members    the warning about a forgotten member of the group in this process
 time_search     the offsets that a replay by time reads
 to_end          the bookkeeping of `read_to_end` and of `run(until_end=True)`
-collected       what a `read_to_end` has returned, to put it back if the `with` block fails
 run             the bookkeeping of `run`: which batches are taken, done and failed
 ordered_run     the same for one call at a time, while the handler's sends are under way
 span            the same where batches take effect in transactions

@@ -13,11 +13,11 @@ from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
-from logd_client._consumer.run import SENDS_WAIT_SECONDS, Failure, Run, warn_of_unstored
+from logd_client._consumer.run import Failure, Run, warn_of_unstored
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._core.consumer.storing_calls import StoringCalls
-from logd_client._core.consumer.unstored import uncapped
+from logd_client._core.consumer.unstored import SENDS_WAIT_SECONDS, uncapped
 from logd_client._core.sends import SENDS, Sends
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._runtime import Lifecycle
@@ -224,6 +224,8 @@ class ConcurrentRun(Run):
                 if must_wait and error is None and call.is_wanted:
                     self._suspend(call, sends)
                     continue
+                if sends.notes:
+                    sends.take_charge()
             call.sends = None
             yield call, error
         if lines:

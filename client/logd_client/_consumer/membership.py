@@ -10,7 +10,6 @@ from concurrent.futures import Future
 from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, ConfigError, LogdError
 
-from logd_client._consumer.collected import Collected
 from logd_client._consumer.state import ReadState, checked
 from logd_client._core.consumer.group_member import Subscription
 from logd_client._core.consumer.group_reading import ChosenOffsets, LastOffsets
@@ -35,8 +34,6 @@ class Membership:
         self._read_state = state
         self.subscription = Subscription(state.config.topics)
         self.callbacks = Callbacks()
-        #: Of the last `read_to_end`, until the application commits by itself.
-        self.collected: Collected | None = None
 
     @property
     def configured(self) -> bool:
@@ -110,7 +107,8 @@ class Membership:
             raise ConfigError(
                 "run() commits the offsets with its transaction", hint="leave this call out"
             )
-        self.collected = None
+        if (loop := self._read_state.plain_loop) is not None:
+            loop.collected = None
         if wanted is None:
             return reading.finish_all()
         if isinstance(wanted, Record):
@@ -126,13 +124,18 @@ class Membership:
                 )
         return reading.finish_records(records)
 
+    def note_offsets(self, producer: object) -> None:
+        """The application gives the offsets to the open transaction of this producer."""
+        if (loop := self._read_state.plain_loop) is not None:
+            loop.inputs.note_offsets(producer)
+
     def end_block(self, error: BaseException | None) -> None:
         """The consumer's `with` block ends, with this error or without one."""
-        life = self._read_state.life
+        life, loop = self._read_state.life, self._read_state.plain_loop
         if error is None or (isinstance(error, SystemExit) and not error.code):
             return
-        if self.collected is not None and not (life.closed or life.is_the_parents):
-            self.collected.put_back()
+        if loop is not None and loop.collected and not (life.closed or life.is_the_parents):
+            loop.collected.put_back()
 
     def to_leave(self) -> GroupSession | None:
         """The membership that `close` has to end in this process, if there is one."""

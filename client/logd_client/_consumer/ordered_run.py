@@ -320,11 +320,14 @@ class OrderedRun(Run):
         while self._answered:
             reader = self._answered[0]
             if not self._is_assigned(reader):
+                for call in self._calls.get(reader, ()):
+                    call.sends.take_charge()
                 self._forget(reader, len(self._calls.get(reader, ())))
             while (calls := self._calls.get(reader)) and not calls[0].sends.pending():
                 call = calls[0]
                 if call.failures is None:
-                    failures = call.sends.failures().items()
+                    if failures := call.sends.failures().items():
+                        call.sends.take_charge()
                     call.failures = sorted(failures, key=lambda each: -call.offset_of(each[0]))
                 if call.failures:
                     return self._failed_send(call, *call.failures[-1])
@@ -400,6 +403,8 @@ class OrderedRun(Run):
         if offset is not None and has_sought:
             owed.postpone(position, sought)
         reader.unstored.remember(calls)
+        for call in calls:
+            call.sends.take_charge()
         self._forget(reader, len(calls))
         return offset
 

@@ -18,6 +18,7 @@ from logd_client._config import integer
 from logd_client._consumer.state import idle_waits
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
+from logd_client._core.consumer.unstored import SENDS_WAIT_SECONDS
 from logd_client._core.sends import Progress
 from logd_client._engine.consumer.dead_letters import send_dead_letter
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -50,8 +51,6 @@ logger = logging.getLogger("logd.client.consumer")
 #: In a transaction the clock is read after so many records at most.
 _PART_RECORDS_MAX: Final = 16
 CONCURRENCY_MAX: Final = 10_000
-#: How long a run that stops, or a member that leaves, waits for the sends of its handlers.
-SENDS_WAIT_SECONDS: Final = 10.0
 _DEAD_LETTER_RETRY_MS: Final = 500.0
 
 K = TypeVar("K")

@@ -17,13 +17,13 @@ from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.dead_letter_check import check_dead_letter_topic
 from logd_client._consumer.ordered_run import REVIEW_SECONDS, OrderedRun
 from logd_client._consumer.policies import Policies
-from logd_client._consumer.run import SENDS_WAIT_SECONDS, BatchView, Run, Work
+from logd_client._consumer.run import BatchView, Run, Work
 from logd_client._consumer.runnable import RunnableConsumer
 from logd_client._consumer.stop_timer import RunAbandoned, StopTimer
 from logd_client._consumer.to_end import RunToEnd
 from logd_client._consumer.waiting import Doorbell, Results, is_pending
 from logd_client._core.consumer.fetcher import Fetcher
-from logd_client._core.consumer.unstored import BatchSends
+from logd_client._core.consumer.unstored import SENDS_WAIT_SECONDS, BatchSends
 from logd_client._core.sends import Sends, when_done
 from logd_client._executors import tracking_sends
 from logd_client._health.consumer_probe import RunProbe

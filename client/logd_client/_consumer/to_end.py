@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from logd_wire.errors import ConfigError, LogdError, TimeoutError
 
-from logd_client._consumer.collected import Collected
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState
 from logd_client._core.consumer.end_bound import EndBound, Extent
@@ -18,6 +17,7 @@ from logd_client._core.consumer.partition_reader import Hold, PartitionReader, R
 from logd_client._core.consumer.reading_watch import why_unserved
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._engine.offsets import Spec
+from logd_client._plain_loop.collected import Collected
 from logd_client.read_errors import ReadError, ReadUnknownTopicError, located
 from logd_client.values import Record, TopicPartition
 
@@ -37,6 +37,7 @@ class ReadToEnd:
     ) -> None:
         self._engine = state.life.use()
         membership.need_reading(None)
+        state.note_caller()
         self._read_state = state
         self._membership = membership
         self._subscription = membership.subscription
@@ -51,7 +52,9 @@ class ReadToEnd:
         self._waiting_at: list[tuple[TopicPartition, int | None]] | None = None
         self._waited_s = self._looked_s = 0.0
         self._wakeups = 0
-        self._collected = membership.collected = Collected(fetcher)
+        self._collected = Collected(fetcher)
+        if state.plain_loop is not None:
+            state.plain_loop.collected = self._collected
 
     async def find_ends(self) -> None:
         """Ask for the offsets of every partition that the consumer has, or its group may assign."""

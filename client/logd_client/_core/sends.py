@@ -15,6 +15,7 @@ from logd_wire import send_noter
 from logd_wire.errors import LogdError
 
 from logd_client._core.claim import Claim
+from logd_client._core.producer.unseen import see
 
 if TYPE_CHECKING:
     from logd_client._core.producer.batch import ProducerBatch
@@ -34,6 +35,8 @@ class BulkSend(Protocol):
     def _batches(self) -> list[ProducerBatch]: ...
 
     def _records(self) -> Iterator[tuple[ProducerBatch, int, int]]: ...
+
+    def _see(self, only: ProducerBatch | None = None) -> None: ...
 
 
 class Progress:
@@ -106,6 +109,7 @@ class Sends:
     def discard(self, mark: Mark) -> None:
         """Forget the last sends of a closed call, as far as they have this mark."""
         while self.notes and self.notes[-1] == mark:
+            _see(*self.notes[-3:-1])
             del self.notes[-3:]
         self._distinct = None
 
@@ -149,8 +153,16 @@ class Sends:
         return found
 
     def error(self) -> LogdError | None:
-        """The first of `failures`, once the call has ended."""
-        return None if self.is_one_stored() else next(iter(self.failures().values()), None)
+        """The first of `failures`, once the call has ended. Whoever asks takes charge of all."""
+        error = None if self.is_one_stored() else next(iter(self.failures().values()), None)
+        if error is not None:
+            self.take_charge()
+        return error
+
+    def take_charge(self) -> None:
+        """Their failures are reported or made good by other means, so no producer raises them."""
+        for batch, which, _ in self._each():
+            _see(batch, which)
 
     def is_one_stored(self) -> bool:
         """The usual outcome of an ended call, which is quick to tell."""
@@ -194,6 +206,15 @@ def is_stored(batch: ProducerBatch) -> bool:
     return batch.done and batch.error is None and batch.outcomes is None
 
 
+def _see(batch: ProducerBatch, which: Which) -> None:
+    if which is None or is_stored(batch):
+        return
+    if isinstance(which, int):
+        see(batch, [which])
+    else:
+        which._see(batch)
+
+
 def _claim_on(batch: ProducerBatch, which: Which) -> Claim | None:
     if which is None:
         return Claim.AWAITED
@@ -210,6 +231,20 @@ def _failure(batch: ProducerBatch, which: Which) -> LogdError | None:
     else:
         outcomes = [batch.outcomes[index] for each, index, _ in which._records() if each is batch]
     return next((each for each in outcomes if isinstance(each, LogdError)), None)
+
+
+class LoopSends(Sends):
+    """What stands in the context of a plain loop, which is no handler."""
+
+    __slots__ = ()
+
+
+def handlers_sends() -> Sends | None:
+    """The sends of the handler or job that is running in this context."""
+    sends = SENDS.get()
+    return (
+        None if sends is None or sends.progress is None or isinstance(sends, LoopSends) else sends
+    )
 
 
 SENDS: Final[ContextVar[Sends | None]] = ContextVar("logd_sends", default=None)

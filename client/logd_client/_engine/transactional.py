@@ -327,9 +327,9 @@ class TransactionalEngine(ProducerEngine):
             self._machine.current.has_effect = True
         super()._on_result(batch, answer, sent)
 
-    def _on_lost(self, batch: ProducerBatch, count: int, error: LogdError) -> None:
+    def _on_lost(self, batch: ProducerBatch, indices: list[int], error: LogdError) -> None:
         """The commit tells of it, so the log need not."""
-        if count and self._machine.current is not None:
+        if indices and self._machine.current is not None:
             self._fail(self._machine.current, error)
 
     async def _obtain_identity(self) -> None:

@@ -416,6 +416,9 @@ class Slots:
             value, error = await self._attempt(slot, call, _with_django(value))
         if error is None and slot.sends.notes:
             error = await self._await_sends(slot, run)
+        elif slot.sends.notes:
+            # The run has failed already.
+            slot.sends.take_charge()
         stop = None if error is None else interruption_behind(error, self._handled)
         if stop is not None and is_from_signal(stop):
             # The signal has only happened to come during this run. It is meant for the program.

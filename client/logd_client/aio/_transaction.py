@@ -13,6 +13,7 @@ from logd_wire.errors import (
     TransactionStateError,
 )
 
+from logd_client._plain_loop.transaction_inputs import Block
 from logd_client._producing import Appender, BaseProducer
 from logd_client._runtime import END_SECONDS
 from logd_client._shield import Shield
@@ -38,6 +39,7 @@ class Transaction:
         self._appender = appender
         self._life = appender.life
         self._progress: Progress | None = None
+        self._block: Block | None = None
 
     @property
     def id(self) -> TransactionId:
@@ -53,6 +55,8 @@ class Transaction:
 
     async def __aenter__(self) -> Self:
         await self._begin()
+        assert self._progress is not None
+        self._block = Block(self._appender, self._progress)
         return self
 
     async def __aexit__(
@@ -61,14 +65,21 @@ class Transaction:
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        if exc_type is None:
-            await self._commit()
-            return
+        try:
+            if exc_type is None:
+                await self._commit()
+            else:
+                await self._give_up(exc_value)
+        finally:
+            if self._block is not None:
+                self._block.end()
+
+    async def _give_up(self, cause: BaseException | None) -> None:
         try:
             await self._abort()
         except FencedError as fenced:
             # Whoever is told to do it again has to learn that this is of no use.
-            if isinstance(exc_value, TransactionAbortedError):
+            if isinstance(cause, TransactionAbortedError):
                 raise fenced from None
 
     async def _begin(self) -> None:
@@ -109,6 +120,10 @@ class TransactionCalls(BaseProducer):
         first transaction fences earlier producers with the same `transactional_id`. Without that
         option, the call raises ConfigError.
 
+        Records that a group's consumer returns inside the block, or has just returned, are not
+        committed automatically before the transaction is. After an abort the next read returns them
+        again, unless the program has repeated the transaction, committed them or sought.
+
         The block raises TransactionAbortedError if nothing took effect: repeat it. It raises
         FencedError if another producer has taken the id: stop this one. After OutcomeUnknownError,
         `last_transaction` tells whether it was committed.
@@ -135,6 +150,7 @@ class TransactionCalls(BaseProducer):
             )
         reader = consumer._life.use()
         membership.group_of(reader, "send_offsets")
+        membership.note_offsets(self._appender)
         call = engine.send_offsets(reader, lambda: membership.offsets_of(reader, offsets))
         await self._life.arun(call)
 

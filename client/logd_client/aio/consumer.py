@@ -16,6 +16,7 @@ from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
 from logd_client._consumer.time_search import time_range
 from logd_client._consumer.to_end import ReadToEnd
+from logd_client._plain_loop.callers import Caller, notes_its_caller
 from logd_client._runtime import END_SECONDS
 from logd_client._shield import Shield
 from logd_client._user_functions import check_function
@@ -39,11 +40,13 @@ class Consumer(ConsumerCalls[K_co, V_co]):
     read. The consumer connects at its first use. Options that end in `_ms` are in milliseconds,
     sizes are in bytes, and `timeout` arguments are in seconds.
 
-    In a group, a returned record counts as finished when the application asks for more. With
-    `enable_auto_commit`, finished records are committed periodically, when their partition is
-    revoked, and at `close`. If several threads or tasks read, commit the records explicitly
-    instead. Heartbeats are sent in the background, so a slow handler keeps its partitions. Only
-    when one of them is revoked must the handler return within `rebalance_timeout_ms`.
+    In a group, a returned record counts as finished when its task asks for more, and what that has
+    sent meanwhile is stored. If such a send fails, a read raises its error, and the record comes
+    again. With `enable_auto_commit`, finished records are committed periodically, when their
+    partition is revoked, and at `close`; a read then raises ConfigError while another task has an
+    unfinished record of its partitions. Heartbeats are sent in the background, so a slow handler
+    keeps its partitions. Only when one of them is revoked must the handler return within
+    `rebalance_timeout_ms`.
 
     The options are those of `logd_client.Consumer`.
     """
@@ -103,14 +106,21 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         The iteration ends after `wakeup` or `close`, or after `consumer_timeout_ms` without a
         record if that is set. Raises ReadError if a partition cannot be read further.
         """
-        return shortcut(self._records(), self._read_state.fetcher.outlet, self._slice)
+        self._life.use()
+        maker = self._read_state.note_caller()
+        return shortcut(self._records(maker), self._read_state.outlet(), self._slice)
 
-    async def _records(self) -> AsyncGenerator[Record[K_co, V_co], None]:
-        state, fetcher = self._read_state, self._read_state.fetcher
+    async def _records(self, maker: Caller | None) -> AsyncGenerator[Record[K_co, V_co], None]:
+        state = self._read_state
         while True:
+            if not state.is_resumed_by(maker):
+                if (record := state.take_decoded()) is not None:
+                    yield record
+                    await self._give_way()
+                    continue
             # Not started: another subscription is to take effect.
-            if state.started:
-                for decoded in fetcher.outlet:
+            elif state.started:
+                for decoded in state.outlet():
                     yield decoded
                     if self._slice.over():
                         await self._give_way()
@@ -169,6 +179,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             elif not await self._wait(fetcher, None, deadline):
                 read.check_wakeup()
 
+    @notes_its_caller
     async def getone(
         self, *partitions: TopicPartition, timeout: float | None = None
     ) -> Record[K_co, V_co] | None:
@@ -215,6 +226,7 @@ class Consumer(ConsumerCalls[K_co, V_co]):
             async with Shield(END_SECONDS):
                 await self._hand_over()
         finally:
+            self._read_state.end_loop()
             engine = self._life.end()
             if engine is not None:
                 engine.fetcher.close()

@@ -289,9 +289,14 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
     async def flush(self, timeout: float | None = None) -> None:
         """Wait until every record sent so far is acknowledged or has failed.
 
-        A failed record is reported by its handle, not by this call. Raises TimeoutError after
-        `timeout` seconds, while delivery continues.
+        Raises the error of the first failed record that no callback or caller has seen, with their
+        number. Each is reported once. Raises TimeoutError after `timeout` seconds, while delivery
+        continues.
         """
+        await self._flush(timeout)
+        self._raise_unseen(is_last=False)
+
+    async def _flush(self, timeout: float | None) -> None:
         engine = self._started()
         if engine is not None:
             try:
@@ -308,6 +313,8 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
     async def close(self, timeout: float | None = None) -> None:
         """Flush the pending records, abort any open transaction, and close the producer.
 
+        Once it is closed, it raises for failed records as `flush` does.
+
         Waits up to `timeout` seconds, or by default until `delivery_timeout_ms`. If records are
         still unacknowledged after `timeout`, they fail with ClosedError, and the call raises
         TimeoutError. Closing twice is harmless. It also flushes in a cancelled scope of anyio. If
@@ -316,11 +323,12 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         life = self._life
         if life.closed:
             await life.until_closed(timeout)
+            self._raise_unseen(is_last=True)
             return
         wait: Callable[[], Awaitable[None]] = life.until_closed
         try:
             async with Shield(END_SECONDS if timeout is None else timeout + END_SECONDS):
-                await self.flush(self._begin_close(timeout))
+                await self._flush(self._begin_close(timeout))
         except TimeoutError:
             if self._appender.has_pending():
                 raise
@@ -333,6 +341,7 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
             if engine is not None:
                 life.close(engine)
             await wait()
+        self._raise_unseen(is_last=True)
 
     async def __aenter__(self) -> Self:
         return self
@@ -343,7 +352,8 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         exc_value: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        await self.close()
+        with self._ending_block(exc_value):
+            await self.close()
 
 
 #: Whoever overrides or wraps `send` sees the records of `send_and_wait` too.

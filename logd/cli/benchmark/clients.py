@@ -61,5 +61,5 @@ def own_producer(address: str, workload: Workload) -> Iterator[Producer[Any, Any
     try:
         yield producer
     finally:
-        with suppress(TimeoutError):
+        with suppress(TimeoutError, LogdError):
             producer.close(timeout=0)

@@ -184,7 +184,7 @@ def scene(address, tmp_path):
 
 def test_ctrl_c_during_a_close_does_not_end_its_flush(scene):
     class Interrupted(Producer):
-        def flush(self, timeout=None):
+        def _flush(self, timeout):
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt), Interrupted(scene.address, linger_ms=60_000) as producer:

@@ -175,7 +175,7 @@ sent, read = 0, {b"parent": 0, b"child": 0}
 consumer, is_over = member(), threading.Event()
 consumer.subscribe([TOPIC], on_assign=moves.append, on_revoke=moves.append)
 producer.send(TOPIC, "first")
-consumer.getone()
+consumer.commit(consumer.getone())
 
 def keep_sending():
     global sent

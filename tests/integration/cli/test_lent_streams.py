@@ -226,7 +226,8 @@ def test_a_refusal_is_raised_and_not_logged(server, patient, producer, caplog):
     lent = lend(producer, partial(producer.send_and_wait, topic, b"", key="k"))
     record = lender.LoneRecord(0, None, b"no key", ())
     batch = lent.send(producer._appender.topics[topic], None, record)
-    producer.flush()
+    with pytest.raises(InvalidRecordError, match="delivery of 1 record"):
+        producer.flush()
     assert isinstance(batch.error, InvalidRecordError)
     producer.send_and_wait(topic, "taken", key="k")
     producer.close()

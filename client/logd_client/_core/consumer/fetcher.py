@@ -12,7 +12,7 @@ import operator
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import islice
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from logd_wire import Outlet
 from logd_wire.batch import INT64_MAX
@@ -41,6 +41,29 @@ Records = dict[TopicPartition, list[Record[Any, Any]]]
 Only = frozenset[TopicPartition] | None
 
 
+class ReadWatch(Protocol):
+    """What follows the reads of a group's consumer, apart from those of an outlet."""
+
+    @property
+    def has_failure(self) -> bool:
+        """Whether `settle` may raise."""
+
+    def settle(self) -> None:
+        """Go back for what has to come again, and raise why."""
+
+    def begin_read(self, only: Only) -> None:
+        """As `settle`, before a read finishes the records in hand."""
+
+    def end_read(self, found: Records, *, one_by_one: bool) -> None:
+        """The read returns these."""
+
+    def on_batch(self, reader: PartitionReader, first: int) -> None:
+        """A `run` has taken the records from this offset on."""
+
+    def on_seek(self) -> None:
+        """A reader has been moved. The lock is held."""
+
+
 class Fetcher:
     """The callers' side of a consumer: its assignment, positions and reads.
 
@@ -58,6 +81,8 @@ class Fetcher:
         self.new_outlet = partial(Outlet, self.lock, reading, deserialize)
         #: The decoded records behind the one that `take_one` returned; it never decodes.
         self.outlet = self.new_outlet()
+        #: With it, each caller has an outlet of its own, and `outlet` is that of the last.
+        self.watch: ReadWatch | None = None
         #: The ends of the latest read, if it had any.
         self._bound: EndBound | None = None
         self._span_bytes = min(HEAVY_BATCH_BYTES, state.config.partition_max_bytes)
@@ -141,6 +166,8 @@ class Fetcher:
         reader.handed_until = None
         reader.topic_id = reader.assigned_id
         reader.begin_at(offset)
+        if self.watch is not None:
+            self.watch.on_seek()
         self.state.attend(reader)
 
     def position(self, tp: TopicPartition) -> int | None:
@@ -191,31 +218,40 @@ class Fetcher:
     def _take(
         self, max_records: int, only: Only, ahead: int, bound: EndBound | None = None
     ) -> Records:
-        found: Records = {}
-        left = max_records
         with self._reading:
             self._check(bound)
-            with self.lock:
-                self._came_back(only)
-                if self.state.has_announcements or self.state.woken or not self.state.ready:
-                    return found
-            for reader in self._in_turn(only):
-                records, error = self._take_from(reader, left, self.deserialize, ahead=ahead)
-                if records:
-                    found[reader.tp] = records
-                    left -= len(records)
-                elif error is not None and not found:
-                    self._had_its_turn(reader)
-                    raise error
-                if left <= 0:
-                    break
-            if ahead and found and reader.decoded:
-                self._open_outlet(reader)
+            if (watch := self.watch) is None:
+                return self._take_ready(max_records, only, ahead)
+            watch.begin_read(only)
+            found = self._take_ready(max_records, only, ahead)
+            watch.end_read(found, one_by_one=bool(ahead))
+        return found
+
+    def _take_ready(self, max_records: int, only: Only, ahead: int) -> Records:
+        found: Records = {}
+        left = max_records
+        with self.lock:
+            self._came_back(only)
+            if self.state.has_announcements or self.state.woken or not self.state.ready:
+                return found
+        for reader in self._in_turn(only):
+            records, error = self._take_from(reader, left, self.deserialize, ahead=ahead)
+            if records:
+                found[reader.tp] = records
+                left -= len(records)
+            elif error is not None and not found:
+                self._had_its_turn(reader)
+                raise error
+            if left <= 0:
+                break
+        if ahead and found and reader.decoded:
+            self._open_outlet(reader)
         return found
 
     def take_one(self, only: Only = None) -> Record[Any, Any] | None:
         """The next record, if there is one now; errors as `take`."""
-        record: Record[Any, Any] | None = next(self.outlet, None) if only is None else None
+        is_quick = only is None and self.watch is None
+        record: Record[Any, Any] | None = next(self.outlet, None) if is_quick else None
         if record is None:
             for records in self._take(1, only, SPAN_RECORDS if only is None else 0).values():
                 return records[0]
@@ -252,7 +288,7 @@ class Fetcher:
         with self.lock:
             if reader.decoded and not reader.hold and not state.announcements:
                 outlet = self.outlet if self._bound is None else self._bound.outlet
-                outlet.lease, outlet.place = self.outlet.lease, reader
+                outlet.lease, outlet.place = state.lease, reader
             if state.woken or state.closed:
                 # `wakeup` and `close` take no lock, and say this before they shut the outlet.
                 self.shut_outlet()
@@ -429,6 +465,8 @@ class Fetcher:
         """
         with self._reading:
             self._check(bound)
+            if self.watch is not None:
+                self.watch.settle()
             with self.lock:
                 self.shut_outlet()
                 self.state.reads += 1
@@ -438,6 +476,8 @@ class Fetcher:
                 count = min(max_records, reader.batch_records_max or max_records)
                 records, error = self._take_from(reader, count, None, handled=True)
                 if records:
+                    if self.watch is not None:
+                        self.watch.on_batch(reader, records[0].offset)
                     return reader, records, None
                 if error is not None:
                     self._had_its_turn(reader)
@@ -453,6 +493,8 @@ class Fetcher:
             if self._is_read_over() or state.failure is not None:
                 return False
             if state.has_announcements or state.final_failure is not None:
+                return False
+            if self.watch is not None and self.watch.has_failure:
                 return False
             over = state.lease is not None and state.lease.over()
             if not over and any(_wanted(reader, only) for reader in state.ready):

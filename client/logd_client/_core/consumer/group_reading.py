@@ -59,6 +59,8 @@ class GroupReading:
         self.taken_up_ms = -math.inf
         #: Readers in a transaction of `run`, and what may be committed of each; None: nothing.
         self.pinned: dict[PartitionReader, int | None] = {}
+        #: From where open or aborted transactions of a plain loop stand for the records.
+        self.held_back: Mapping[PartitionReader, int] = {}
         #: Whether the application sends offsets with transactions: nothing is committed by itself.
         self._by_transactions = False
         #: A partition that went before what was returned of it was committed.
@@ -258,7 +260,7 @@ class GroupReading:
         with self._lock:
             if (reader := readers.get(tp)) is None:
                 return ""
-            finished = reader.ahead.begin_commit()
+            finished = None if reader in self.held_back else reader.ahead.begin_commit()
         if reader.metadata or finished is None or isinstance(offsets, ChosenOffsets):
             return reader.metadata
         return finished.text(scope)
@@ -284,6 +286,7 @@ class GroupReading:
     def _committable(self, reader: PartitionReader, is_asked: bool) -> int | None:
         if (offset := self.pinned.get(reader, reader.finished)) is None:
             return None
+        offset = min(offset, self.held_back.get(reader, offset))
         # A call that still runs may yet send, unless a commit has passed it already.
         running_from = math.inf if is_asked else _committed_until(reader)
         return _stored_until(reader, reader.unstored.seek_cap(offset, running_from))
@@ -438,6 +441,22 @@ class GroupReading:
         for reader in readers:
             reader.returned_until = -1
             self.move(reader, _committed_until(reader))
+
+    def uncommitted(self) -> dict[PartitionReader, int]:
+        """Where the records begin that the application's next offsets would stand for."""
+        with self._lock:
+            readers = self._state.readers.values() if self._by_transactions else ()
+            return {each: _committed_until(each) for each in readers if self._is_uncommitted(each)}
+
+    def return_to(self, reader: PartitionReader, offset: int) -> bool:
+        """Hand out the records from `offset` again. False: there are none, or it has gone."""
+        with self._lock:
+            if self._state.readers.get(reader.tp) is not reader or (reader.position or 0) <= offset:
+                return False
+            self._place(reader, offset)
+            reader.ahead.forget()
+            reader.returned_until = min(reader.returned_until, offset)
+        return True
 
     def _is_uncommitted(self, reader: PartitionReader) -> bool:
         until = reader.position if reader in self._state.in_hand else reader.returned_until

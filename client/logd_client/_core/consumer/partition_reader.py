@@ -111,6 +111,9 @@ class PartitionReader(Place):
         "unstored",
     )
 
+    #: It is the `Progress` of a plain loop that takes its records one by one.
+    resolved_offset = vars(Place)["finished"]
+
     def __init__(self, tp: TopicPartition, reset: Reset, assigned_id: bytes = b"") -> None:
         self.tp = tp
         #: The topic that a group has assigned, and no other of its name; empty: no group has.

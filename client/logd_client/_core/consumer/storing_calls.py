@@ -62,7 +62,7 @@ class StoringCalls:
             while line:
                 call = line[0]
                 if (sends := call.sends) is None or not call.is_wanted:
-                    del line[0]
+                    _give_up([line.pop(0)])
                     continue
                 is_stored = sends.is_one_stored()
                 if not is_stored and (pending := sends.pending()):
@@ -77,6 +77,7 @@ class StoringCalls:
                 call.sends = None
                 yield call, error
                 if error is not None and call.is_wanted and not call.runs:
+                    _give_up(line)
                     self._scheduler.repeat_behind(call, line)
                     line.clear()
             else:
@@ -92,3 +93,10 @@ class StoringCalls:
     def _on_answered(self, batch: ProducerBatch) -> None:
         self._answered.append(batch)
         self._wake()
+
+
+def _give_up(calls: list[RecordCall]) -> None:
+    """Their records come again, so the failures of these sends are no loss."""
+    for call in calls:
+        if call.sends is not None:
+            call.sends.take_charge()

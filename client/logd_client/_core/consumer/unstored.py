@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from logd_client._core.consumer.owed import Owed
 from logd_client._core.sends import Mark, Sends
 
 if TYPE_CHECKING:
     from logd_client._core.producer.batch import ProducerBatch
+
+#: How long a run that stops, or a member that leaves, waits for the sends of its handlers.
+SENDS_WAIT_SECONDS: Final = 10.0
 
 
 class BatchSends:
@@ -57,11 +60,15 @@ class Unstored:
         "repeats_until",
         "requested_until",
         "seek_cap",
+        "turns",
     )
 
     def __init__(self) -> None:
         #: Oldest first. The last one may be with the handler.
         self.batches: list[BatchSends] = []
+        #: The same for a plain loop. Its sends may be those of several partitions, so none is
+        #: withdrawn.
+        self.turns: dict[BatchSends, None] = {}
         #: The calls of a concurrent `run` that wait for sends. That run holds `finished` back.
         self.concurrent_calls = 0
         #: How far the reader had come when it went back for a send.
@@ -81,10 +88,10 @@ class Unstored:
         self._remembered: list[BatchSends] = []
 
     def __bool__(self) -> bool:
-        return bool(self.batches or self.concurrent_calls)
+        return bool(self.batches or self.turns or self.concurrent_calls)
 
     def pending(self, below: float = math.inf) -> list[ProducerBatch]:
-        calls = self.batches.copy()
+        calls = [*self.batches, *self.turns]
         return list(dict.fromkeys(batch for each in calls for batch in each.pending(below)))
 
     def capped(self, offset: int, handed_until: int | None, sought: int) -> int:
@@ -94,7 +101,7 @@ class Unstored:
         if offset <= self.repeats_until and handed_until is not None:
             # The commit may have been asked for before the reader went back.
             offset = min(offset, handed_until)
-        for each in self.batches.copy():
+        for each in [*self.batches, *self.turns]:
             if each.first < offset and (first := each.first_unstored()) is not None:
                 offset = min(offset, first)
         return offset

@@ -8,5 +8,6 @@ linger       when the open batches for one node leave together
 sequences    the producer ids and sequences that make a retry safe
 dividing     what is sent again of a batch that was refused for some of its records
 losses       what the application is told of records that have failed for good
+unseen       which of those no callback or caller has seen
 transaction  what to ask the coordinator of transactions, and what its answers mean
 """

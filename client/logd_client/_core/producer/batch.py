@@ -44,6 +44,13 @@ class Ack(NamedTuple):
     deduplicated_ids: dict[int, bytes] | None = None
 
 
+class Tally:
+    """A producer's unseen failures of one kind. Batches point here, so that none has to be kept."""
+
+    def __init__(self, error: LogdError) -> None:
+        self.error, self.count = error, 0
+
+
 class ProducerBatch:
     """Records of one partition that share a fate.
 
@@ -87,6 +94,7 @@ class ProducerBatch:
         "queue",
         "replicas",
         "sequence",
+        "tallies",
         "topic",
         "topic_id",
         "waiter",
@@ -132,6 +140,8 @@ class ProducerBatch:
         self.waiter: object = None
         #: The sends whose result the program has asked for, by index or `BulkSend._key`.
         self.claims: dict[object, Claim] = {}
+        #: By index: where an unseen failure is counted, or None for a record that is seen.
+        self.tallies: dict[int, Tally | None] | None = None
         # dividing
         #: Its records are stored together or not at all, so it is never divided.
         self.is_atomic = False

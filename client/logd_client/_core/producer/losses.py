@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from bisect import bisect_right
 from collections.abc import Callable
 from typing import Final
 
@@ -17,6 +18,7 @@ from logd_wire.errors import (
 from logd_wire.words import counted
 
 from logd_client._core.producer.batch import ProducerBatch
+from logd_client._core.producer.unseen import Unseen
 
 logger = logging.getLogger("logd.client.producer")
 
@@ -79,24 +81,34 @@ def _records_of(batch: ProducerBatch) -> str:
     return f"{counted(batch.count, 'record')} for {batch.topic}[{batch.partition}]"
 
 
+def _without_callbacks(batch: ProducerBatch, indices: list[int]) -> list[int]:
+    firsts, callbacks = batch.calls[::3], [None, *batch.calls[2::3]]
+    return [index for index in indices if callbacks[bisect_right(firsts, index)] is None]
+
+
 class LossLog:
-    """Warns of failed records that nobody may ask about, once in ten seconds at most."""
+    """Counts failed records until they are seen, and warns once in ten seconds at most."""
 
     def __init__(self, monotonic_ms: Callable[[], float]) -> None:
         self._monotonic_ms = monotonic_ms
         self._quiet_until_ms = float("-inf")
+        self.unseen = Unseen()
         self._untold = 0
         self._error: LogdError | None = None
 
-    def note(self, batch: ProducerBatch, count: int, error: LogdError) -> None:
-        """`count` records of `batch` have failed."""
+    def note(self, batch: ProducerBatch, indices: list[int], error: LogdError) -> None:
+        """These records of `batch` have failed."""
         while batch.whole is not None:
-            batch = batch.whole
+            batch, indices = batch.whole, [batch.indices[index] for index in indices]
+        indices = _without_callbacks(batch, indices)
         awaited = batch.is_atomic or (batch.count == 1 and batch.waiter is not None)
-        all_call_back = batch.calls[:1] == [0] and None not in batch.calls[2::3]
-        if count and not awaited and not all_call_back:
-            self._untold += count
+        if indices and not awaited:
+            self._untold += len(indices)
             self._error = error
+        # The group's next member makes a withdrawn record again.
+        withdrawn = batch.withdrawn_indices()
+        with batch.queue.topic.accumulator.lock:
+            self.unseen.add(batch, (each for each in indices if each not in withdrawn), error)
         self.tell_if_due()
 
     def tell_if_due(self) -> None:

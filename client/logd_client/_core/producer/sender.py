@@ -71,9 +71,9 @@ class Sender:
     """The sending half of a producer. It is changed on the I/O thread alone.
 
     After any call look at `sequences.wants_identity` and `wants_metadata`, and call `drain` again
-    no later than `next_deadline_ms`. All times are monotonic milliseconds. `on_lost` is told how
-    many records of a batch have failed for good. Without `waits_for_gone_partitions`, a batch for a
-    partition that its topic no longer has fails with UNKNOWN_PARTITION.
+    no later than `next_deadline_ms`. All times are monotonic milliseconds. `on_lost` is told
+    which records of a batch have failed for good. Without `waits_for_gone_partitions`, a batch for
+    a partition that its topic no longer has fails with UNKNOWN_PARTITION.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class Sender:
         idempotent: bool,
         waits_for_gone_partitions: bool = True,
         backoff: Backoff | None = None,
-        on_lost: Callable[[ProducerBatch, int, LogdError], None] = lambda *_: None,
+        on_lost: Callable[[ProducerBatch, list[int], LogdError], None] = lambda *_: None,
     ) -> None:
         self._on_lost = on_lost
         self._accumulator = accumulator
@@ -301,7 +301,8 @@ class Sender:
         error: LogdError,
     ) -> None:
         """Send `parts` in place of `batch`, some of whose records have failed."""
-        self._on_lost(batch, batch.count - sum(part.count for part in parts), error)
+        kept = {index for part in parts for index in part.indices}
+        self._on_lost(batch, [index for index in range(batch.count) if index not in kept], error)
         self._accumulator.add_parts(batch, parts)
         queue.window = 1
         # If no later batch has a sequence, the parts get theirs when they are sent. Otherwise they
@@ -378,7 +379,7 @@ class Sender:
         """Give `batch` up for good, and tell those who wait for it."""
         batch.error = error
         self.sequences.take_back(queue, batch)
-        self._on_lost(batch, batch.count, error)
+        self._on_lost(batch, list(range(batch.count)), error)
         self._accumulator.finish(batch)
 
     def _expire(self, now_ms: float) -> None:

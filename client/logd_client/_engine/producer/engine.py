@@ -113,7 +113,7 @@ class ProducerEngine:
         )
         # Without answers a gap in the sequence could not be noticed.
         idempotent = config.idempotent and config.acks != 0
-        self._losses = LossLog(clock.monotonic_ms)
+        self.losses = LossLog(clock.monotonic_ms)
         self._retry_log = RetryLog(logger, clock.monotonic_ms)
         self.sender = Sender(
             self.accumulator,
@@ -159,7 +159,7 @@ class ProducerEngine:
         if self.lender.loan is None:
             self._dispatch(self.sender.drain(now_ms))
         self._look_for_silence(now_ms)
-        self._losses.tell_if_due()
+        self.losses.tell_if_due()
         if self.sender.sequences.wants_identity and is_idle(self._identity_task):
             self._identity_task = self._spawn(self._obtain_identity(), "producer id")
         if self.sender.wants_metadata and is_idle(self._metadata_task):
@@ -236,8 +236,8 @@ class ProducerEngine:
         if news:
             self.sender.on_metadata([batch.topic])
 
-    def _on_lost(self, batch: ProducerBatch, count: int, error: LogdError) -> None:
-        self._losses.note(batch, count, error)
+    def _on_lost(self, batch: ProducerBatch, indices: list[int], error: LogdError) -> None:
+        self.losses.note(batch, indices, error)
 
     # ---- what the sender needs ---------------------------------------------------------------
 
@@ -514,7 +514,7 @@ class ProducerEngine:
         await asyncio.gather(*tasks, return_exceptions=True)
         for link in list(self._links.values()):
             await link.close(self._close_by_ms)
-        self._losses.tell()
+        self.losses.tell()
         self.accumulator.fail_rest()
         await self.cluster.close()
 

@@ -23,9 +23,11 @@ from logd_client._consumer.state import (
 from logd_client._consumer.time_search import TimeSearch, sought_ms, time_range
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
+from logd_client._delivery import await_outcomes
 from logd_client._engine.offsets import Spec
 from logd_client._inside_run import is_inside_run
 from logd_client._io_thread import WAIT_SLICE_SECONDS
+from logd_client._plain_loop.callers import notes_its_caller
 from logd_client._runtime import END_SECONDS, until_done
 from logd_client._shield import Shield
 from logd_client._user_functions import check_result
@@ -93,6 +95,7 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
 
     # ---- reading ---------------------------------------------------------------------------
 
+    @notes_its_caller
     async def getmany(
         self,
         *partitions: TopicPartition,
@@ -338,11 +341,21 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         offset to read. The default covers all records that were returned or passed to a handler so
         far. If there is nothing new to commit, no request is sent.
 
+        In a plain loop it first waits for what the loop has sent. If a send has failed, it raises
+        that error, commits nothing, and the records come again.
+
         Raises RebalanceError if a partition may belong to another member. Raises ConfigError
         without a `group_id`, and while `run` commits the offsets in a transaction.
         """
         engine = self._life.use()
+        loop = None if is_inside_run() else self._read_state.plain_loop
+        if loop is not None:
+            if batches := loop.sends_before_commit():
+                await self._life.arun(await_outcomes(batches))
+            loop.check_before_commit()
         wanted = self._membership.offsets_of(engine, offsets)
+        if loop is not None:
+            loop.committing()
         await self._life.arun(engine.commit(wanted))
 
     async def committed(self, partition: TopicPartition) -> int | None:

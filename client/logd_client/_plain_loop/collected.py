@@ -34,9 +34,13 @@ class Collected:
     def put_back(self) -> None:
         """Seek back to its first records, unless the application has read on or sought."""
         state = self._fetcher.state
-        if state.reads != self._reads_at_end:
-            return
         with state.lock:
-            for reader, (starts, offset) in self._firsts.items():
-                if state.readers.get(reader.tp) is reader and reader.starts == starts:
+            for reader, offset in self.firsts().items():
+                if state.readers.get(reader.tp) is reader:
                     self._fetcher.move(reader, offset)
+
+    def firsts(self) -> dict[PartitionReader, int]:
+        """Where its records begin, unless the application has read on or sought."""
+        if self._fetcher.state.reads != self._reads_at_end:
+            return {}
+        return {each: at for each, (starts, at) in self._firsts.items() if each.starts == starts}
