@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable
@@ -56,6 +57,11 @@ class Fleet:
             install.ensure(setup.system)
             server.address = _PEERS[setup.system](processes, setup.durability, setup.nodes)
         return server
+
+    def rest(self, server: Running) -> None:
+        """What one server has left to do or to write must not slow the other's round."""
+        os.sync()
+        server.processes.settle()
 
     def keep_only(self, setups: Iterable[Setup]) -> None:
         unwanted = self._running.keys() - set(setups)

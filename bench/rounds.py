@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -90,13 +89,13 @@ def _run(workload: Workload, fleet: Fleet, plan: Plan, say: Say) -> list[Measure
                 loads.flood(server, _FIRST_SHARE * plan.warm_up_s)
             one_round = stack.enter_context(lane.load(server, plan.seconds))
             is_warm = _warm(workload, server, one_round, plan.warm_up_s)
-            _rest(server)
+            fleet.rest(server)
             sides.append((lane.name, server, one_round, Measured(is_warm=is_warm)))
         for number in range(plan.rounds):
             for name, server, one_round, measured in sides[:: -1 if number % 2 else 1]:
                 measured.rounds.append(figures := one_round())
                 say(f"  {name}: " + ", ".join(f"{k} {v:.2f}" for k, v in figures.items()))
-                _rest(server)
+                fleet.rest(server)
     return [measured for *_, measured in sides]
 
 
@@ -113,9 +112,3 @@ def _warm(workload: Workload, server: Running, one_round: Round, limit_s: float)
             return True
         if time.monotonic() > end:
             return False
-
-
-def _rest(server: Running) -> None:
-    """What one server has left to do or to write must not slow the other's round."""
-    os.sync()
-    server.processes.settle()

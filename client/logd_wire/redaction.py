@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from typing import Final
 
@@ -30,10 +29,3 @@ def without_secrets(text: str) -> str:
 def without_login(address: str) -> str:
     """An address or a URL, without what precedes its host."""
     return without_secrets(re.sub(r"(?s)^(\w+://)?.*@", rf"\1{HIDDEN}@", address))
-
-
-def secret_file(kind: str, path: str) -> str:
-    """How a message names the file of a secret. A bare name of no file may be the secret itself."""
-    folder = os.path.dirname(path)
-    is_path = os.path.lexists(path) or (os.path.isdir(folder) and folder != os.path.abspath(""))
-    return f"the {kind} file {path}" if is_path else f"the {kind} file"

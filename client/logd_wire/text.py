@@ -74,3 +74,10 @@ def read_text(file: str | os.PathLike[str] | BinaryIO, bytes_max: int = FILE_BYT
     if len(data := file.read(bytes_max + 1)) > bytes_max:
         raise NotText(f"it is longer than {bytes_max:,} bytes; check the file name")
     return text_of(data)
+
+
+def secret_file(kind: str, path: str) -> str:
+    """How a message names the file of a secret. A bare name of no file may be the secret itself."""
+    folder = os.path.dirname(path)
+    is_path = os.path.lexists(path) or (os.path.isdir(folder) and folder != os.path.abspath(""))
+    return f"the {kind} file {path}" if is_path else f"the {kind} file"

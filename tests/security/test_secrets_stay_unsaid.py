@@ -6,7 +6,8 @@ import shlex
 
 import pytest
 from logd_client import ConfigError, Consumer, Producer
-from logd_wire.redaction import secret_file, without_secrets
+from logd_wire.redaction import without_secrets
+from logd_wire.text import secret_file
 
 from logd.node.logins.founding import read_password
 from logd.testing import serve

@@ -11,8 +11,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import AuthenticationError, ConfigError, NetworkError
 from logd_wire.limits import TOKEN_BYTES_MAX
-from logd_wire.redaction import secret_file
-from logd_wire.text import NotText, read_text
+from logd_wire.text import NotText, read_text, secret_file
 
 from logd_client._user_functions import check_result
 

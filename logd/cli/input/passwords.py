@@ -8,8 +8,7 @@ import string
 import sys
 
 from logd_wire.errors import ConfigError
-from logd_wire.redaction import secret_file
-from logd_wire.text import NotText, read_text
+from logd_wire.text import NotText, read_text, secret_file
 
 from logd.cli.input.arguments import file_or_stdin
 

@@ -6,9 +6,8 @@ import logging
 from typing import Final
 
 from logd_wire.errors import ConfigError
-from logd_wire.redaction import secret_file
 from logd_wire.scram import SALT_BYTES, verifier
-from logd_wire.text import NotText, read_text
+from logd_wire.text import NotText, read_text, secret_file
 
 from logd.metadata import ClusterImage, FormCluster
 from logd.model.access import Credential, Mechanism, Mode, Secret, User

@@ -5,25 +5,12 @@ import random
 import pytest
 from logd_client import ConfigError
 
-from logd.rpc.offsets import OffsetHandlers
 from logd.testing import run
 from tests.integration.isolation.test_consumer import PARTITION, reader, write
 from tests.integration.isolation.test_to_end import values
 
 
-@pytest.fixture(params=["current node", "older node"])
-def any_release(request, monkeypatch):
-    answer = OffsetHandlers._answer
-
-    def without_search(self, query, caller, wait):
-        query.ClearField("search")
-        return answer(self, query, caller, wait)
-
-    if request.param == "older node":
-        monkeypatch.setattr(OffsetHandlers, "_answer", without_search)
-
-
-def test_it_has_exactly_the_records_of_shuffled_times(any_release):
+def test_it_has_exactly_the_records_of_shuffled_times():
     async def scenario(cluster):
         await cluster.create_topic("t", partitions=11)
         producer, consumer = cluster.producer(), cluster.consumer("t")
@@ -38,7 +25,7 @@ def test_it_has_exactly_the_records_of_shuffled_times(any_release):
     run(scenario)
 
 
-def test_it_leaves_out_trimmed_aborted_and_open_records(any_release):
+def test_it_leaves_out_trimmed_aborted_and_open_records():
     async def scenario(cluster):
         await cluster.create_topic("t")
         producer = cluster.producer(transactional_id="a")

@@ -52,14 +52,16 @@ class ModelledFleet:
     def get(self, setup):
         return Running(Processes(None), "", setup.system)
 
+    def rest(self, server):
+        pass
+
     def keep_only(self, setups):
         pass
 
 
 @pytest.fixture
-def order(monkeypatch):
+def order():
     """The systems, as they take their rounds."""
-    monkeypatch.setattr(rounds, "_rest", lambda server: None)
     return []
 
 

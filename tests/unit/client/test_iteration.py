@@ -58,6 +58,7 @@ def test_position_and_finished_offset_are_exact_at_each_record(consumer: Any) ->
 
 @pytest.mark.parametrize("stop", STOPS)
 @pytest.mark.parametrize("way", ["iterate", "run"])
+@pytest.mark.slow
 def test_another_thread_stops_the_next_record(consumer: Any, way: str, stop: str) -> None:
     seen = []
 

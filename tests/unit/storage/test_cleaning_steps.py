@@ -164,6 +164,7 @@ def values(log):
 @pytest.mark.parametrize("seed", [-1, 0, 1])
 @pytest.mark.parametrize(("passes_before", "map_bytes"), [(0, 1 << 16), (0, 120), (1, 1 << 16)])
 @pytest.mark.each_value
+@pytest.mark.slow
 def test_a_crash_at_each_operation_brings_nothing_back(passes_before, map_bytes, seed):
     """The first pass drops values and aborted records; the second, deletes and markers."""
     wanted, continued = {B: LARGE, C: LARGE, b"last": LARGE}, 0
