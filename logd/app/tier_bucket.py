@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Future
 from typing import Final, TypeVar
 
@@ -46,8 +46,10 @@ class TierBucket:
         tags = dict.fromkeys((tag, tag and tag.strip('"')))
         return await _ask(lambda: any(self._requests.swap(key, data, each) for each in tags))
 
-    async def list(self, folder: str) -> Sequence[tuple[str, int]]:
-        return await _ask(lambda: [each[:2] for each in self._requests.list(folder)])
+    async def pages(self, folder: str) -> AsyncIterator[Sequence[tuple[str, int]]]:
+        pages = self._requests.pages(folder)
+        while page := await _ask(lambda: [each[:2] for each in next(pages, ())]):
+            yield page
 
     async def delete(self, keys: Sequence[str]) -> None:
         await _ask(lambda: self._requests.delete(keys))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent import futures
 from datetime import timedelta
 from functools import partial
@@ -133,14 +133,17 @@ class S3Bucket:
 
         return self._call(request)
 
-    def list(self, prefix: str = "") -> list[Entry]:
-        return self._call(
-            lambda: [
+    def pages(self, prefix: str = "") -> Iterator[list[Entry]]:
+        """Each is asked for when it is needed."""
+        pages = self._client.list(prefix or None, chunk_size=_PAGE)
+        while page := self._call(lambda: next(pages, None)):
+            yield [
                 Entry(each["path"], each["size"], round(each["last_modified"].timestamp() * 1000))
-                for page in self._client.list(prefix or None, chunk_size=_PAGE)
                 for each in page
             ]
-        )
+
+    def list(self, prefix: str = "") -> list[Entry]:
+        return [each for page in self.pages(prefix) for each in page]
 
     def delete(self, keys: Iterable[str]) -> None:
         waiting = iter(keys)

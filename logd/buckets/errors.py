@@ -20,7 +20,7 @@ _CAUSES: Final = {
     ),
     "RequestTimeTooSkewed": ("the server of {} has another time", "set this machine's clock"),
     "InvalidObjectState": (
-        "{} has archived objects, which no restore can read",
+        "{} has archived objects, which cannot be read",
         "remove the bucket's rule that archives them; then bring them back to a storage class "
         "that can be read at once, or back up to a new prefix",
     ),

@@ -6,7 +6,7 @@ else in the runtime may read a clock, draw a random number, start a thread or to
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol, TypeVar
 
@@ -156,8 +156,11 @@ class Bucket(Protocol):
         """Put if the object has this tag, or for None if it is absent."""
         ...
 
-    async def list(self, folder: str) -> Sequence[tuple[str, int]]:
-        """The key and the size of each object at any depth below a folder."""
+    def pages(self, folder: str) -> AsyncIterator[Sequence[tuple[str, int]]]:
+        """The key and the size of each object at any depth below a folder, up to 1 000 at a time.
+
+        No page is empty. What a page has named may be deleted before the next one is taken.
+        """
         ...
 
     async def delete(self, keys: Sequence[str]) -> None: ...

@@ -7,36 +7,81 @@ this chain is an orphan: an upload that was never committed.
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from operator import attrgetter
 
 from logd_wire.batch import INT64_MAX
 from logd_wire.time_range import TimeRange
 
 from logd.storage.tier_objects import TierObject, object_named
 
-_end_offset = attrgetter("end_offset")
+
+class _Rows:
+    """Objects in the order of their ends, in 64 bytes each."""
+
+    def __init__(self) -> None:
+        self._columns = tuple(array("q") for _ in TierObject._fields)
+        _, self._ends, self._lowest, self._highest, _, self._ids, _, self._sizes = self._columns
+
+    def __len__(self) -> int:
+        return len(self._ends)
+
+    def __iter__(self) -> Iterator[TierObject]:
+        return map(self._row, range(len(self)))
+
+    def since(self, offset: int) -> Iterator[TierObject]:
+        """Those that end above `offset`. No change may come in between."""
+        return map(self._row, range(bisect_right(self._ends, offset), len(self._ends)))
+
+    def _row(self, at: int) -> TierObject:
+        return TierObject._make(column[at] for column in self._columns)
+
+    def _insert(self, at: int, added: TierObject) -> None:
+        for column, value in zip(self._columns, added, strict=True):
+            column.insert(at, value)
+
+    def _place_of(self, object_id: int, end_offset: int) -> int | None:
+        places = range(bisect_left(self._ends, end_offset), bisect_right(self._ends, end_offset))
+        return next((at for at in places if self._ids[at] == object_id), None)
+
+    def find(self, object_id: int, end_offset: int) -> TierObject | None:
+        at = self._place_of(object_id, end_offset)
+        return None if at is None else self._row(at)
 
 
-class Chain:
-    """Objects without a gap, oldest first, in 64 bytes each. One of size 0 stands for a loss.
+class Listing(_Rows):
+    """All objects that one or more listings of a folder have shown."""
+
+    def add(self, page: Iterable[tuple[str, int]]) -> None:
+        """Take keys and sizes, except those that no node has made."""
+        for key, size in page:
+            if (named := object_named(key.rpartition("/")[2], size)) is None:
+                continue
+            if (at := self._place_of(named.object_id, named.end_offset)) is None:
+                self._insert(bisect_right(self._ends, named.end_offset), named)
+            else:
+                self._sizes[at] = size
+
+    def last_until(self, end_offset: int) -> TierObject | None:
+        """The object with the highest end up to this one."""
+        at = bisect_right(self._ends, end_offset)
+        return self._row(at - 1) if at else None
+
+
+class Chain(_Rows):
+    """Objects without a gap, oldest first. One of size 0 stands for a loss.
 
     `is_exact` says that every link was found, so that any other object is an orphan.
     """
 
-    def __init__(self, objects: Iterable[TierObject], end_offset: int, *, is_exact: bool) -> None:
-        self._columns = tuple(array("q") for _ in TierObject._fields)
-        _, self._ends, self._lowest, self._highest, _, _, _, self._sizes = self._columns
-        for each in objects:
-            self.append(each)
+    def __init__(self, end_offset: int) -> None:
+        super().__init__()
         self.end_offset = end_offset
-        self.is_exact = is_exact
+        self.is_exact = True
 
     def append(self, added: TierObject) -> None:
-        for column, value in zip(self._columns, added, strict=True):
-            column.append(value)
+        self._insert(len(self), added)
         self.end_offset = added.end_offset
 
     def trim(self, start: int) -> None:
@@ -45,13 +90,6 @@ class Chain:
         for column in self._columns:
             del column[:count]
         self.end_offset = max(self.end_offset, start)
-
-    def _row(self, at: int) -> TierObject:
-        return TierObject._make(column[at] for column in self._columns)
-
-    def since(self, offset: int) -> Iterator[TierObject]:
-        """The object that has `offset`, and all later ones. No change may come in between."""
-        return map(self._row, range(bisect_right(self._ends, offset), len(self._ends)))
 
     def at(self, offset: int) -> TierObject:
         """The object that has `offset`, which lies below the end."""
@@ -93,32 +131,23 @@ class Chain:
         return [self._row(at) for at, size in enumerate(self._sizes) if not size]
 
 
-def objects_in(listing: Iterable[tuple[str, int]]) -> list[TierObject]:
-    """The objects of a listing of keys and sizes."""
-    named = (object_named(key.rpartition("/")[2], size) for key, size in listing)
-    return [each for each in named if each is not None]
-
-
-def chain_of(objects: list[TierObject], offsets: range, last_id: int, now_ms: int) -> Chain:
+def chain_of(objects: Listing, offsets: range, last_id: int, now_ms: int) -> Chain:
     """Follow the parents back from the last object until `offsets` are covered.
 
     Behind a missing link the chain resumes at the highest end. Any leader's upload holds committed
     records only, so an orphan may stand in for a lost object.
     """
-    by_id = {(each.object_id, each.end_offset): each for each in objects}
-    by_end = sorted(objects, key=_end_offset)
-    found: list[TierObject] = []
-    end, wanted_id, is_exact = offsets.stop, last_id, True
+    chain, end, wanted_id, append_ms = Chain(offsets.stop), offsets.stop, last_id, now_ms
     while end > offsets.start:
-        link = by_id.get((wanted_id, end))
+        link = objects.find(wanted_id, end)
         if link is None:
-            is_exact, at = False, bisect_right(by_end, end, key=_end_offset)
-            link = by_end[at - 1] if at else None
+            chain.is_exact, link = False, objects.last_until(end)
         if link is None or link.end_offset < end:
             base = max(link.end_offset if link else 0, offsets.start)
             # A loss expires with the object behind it, and may have records of any time.
-            append_ms = found[-1].append_ms if found else now_ms
             link = TierObject(base, end, 0, INT64_MAX, append_ms, wanted_id, 0, 0)
-        found.append(link)
-        end, wanted_id = link.base_offset, link.parent_id
-    return Chain(reversed(found), offsets.stop, is_exact=is_exact)
+        chain._insert(len(chain), link)
+        end, wanted_id, append_ms = link.base_offset, link.parent_id, link.append_ms
+    for column in chain._columns:
+        column.reverse()
+    return chain

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 
 from logd_wire.errors import OffsetNotAvailableError
 
@@ -18,6 +18,7 @@ class MemoryBucket:
         self.objects: dict[str, bytes] = {}
         self.latency_s = 0.02
         self.is_away = False
+        self.page_size = 1_000
         #: The kind and the key of each request, in order.
         self.requests: list[tuple[str, str]] = []
 
@@ -46,10 +47,16 @@ class MemoryBucket:
         self.objects[key] = data
         return True
 
-    async def list(self, folder: str) -> Sequence[tuple[str, int]]:
-        await self._travel("list", folder)
-        found = sorted(key for key in self.objects if key.startswith(f"{folder}/"))
-        return [(key, len(self.objects[key])) for key in found]
+    async def pages(self, folder: str) -> AsyncIterator[Sequence[tuple[str, int]]]:
+        after, inside = "", f"{folder}/" if folder else ""
+        while True:
+            await self._travel("list", folder)
+            found = sorted(key for key in self.objects if key.startswith(inside) and key > after)
+            if page := [(key, len(self.objects[key])) for key in found[: self.page_size]]:
+                yield page
+            if len(found) <= self.page_size:
+                return
+            after = page[-1][0]
 
     async def delete(self, keys: Sequence[str]) -> None:
         await self._travel("delete", keys[0])

@@ -174,8 +174,8 @@ BUGS = (
     Bug(
         "a-sweep-deletes-the-object-that-has-the-start",
         "logd/runtime/tier/sweeping.py",
-        "if each.end_offset <= pointer.marked_start]",
-        "if each.base_offset <= pointer.marked_start]",
+        "is_expired = each.end_offset <= pointer.marked_start",
+        "is_expired = each.base_offset <= pointer.marked_start",
         simulation("tier.run", "0:6"),
         "live-deleted:",
     ),

@@ -26,6 +26,7 @@ _UPLOADS_AT_ONCE: Final = 4
 _COMMITS_AT_ONCE: Final = 16
 #: The pause before failed work is tried again.
 RETRY_MS: Final = 1_000
+RETRY_MS_MAX: Final = 16 * RETRY_MS
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +75,11 @@ def wrong_location(tier: TierImage) -> InvalidConfigError:
 
 def owner_key(image: ClusterImage) -> str:
     return f"{format_id(image.cluster_id or b'')}/owner"
+
+
+def absent_key(image: ClusterImage) -> str:
+    """Deleting it tests the permission."""
+    return f"{format_id(image.cluster_id or b'')}/absent"
 
 
 def topic_folder(image: ClusterImage, topic_id: TopicId, generation: int) -> str:

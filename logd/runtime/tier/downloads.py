@@ -4,18 +4,18 @@
 
 Nothing here waits for its caller: a lookup that misses starts a download and returns None, and
 `on_news` is called when the download has ended. One that has failed is started again by the next
-lookup, so an outage is only a longer wait.
+lookup, so an outage is only a longer wait. No single answer of the bucket makes a loss.
 """
 
 from __future__ import annotations
 
 import logging
 from bisect import bisect_right
-from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Sequence
 from functools import partial
 from itertools import islice
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from logd_wire.errors import InvalidConfigError, LogdError
 
@@ -25,7 +25,7 @@ from logd.runtime.records.tier_reads import TierLossError
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
 from logd.runtime.tier.requests import Requests
-from logd.storage.tier_chain import Chain, chain_of, objects_in
+from logd.storage.tier_chain import Chain, Listing, chain_of
 from logd.storage.tier_objects import (
     BLOCK_BYTES,
     INDEX_BYTES_MAX,
@@ -36,12 +36,19 @@ from logd.storage.tier_objects import (
     is_intact,
 )
 
+T = TypeVar("T")
+
 _logger = logging.getLogger("logd.tier")
 
 #: Reading ahead asks for so many blocks in one request.
 _RUN_BLOCKS: Final = 4
 #: A loss is looked at again after this time, because an operator may have brought the object back.
 _LOSS_MS: Final = 10_000
+#: For so long the bucket is asked again before an object counts as missing, or as unreadable.
+_MISSING_MS: Final = 15_000
+_UNREADABLE_MS: Final = 3_000
+_MISSING: Final = "is missing"
+_DAMAGED: Final = "is damaged"
 _UNDER_WAY_MAX: Final = 256
 _CHAIN: Final = "chain"
 #: In place of a block's position: the object's index.
@@ -59,6 +66,8 @@ class Loss(NamedTuple):
     #: The offsets of the whole object.
     covered: range
     found_ms: int
+    #: The bucket has the object, and refuses to send it. Readers wait for that.
+    is_refused: bool = False
 
 
 class Found(NamedTuple):
@@ -112,7 +121,8 @@ class Downloads:
         name, words = self._partition.name, loss.cause
         first = max(loss.base_offset, self._pointer().start_offset)
         if lost := range(first, min(loss.end_offset, self._partition.log.start_offset)):
-            words = f"offsets {lost[0]} to {lost[-1]} of {name} are lost: {words}"
+            fate = "cannot be read" if loss.is_refused else "are lost"
+            words = f"offsets {lost[0]} to {lost[-1]} of {name} {fate}: {words}"
         if kept := self.kept_for(loss):
             words += (
                 f"; the nodes still have offsets {kept[0]} to {kept[-1]} of {name}, and local "
@@ -135,7 +145,7 @@ class Downloads:
         """This node has moved the pointer on from `before`."""
         start = self._pointer().start_offset
         if self.chain is None and before.start_offset == before.end_offset:
-            self.chain = Chain((), before.end_offset, is_exact=True)
+            self.chain = Chain(before.end_offset)
         for later in self._unlisted.values():
             later.extend(added)
         if self.chain is not None:
@@ -187,10 +197,10 @@ class Downloads:
         cache.note_stream(self.folder, found.entry)
 
     def _recent_loss(self, key: tuple[int, int]) -> Loss | None:
-        loss = self._losses.get(key)
-        return (
-            loss if loss and self._context.clock.monotonic_ms() - loss.found_ms < _LOSS_MS else None
-        )
+        """A refusal is none, so that its readers wait for the next download."""
+        if (loss := self._losses.get(key)) is None or loss.is_refused:
+            return None
+        return loss if self._context.clock.monotonic_ms() - loss.found_ms < _LOSS_MS else None
 
     def _read_ahead(self, offset: int) -> None:
         cache, chain = self._context.cache, self.chain
@@ -255,19 +265,29 @@ class Downloads:
             del self._under_way[key]
         self._on_news()
 
-    async def list(self, bucket: Requests) -> tuple[Chain, Sequence[TierObject]]:
-        """Find the chain anew. Also returns all objects of the folder. Raises LogdError."""
-        context, pointer, listing = self._context, self._pointer(), object()
+    async def list(
+        self, bucket: Requests, is_expected: Callable[[Listing], object] = lambda _: True
+    ) -> tuple[Chain, Listing]:
+        """Find the chain anew. Also returns all objects of the folder. Raises LogdError.
+
+        A listing with a new gap, or one that is not as expected, is repeated for some time.
+        """
+        context, pointer, listing, objects = self._context, self._pointer(), object(), Listing()
         offsets, now_ms = range(pointer.start_offset, pointer.end_offset), context.steady.wall_ms()
         later = self._unlisted[listing] = []
         try:
-            listed = await bucket.list(self.folder)
-            objects = await context.disk.read(partial(objects_in, listed))
-            chain = await context.disk.read(
-                partial(chain_of, objects, offsets, pointer.last_id, now_ms)
-            )
-            if gaps := chain.losses():
-                await self._check_bucket(bucket)
+            async for _ in self._tries():
+                async for page in bucket.pages(self.folder):
+                    await context.disk.read(partial(objects.add, page))
+                chain = await context.disk.read(
+                    partial(chain_of, objects, offsets, pointer.last_id, now_ms)
+                )
+                gaps, is_plausible = chain.losses(), is_expected(objects)
+                if gaps or not is_plausible:
+                    await self._check_bucket(bucket)
+                    await bucket.check_listings(owner_key(context.metadata.image))
+                if is_plausible and self._are_known(gaps):
+                    break
         finally:
             del self._unlisted[listing]
         _extend(chain, later, self._pointer().start_offset)
@@ -291,16 +311,19 @@ class Downloads:
         if not stored.size:
             return self._gap(stored)
         size = min(stored.size, INDEX_BYTES_MAX)
-        tail = await self._read(bucket, stored, stored.size - size, size)
-        index = None if tail is None else decode_index(stored, tail)
+        decode = partial(_index_of, stored)
+        [index], fault = await self._read(bucket, stored, (stored.size - size, size), decode)
         if index is None:
-            return self._lose(stored, None, is_missing=tail is None)
+            return self._lose(stored, None, fault)
         self._losses.pop((stored.object_id, _INDEX), None)
         self._context.cache.add_index(stored.object_id, index)
         return index
 
     async def _load_index(self, stored: TierObject, bucket: Requests) -> None:
-        if isinstance(await self.read_index(bucket, stored), Loss):
+        found = await self.read_index(bucket, stored)
+        if isinstance(found, Loss) and found.is_refused:
+            await self._context.clock.sleep_ms(_LOSS_MS)
+        elif isinstance(found, Loss):
             # What has been brought back may have another size than the listing had.
             await self.list(bucket)
 
@@ -311,7 +334,10 @@ class Downloads:
     async def _load_run(
         self, stored: TierObject, run: Sequence[BlockEntry], bucket: Requests
     ) -> None:
-        for entry, block in zip(run, await self.read_run(bucket, stored, run), strict=True):
+        blocks = await self.read_run(bucket, stored, run)
+        if isinstance(blocks[0], Loss) and blocks[0].is_refused:
+            await self._context.clock.sleep_ms(_LOSS_MS)
+        for entry, block in zip(run, blocks, strict=True):
             if isinstance(block, BlockView):
                 self._context.cache.add((stored.object_id, entry.position), block)
 
@@ -320,25 +346,57 @@ class Downloads:
     ) -> Sequence[BlockView | Loss]:
         """Download neighbouring blocks, and release their reservation. Raises LogdError."""
         try:
-            start = run[0].position
-            content = await self._read(bucket, stored, start, sum(each.size for each in run))
-            views = await self._context.disk.read(partial(_views_of, run, content))
+            extent = run[0].position, sum(each.size for each in run)
+            views, fault = await self._read(bucket, stored, extent, partial(_views_of, run))
         finally:
             self._context.cache.release(sum(map(cost_of, run)))
         blocks: list[BlockView | Loss] = []
         for entry, view in zip(run, views, strict=True):
             if view is not None:
                 self._losses.pop((stored.object_id, entry.position), None)
-            blocks.append(view or self._lose(stored, entry, is_missing=content is None))
+            blocks.append(view or self._lose(stored, entry, fault))
         return blocks
 
     async def _read(
-        self, bucket: Requests, stored: TierObject, start: int, size: int
-    ) -> memoryview | None:
-        content = await bucket.read(self.key_of(stored), start, size)
-        if content is None:
-            await self._check_bucket(bucket)
-        return content
+        self,
+        bucket: Requests,
+        stored: TierObject,
+        extent: tuple[int, int],
+        decode: Callable[[memoryview], Sequence[T | None]],
+    ) -> tuple[Sequence[T | None], str]:
+        """The parts of the bytes at a position and of a size, and why some are None."""
+        async for waited_ms in self._tries():
+            try:
+                content = await bucket.read(self.key_of(stored), *extent)
+                fault = _MISSING if content is None else _DAMAGED
+            except InvalidConfigError as refusal:
+                content, fault = None, f"is refused: {refusal.message}"
+            if content is None:
+                await self._check_bucket(bucket)
+            parts = await self._context.disk.read(partial(decode, content or memoryview(b"")))
+            is_settled = fault != _MISSING and waited_ms >= _UNREADABLE_MS
+            if all(parts) or is_settled or self._are_known([stored]):
+                break
+        return parts, fault
+
+    async def _tries(self) -> AsyncIterator[int]:
+        """Yields the time since the first try has ended, with ever longer pauses."""
+        clock, pause_ms = self._context.clock, RETRY_MS
+        yield 0
+        began_ms = clock.monotonic_ms()
+        while (left_ms := began_ms + _MISSING_MS - clock.monotonic_ms()) > 0:
+            await clock.sleep_ms(min(pause_ms, left_ms))
+            pause_ms *= 2
+            yield clock.monotonic_ms() - began_ms
+
+    def _are_known(self, objects: Sequence[TierObject]) -> bool:
+        """Whether each has been called lost before, or is not needed any more."""
+        start = self._pointer().start_offset
+        known = {each.end_offset: each.base_offset for each in self.losses() if not each.is_refused}
+        return all(
+            known.get(each.end_offset, each.end_offset) <= max(each.base_offset, start)
+            for each in objects
+        )
 
     async def _check_bucket(self, bucket: Requests) -> None:
         """A wrong endpoint or an empty mount must not make readers skip their records."""
@@ -352,13 +410,13 @@ class Downloads:
         name = f"*-{stored.end_offset:019}-*" + f"-{stored.object_id:016x}-*" * bool(
             stored.object_id
         )
-        return self._loss(stored, stored, f"{self.folder}/{name} is missing")
+        return self._loss(stored, stored, f"{self.folder}/{name} {_MISSING}")
 
-    def _lose(self, stored: TierObject, entry: BlockEntry | None, *, is_missing: bool) -> Loss:
+    def _lose(self, stored: TierObject, entry: BlockEntry | None, fault: str) -> Loss:
         key = stored.object_id, _INDEX if entry is None else entry.position
-        lost = stored if is_missing or entry is None else entry
-        what = f"{self.key_of(stored)} is {'missing' if is_missing else 'damaged'}"
-        loss = self._loss(stored, lost, what)
+        lost = entry if entry is not None and fault == _DAMAGED else stored
+        loss = self._loss(stored, lost, f"{self.key_of(stored)} {fault}")
+        loss = loss._replace(is_refused=fault not in (_MISSING, _DAMAGED))
         if key not in self._losses and loss.end_offset > self._pointer().start_offset:
             _logger.error("%s", self.in_words(loss))
         self._losses[key] = loss
@@ -380,10 +438,14 @@ def _extend(chain: Chain, added: Sequence[TierObject], start: int) -> None:
     chain.trim(start)
 
 
-def _views_of(run: Sequence[BlockEntry], content: memoryview | None) -> list[BlockView | None]:
+def _index_of(stored: TierObject, tail: memoryview) -> list[tuple[BlockEntry, ...] | None]:
+    return [decode_index(stored, tail)]
+
+
+def _views_of(run: Sequence[BlockEntry], content: memoryview) -> list[BlockView | None]:
     views: list[BlockView | None] = []
     for entry in run:
         start = entry.position - run[0].position
-        part = memoryview(b"") if content is None else content[start : start + entry.size]
+        part = content[start : start + entry.size]
         views.append(BlockView(entry, part) if is_intact(entry, part) else None)
     return views

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Mapping
-from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import (
@@ -32,7 +31,7 @@ from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.signal import Signal, ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.cache import BlockCache
-from logd.runtime.tier.context import TierContext, wrong_location
+from logd.runtime.tier.context import TierContext, absent_key, wrong_location
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import KINDS, Requests
 from logd.runtime.tier.sweeping import sweep_retired
@@ -103,6 +102,8 @@ class TierKeeper:
         self._uploaders: dict[TopicPartitionId, Uploader] = {}
         self._generations: Mapping[TopicId, int] = {}
         self._changed = Signal()
+        #: Why the last look at the retired generations has failed, if it has.
+        self._sweep_failure = ""
         self._is_started = self._has_loops = self._is_stopped = False
         partitions.follow_tier, partitions.attach_tier = self._follow, self._attach
 
@@ -187,11 +188,15 @@ class TierKeeper:
         while True:
             await self._pause(min(_SWEEP_MS, self._context.config.tier.delete_delay_ms))
             retired = self._context.metadata.image.tier.retired
+            failure = ""
             async for each in Pacer(self._context.clock).each(retired.values()):
                 if self._standing.controller_term() is None:
                     break
-                with suppress(LogdError):
+                try:
                     await sweep_retired(self._context, each, self._ownership)
+                except LogdError as error:
+                    failure = f"the objects of a deleted topic stay: {error}"
+            self._sweep_failure = failure
 
     # --- operators ---------------------------------------------------------------------------
 
@@ -202,11 +207,25 @@ class TierKeeper:
                 f"topic {partition.topic} is not tiered",
                 hint=f"only a topic with {REMOTE_STORAGE.name}=true has objects to verify",
             )
-        return await uploader.log.verify(offset)
+        verified, bucket = await uploader.log.verify(offset), self._context.bucket
+        # A copy of the cluster may have keys that only read.
+        if not offset and bucket is not None and not self._ownership.doubt:
+            await bucket.delete([absent_key(self._context.metadata.image)])
+        return verified
 
     def _led(self) -> Iterator[TieredLog]:
         logs = (each.log for each in self._uploaders.values())
         return (log for log in logs if log.partition.is_led_here)
+
+    def _failure(self, bucket: Requests, *, with_names: bool) -> str:
+        """Why any work of this node's tier fails at present; empty if none does."""
+        of_partitions = (
+            f"{each.log.partition.name}: {words}" if with_names else "a partition's work fails"
+            for each in self._uploaders.values()
+            for words in each.failures.values()
+        )
+        of_node = bucket.failure or self._ownership.failure or self._sweep_failure
+        return of_node or next(of_partitions, "")
 
     def problems(self, *, with_names: bool) -> list[Reason]:
         """What health reports. `with_names`: the caller may see the names of all topics."""
@@ -219,15 +238,15 @@ class TierKeeper:
         if bucket is None and tier.generations:
             error = wrong_location(tier)
             found.append(Reason(TIER_MISCONFIGURED, f"{error.message}, so {waits}; {error.hint}"))
-        if bucket is not None and bucket.failure:
-            found.append(Reason(TIER_UNREACHABLE, f"{waits} to the tier: {bucket.failure}"))
+        if bucket is not None and (failure := self._failure(bucket, with_names=with_names)):
+            found.append(Reason(TIER_UNREACHABLE, f"{waits} to the tier: {failure}"))
         if doubt := self._ownership.doubt:
             remedy = "if no other cluster uses these objects, run `logd cluster claim-tier`"
             found.append(Reason(TIER_NOT_OWNED, f"{doubt}, so {waits}; {remedy}"))
         losses = ((log.downloads, each) for log in self._led() for each in log.downloads.losses())
         # One that stops local retention comes first, because it fills the disks.
         if worst := max(losses, key=lambda it: bool(it[0].kept_for(it[1])), default=None):
-            words = "an object of the tier is missing or damaged"
+            words = "an object of the tier is missing, damaged or refused"
             words = worst[0].in_words(worst[1]) if with_names else words
             found.append(Reason(TIER_DAMAGED, f"{words}; see `logd tier verify TOPIC`"))
         return found
@@ -237,7 +256,9 @@ class TierKeeper:
         is_used = context.metadata.image.tier.is_used
         stats, bucket = [log.stats() for log in self._led()], context.bucket
         is_blocked = (
-            bool(bucket.failure or self._ownership.doubt) if bucket else bool(self._generations)
+            bool(self._failure(bucket, with_names=False) or self._ownership.doubt)
+            if bucket
+            else bool(self._generations)
         )
         return TierGauges(
             size_bytes=sum(each.size_bytes for each in stats),

@@ -14,12 +14,20 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from logd_wire.backoff import doubled
 from logd_wire.errors import InvalidConfigError, LogdError, OutcomeUnknownError
 
 from logd.metadata.tier import ClaimTier
 from logd.metadata.tier_records import TierClaimed
 from logd.runtime.quorum.levels import wait_for_metadata
-from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key, wrong_location
+from logd.runtime.tier.context import (
+    RETRY_MS,
+    RETRY_MS_MAX,
+    TierContext,
+    absent_key,
+    owner_key,
+    wrong_location,
+)
 from logd.runtime.tier.requests import Requests
 
 _logger = logging.getLogger("logd.tier")
@@ -44,6 +52,10 @@ class Ownership:
         #: As of the last check; neither holds before the first.
         self.is_owned = False
         self.doubt = ""
+        #: Why the controller's work keeps failing; empty if it does not.
+        self.failure = ""
+        self._pause_ms = self._retry_ms = 0
+        self._is_server_checked = False
         self._checked: TierClaimed | None = None
         self._check_ms = self._renew_ms = 0
         self._renewed_for: object = None
@@ -55,18 +67,65 @@ class Ownership:
         """Do what is due. `term`: in which this node is the controller, if it is."""
         context = self._context
         if (bucket := context.bucket) is None:
-            self.is_owned, self.doubt = False, ""
+            self.is_owned, self.doubt, self.failure = False, "", ""
             return
         now_ms = context.clock.monotonic_ms()
-        occasion = term, context.metadata.image.tier.claim.location
-        try:
-            if term is not None and (occasion != self._renewed_for or now_ms >= self._renew_ms):
-                await self._claim(bucket, by_force=False)
-                self._renewed_for, self._renew_ms = occasion, now_ms + _RENEW_MS
-            if now_ms >= self._check_ms or self._checked != context.metadata.image.tier.claim:
+        if term is None:
+            self.failure, self._pause_ms = "", 0
+        elif now_ms >= self._retry_ms:
+            await self._renew(bucket, term)
+        if now_ms >= self._check_ms or self._checked != context.metadata.image.tier.claim:
+            try:
                 await self.check()
-        except LogdError:
-            await context.clock.sleep_ms(RETRY_MS)
+            except LogdError:
+                # The bucket's requests report their own failures.
+                await context.clock.sleep_ms(RETRY_MS)
+
+    async def _renew(self, bucket: Requests, term: int) -> None:
+        """Replace the token if that is due. A second failure in a row is reported."""
+        clock, occasion = self._context.clock, (term, self._context.config.tier.location)
+        what = "the owner object cannot be renewed, so nothing is deleted"
+        try:
+            if occasion != self._renewed_for or clock.monotonic_ms() >= self._renew_ms:
+                await self._claim(bucket, by_force=False)
+                self._renewed_for, self._renew_ms = occasion, clock.monotonic_ms() + _RENEW_MS
+                await self.check()
+            what = "the bucket is not set up for a tier"
+            if self.is_owned and not self._is_server_checked:
+                await self._check_server(bucket)
+            self.failure, self._pause_ms = "", 0
+        except LogdError as error:
+            if self._pause_ms:
+                if not self.failure:
+                    _logger.error("%s: %s", what, error)
+                self.failure = f"{what}: {error}"
+            # The end of an outage is noticed at once.
+            longest_ms = RETRY_MS if bucket.failure else RETRY_MS_MAX
+            self._pause_ms = doubled(self._pause_ms, RETRY_MS, longest_ms)
+            self._retry_ms = clock.monotonic_ms() + self._pause_ms
+
+    async def _check_server(self, bucket: Requests) -> None:
+        """Try what is otherwise first needed long after the set-up. No put changes the token."""
+        image, location = self._context.metadata.image, self._context.config.tier.location
+        await bucket.delete([absent_key(image)])
+        async with self._claiming:
+            if (found := await bucket.read_tagged(key := owner_key(image))) is None:
+                return
+            token, tag = found
+            if not await bucket.swap(key, token, tag):
+                raise _refused()
+            for wrong_tag in (None, f'"{"0" * 32}"'):
+                if await bucket.swap(key, token, wrong_tag):
+                    raise InvalidConfigError(
+                        f"the server of {location} ignores conditional puts, so a copy of this "
+                        "cluster could delete its objects",
+                        hint="use a server that obeys If-None-Match and If-Match",
+                    )
+        self._is_server_checked = True
+
+    async def may_delete(self) -> bool:
+        """Read the owner object. Until a renewal has ended, a copy may know its token too."""
+        return await self.check() and len(self._context.metadata.image.tier.claim.tokens) == 1
 
     async def check(self) -> bool:
         """Read the owner object, and return `is_owned`. Raises LogdError."""
@@ -143,7 +202,7 @@ class Ownership:
                 where = own.node.id, own.listeners.peer_advertised, self._path
                 claim = await self._commit(claim, TierClaimed(claim.location, tokens, *where))
             if token != self._drawn and not await bucket.swap(key, self._drawn.encode(), tag):
-                raise _contested()
+                raise _refused()
             confirmed = replace(claim, tokens=(self._drawn,))
             self._drawn = ""
             if confirmed != claim:
@@ -155,6 +214,13 @@ class Ownership:
         if metadata.image.tier.claim != after:
             raise _contested()
         return after
+
+
+def _refused() -> LogdError:
+    return OutcomeUnknownError(
+        "the bucket refuses a conditional put of the owner object",
+        hint="try again; if that lasts, check that the server and any proxy obey If-Match",
+    )
 
 
 def _contested() -> LogdError:

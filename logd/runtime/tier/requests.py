@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
@@ -77,13 +77,35 @@ class Requests:
     async def swap(self, key: str, data: bytes, tag: str | None) -> bool:
         return await self._ask("put", partial(self._bucket.swap, key, data, tag))
 
-    async def list(self, folder: str) -> Sequence[tuple[str, int]]:
-        return await self._ask("list", partial(self._bucket.list, folder))
+    async def pages(self, folder: str) -> AsyncIterator[Sequence[tuple[str, int]]]:
+        pages = self._bucket.pages(folder)
+        page = await self._ask("list", partial(_next_page, pages))
+        while page:
+            yield page
+            # The end of a listing takes no request.
+            page = await self._ask("list", partial(_next_page, pages), counts_if_empty=False)
+
+    async def check_listings(self, key: str) -> None:
+        """Raise LogdError if the folder of an object that exists is listed as empty.
+
+        That is how a page with status 200 reads which is not from an S3 server.
+        """
+
+        async def request() -> None:
+            if not await _next_page(self._bucket.pages(key.rpartition("/")[0])):
+                raise OffsetNotAvailableError(
+                    "the bucket lists no objects, although it has some",
+                    hint="check any proxy before it",
+                )
+
+        await self._ask("list", request)
 
     async def delete(self, keys: Sequence[str]) -> None:
         await self._ask("delete", partial(self._bucket.delete, keys))
 
-    async def _ask(self, kind: str, request: Callable[[], Awaitable[T]]) -> T:
+    async def _ask(
+        self, kind: str, request: Callable[[], Awaitable[T]], *, counts_if_empty: bool = True
+    ) -> T:
         async with self._slots[kind]:
             if kind == "get":
                 self._reading[request] = self._clock.monotonic_ms()
@@ -99,5 +121,12 @@ class Requests:
                 self._reading.pop(request, None)
         if self._failures.pop(kind, None):
             _logger.info("a %s in the tier has succeeded again", kind)
-        self.counts[kind, True] += 1
+        self.counts[kind, True] += counts_if_empty or bool(answer)
         return answer
+
+
+async def _next_page(pages: AsyncIterator[Sequence[T]]) -> Sequence[T]:
+    # `anext` with a default may raise SystemError on Python 3.11.
+    async for page in pages:
+        return page
+    return ()

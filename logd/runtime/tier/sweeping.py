@@ -8,7 +8,7 @@ just before it.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -17,12 +17,13 @@ from logd_wire.words import counted
 
 from logd.metadata.tier import RetireTier
 from logd.metadata.tier_records import TierPointer, TierRetired
-from logd.runtime.tier.context import TierContext, topic_folder
+from logd.runtime.pacing import slices
+from logd.runtime.tier.context import TierContext, owner_key, topic_folder
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.tiered_log import TieredLog
-from logd.storage.tier_chain import chain_of
-from logd.storage.tier_objects import TierObject
+from logd.storage.tier_chain import Listing, chain_of
+from logd.storage.tier_objects import TierObject, object_named
 
 _logger = logging.getLogger("logd.tier")
 
@@ -38,31 +39,26 @@ async def sweep_partition(context: TierContext, log: TieredLog, ownership: Owner
     if pointer.marked_ms:
         if not context.is_past_delay(pointer.marked_ms, context.steady.check()):
             return
-        _, objects = await log.downloads.list(bucket)
+        # This may be the last sweep, so an empty listing is not believed at once.
+        _, objects = await log.downloads.list(bucket, is_expected=len)
         # A trim has only estimated the size.
         await log.trim(0)
-        dead = await context.disk.read(partial(dead_objects, objects, pointer))
-        if not await _delete(bucket, ownership, [log.downloads.key_of(each) for each in dead]):
-            return
+        pages = slices(map(log.downloads.key_of, dead_objects(objects, pointer)), _PAGE)
+        while keys := await context.disk.read(lambda: next(pages, None)):
+            if not await _delete(bucket, ownership, keys):
+                return
     await log.move(partial(_marked_anew, pointer.marked_ms, context.steady.wall_ms()))
 
 
-def dead_objects(objects: Sequence[TierObject], pointer: TierPointer) -> list[TierObject]:
+def dead_objects(objects: Listing, pointer: TierPointer) -> Iterator[TierObject]:
     """Those that no later pointer can reach. `objects` were listed after its commit."""
-    offsets = range(pointer.marked_start, pointer.end_offset)
-    dead = [each for each in objects if each.end_offset <= pointer.marked_start]
-    chain = chain_of(list(objects), offsets, pointer.last_id, 0)
-    # Beside a missing link, an orphan may be the only copy.
-    if chain.is_exact:
-        live = {each.object_id for each in chain.since(offsets.start)}
-        dead += (
-            each
-            for each in objects
-            if each.base_offset < pointer.marked_end
-            and each.end_offset > pointer.marked_start
-            and each.object_id not in live
-        )
-    return dead
+    chain = chain_of(objects, range(pointer.marked_start, pointer.end_offset), pointer.last_id, 0)
+    for each in objects:
+        # Beside a missing link, an orphan may be the only copy.
+        is_orphan = chain.is_exact and chain.find(each.object_id, each.end_offset) is None
+        is_expired = each.end_offset <= pointer.marked_start
+        if is_expired or (is_orphan and each.base_offset < pointer.marked_end):
+            yield each
 
 
 def _marked_anew(swept_ms: int, now_ms: int, pointer: TierPointer) -> TierPointer:
@@ -85,20 +81,31 @@ async def sweep_retired(context: TierContext, retired: TierRetired, ownership: O
         and ownership.is_owned
         and context.is_past_delay(retired.since_ms, context.steady.check())
     ):
-        listed = await bucket.list(
-            topic_folder(metadata.image, retired.topic_id, retired.generation)
-        )
-        if await _delete(bucket, ownership, [key for key, _ in listed]):
+        folder = topic_folder(metadata.image, retired.topic_id, retired.generation)
+        # Nothing looks at a forgotten generation again, so a second listing must find it empty.
+        await _empty(bucket, ownership, folder)
+        await bucket.check_listings(owner_key(metadata.image))
+        if await _empty(bucket, ownership, folder):
             await metadata.submit(RetireTier(replace(retired, emptied=True)), follow=False)
 
 
-async def _delete(bucket: Requests, ownership: Ownership, keys: Sequence[str]) -> bool:
-    """False if the cluster does not own the tier."""
-    for at in range(0, len(keys), _PAGE):
-        if not await ownership.check():
+async def _empty(bucket: Requests, ownership: Ownership, folder: str) -> bool:
+    """Delete what a listing shows, and return whether the folder had no records."""
+    was_empty = True
+    async for page in bucket.pages(folder):
+        if not await _delete(bucket, ownership, [key for key, _ in page]):
             return False
-        await bucket.delete(keys[at : at + _PAGE])
-    if keys:
-        folder = keys[0].rpartition("/")[0]
-        _logger.info("%s deleted from the tier, in %s", counted(len(keys), "object"), folder)
+        was_empty = was_empty and not any(
+            object_named(key.rpartition("/")[2], size) for key, size in page
+        )
+    return was_empty
+
+
+async def _delete(bucket: Requests, ownership: Ownership, keys: Sequence[str]) -> bool:
+    """Delete one page. False if the cluster may not."""
+    if not await ownership.may_delete():
+        return False
+    await bucket.delete(keys)
+    folder = keys[0].rpartition("/")[0]
+    _logger.info("%s deleted from the tier, in %s", counted(len(keys), "object"), folder)
     return True

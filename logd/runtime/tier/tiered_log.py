@@ -162,7 +162,9 @@ class TieredLog:
         while (found := look()) is None:
             if clock.monotonic_ms() >= deadline_ms or self.partition.tier is not self:
                 bucket = self._context.bucket
-                why = (bucket.failure or "it is slow") if bucket else "this node cannot use it"
+                refusals = (each.cause for each in self.downloads.losses() if each.is_refused)
+                why = bucket.failure if bucket else "this node cannot use it"
+                why = why or next(refusals, "it is slow")
                 raise OffsetNotAvailableError(
                     f"{self.partition.name} waits for the bucket of its tier: {why}",
                     hint="try again; see `logd cluster health`",

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NotLeaderError, OffsetNotAvailableError, OutcomeUnknownError
@@ -23,17 +23,16 @@ from logd.metadata.tier_records import TierPointer
 from logd.model.tier_settings import AS_RETENTION, TierConfig
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import end_unknown
-from logd.runtime.tier.context import RETRY_MS, TierContext
+from logd.runtime.tier.context import RETRY_MS, RETRY_MS_MAX, TierContext
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.sweeping import sweep_partition
 from logd.runtime.tier.tiered_log import TieredLog
 from logd.storage import DeletedSegment, LogConfig, Moment, tier_objects
+from logd.storage.tier_chain import Listing
 from logd.storage.tier_objects import TierObject, Upload, build_object
 
 _logger = logging.getLogger("logd.tier")
-
-_RETRY_MS_MAX: Final = 16 * RETRY_MS
 
 
 class _Put(NamedTuple):
@@ -54,6 +53,8 @@ class Uploader:
         #: The work that is under way, or pauses after a failure.
         self._running: dict[Callable[[], Awaitable[None]], None] = {}
         self._pauses_ms: dict[Callable[[], Awaitable[None]], int] = {}
+        #: Why work has failed more than once in a row.
+        self.failures: dict[Callable[[], Awaitable[None]], str] = {}
         #: The ends of the segments that local retention lets go, and what that was decided under.
         self._expired: list[int] = []
         self._basis: object = None
@@ -66,6 +67,7 @@ class Uploader:
         if partition.led_epoch is None or partition.config.tier is None:
             if not partition.is_readable:
                 self.log.downloads.forget()
+            self.failures.clear()
             return
         if self._basis != (basis := (partition.config, partition.led_epoch)):
             self._basis, self._expired = basis, []
@@ -84,6 +86,8 @@ class Uploader:
             self._run(self._retain)
         if self._is_upload_due():
             self._run(self._upload_all)
+        else:
+            self.failures.pop(self._upload_all, None)
         if self._is_sweep_due:
             self._run(self._sweep)
 
@@ -96,12 +100,15 @@ class Uploader:
         try:
             await work()
             self._pauses_ms.pop(work, None)
+            self.failures.pop(work, None)
         except LogdError as error:
             bucket = self._context.bucket
             is_told = isinstance(error, NotLeaderError) or (bucket and bucket.failure)
             if work not in self._pauses_ms and not is_told and self._leads():
                 _logger.warning("%s: its tier waits: %s", self._partition.name, error)
-            pause_ms = doubled(self._pauses_ms.get(work, 0), RETRY_MS, _RETRY_MS_MAX)
+            if work in self._pauses_ms and not isinstance(error, NotLeaderError):
+                self.failures[work] = str(error)
+            pause_ms = doubled(self._pauses_ms.get(work, 0), RETRY_MS, RETRY_MS_MAX)
             self._pauses_ms[work] = pause_ms
             await self._context.clock.sleep_ms(pause_ms)
         del self._running[work]
@@ -139,6 +146,8 @@ class Uploader:
                 objects = [each.named for each in puts]
                 change = partial(_with_objects, before, objects, puts[-1].last_epoch)
                 await self._commit(change, objects, epoch)
+                self._pauses_ms.pop(self._upload_all, None)
+                self.failures.pop(self._upload_all, None)
                 await self._trim_locally()
             if failed and isinstance(failure := outcomes[failed[0]], BaseException):
                 raise failure
@@ -224,16 +233,17 @@ class Uploader:
         local_start = partition.log.start_offset
         if not 0 < before.end_offset < local_start or bucket is None:
             return
-        _, objects = await self.log.downloads.list(bucket)
-        reaching = (
-            (each.end_offset, each.object_id)
-            for each in objects
-            if each.base_offset
-            < local_start
-            <= each.end_offset
-            <= partition.view.written_end_offset
-        )
-        end, last_id = min(reaching, default=(local_start, 0))
+
+        def reaching(objects: Listing) -> list[tuple[int, int]]:
+            ends = range(local_start, partition.view.written_end_offset + 1)
+            return [
+                (each.end_offset, each.object_id)
+                for each in objects.since(local_start - 1)
+                if each.base_offset < local_start and each.end_offset in ends
+            ]
+
+        _, objects = await self.log.downloads.list(bucket, is_expected=reaching)
+        end, last_id = min(reaching(objects), default=(local_start, 0))
         if end > partition.high_watermark:
             raise end_unknown(partition.name)
         last_epoch = max(partition.view.epoch_at(end - 1), 0)

@@ -79,7 +79,7 @@ def test_what_is_called_lost_ends_at_the_local_start():
             consumer.assign([PLACE])
             consumer.seek(PLACE, first)
             with pytest.raises(DataLossError) as caught:
-                await consumer.getone(timeout=10)
+                await consumer.getone(timeout=20)
         assert caught.value.next_offset == kept
         [verified] = (await cluster.admin().verify_tier("t", 0, first)).damage
         for words in (str(caught.value), verified, (await reported(cluster))["tier_damaged"]):

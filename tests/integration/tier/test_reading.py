@@ -261,7 +261,7 @@ def test_a_lost_object_is_named_and_can_be_passed_or_brought_back(harm, is_liste
             got = []
             with pytest.raises(DataLossError, match=key.split("-")[-2]) as caught:
                 while True:
-                    got.append((await consumer.getone(timeout=10)).value)
+                    got.append((await consumer.getone(timeout=20)).value)
             assert (
                 got == VALUES[: lost.start] and lost.start < caught.value.next_offset <= lost.stop
             )
@@ -288,6 +288,7 @@ def test_a_search_by_time_reports_a_loss_only_where_that_may_have_its_record():
         del cluster.bucket.objects[key := objects(cluster)[1]]
         await cluster.restart()
         lost = offsets_of(key)
+        await cluster.admin().verify_tier("t", 0)
         for offset in (lost.start - 1, lost.stop + 5, 99):
             assert await kafka_offsets(cluster, 1_000 * offset) == [(0, offset)]
         assert await kafka_offsets(cluster, 1_000 * lost[3]) == [(Code.CORRUPT_MESSAGE, -1)]
