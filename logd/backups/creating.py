@@ -8,12 +8,12 @@ with transactions adds.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Final, NamedTuple
 
 from logd_client._transport import methods
 from logd_proto.v1 import backup_pb2 as pb
-from logd_wire import BatchHeader, empty_batch, read_header, verify_batch
+from logd_wire import BatchHeader, empty_batch, iter_headers, read_header, verify_batch
 from logd_wire.control import is_marker
 from logd_wire.errors import CorruptBatchError, DataLossError, LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX, MIB
@@ -35,7 +35,17 @@ from logd.backups.continuity import (
     source_id,
 )
 from logd.backups.earlier import Earlier
-from logd.backups.folder import COMMITS, Backup, Chunk, ChunkWriter, Folder, SavedLog, log_name
+from logd.backups.folder import (
+    COMMITS,
+    Backup,
+    Chunk,
+    ChunkWriter,
+    Folder,
+    SavedLog,
+    chunk_key,
+    log_name,
+)
+from logd.backups.holes import fill, without
 from logd.backups.losses import LossKind
 from logd.backups.merging import next_merge
 from logd.backups.pruning import note_unused_chunks
@@ -88,6 +98,8 @@ class _LogCopy:
         self.saved = SavedLog(0, 0)
         #: The chunks of the earlier copy that `check` reads.
         self.suspects: list[Chunk] = []
+        #: Those whose turn it is to be read.
+        self.due: list[Chunk] = []
         self._restarts = 0
         #: Whether the topic was deleted meanwhile.
         self.is_gone = False
@@ -99,7 +111,7 @@ class _LogCopy:
         #: Set if the earlier backup has records that the log has lost by accident.
         self.loss: LossKind | None = None
         self._holes = list(earlier.holes(self.name))
-        self._has_new_holes = self._has_written = self._has_begun_anew = False
+        self._has_new_holes = self._has_written = self._has_begun_anew = self._has_filled = False
         #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
         self._is_later = False
         self._writer: ChunkWriter | None = None
@@ -162,7 +174,8 @@ class _LogCopy:
     @property
     def leaves_chunks(self) -> bool:
         """Whether it may have written chunks that the result does not name."""
-        return bool(self._restarts or self.is_gone or (self.outage and self._has_written))
+        is_dropped = self._restarts or self.is_gone or (self.outage and self._has_written)
+        return bool(is_dropped or self._has_filled)
 
     @property
     def is_recopied(self) -> bool:
@@ -191,14 +204,31 @@ class _LogCopy:
 
     async def load(self) -> None:
         self.saved, self.suspects = await self._calls.blocking(self._earlier.log, self.name)
+        due = {each for each in self.saved.chunks if self._earlier.is_turn_of(self.name, each)}
+        self.due = sorted(due.difference(self.suspects))
 
     async def check(self, progress: Progress) -> None:
         try:
             for chunk in self.suspects:
                 await self._calls.blocking(self._folder.check, self.name, chunk)
                 progress.add(chunk.size)
+            for chunk in self.due:
+                await self._check_in_turn(chunk, progress)
         except DataLossError as error:
             self._discard(error, progress)
+
+    async def _check_in_turn(self, chunk: Chunk, progress: Progress) -> None:
+        """Trouble with one old chunk must not keep new records from being saved."""
+        try:
+            await self._calls.blocking(self._folder.check, self.name, chunk)
+        except DataLossError:
+            raise
+        except OSError as error:
+            key = chunk_key(self.name, chunk)
+            raise self._folder.damaged(key, f"cannot be read: {error.strerror}") from error
+        except LogdError as error:
+            progress.warn(f"{chunk_key(self.name, chunk)} is not verified: {error.message}")
+        progress.add(chunk.size)
 
     def _discard(self, damage: DataLossError, progress: Progress) -> None:
         progress.say(f"{damage.message}; that partition of {self.topic.name} is copied again")
@@ -244,6 +274,53 @@ class _LogCopy:
         assert self._first is not None, "a log is copied after its cut"
         with self._reading():
             await self._copy(self._first, progress)
+            try:
+                for start, end in sorted(set(self._holes) & set(self._earlier.holes(self.name))):
+                    await self._retry(max(start, self.saved.start_offset), end, progress)
+            except (UnavailableError, DataLossError) as error:
+                # What is new has been saved. A corrupt chunk is reported to the next run.
+                progress.warn(f"what earlier backups lack is not copied: {error.message}")
+
+    async def _retry(self, offset: int, end: int, progress: Progress) -> None:
+        """Copy what the cluster has again of an earlier hole."""
+        found, first = bytearray(), offset
+        async for header, batch in self._readable(offset, end):
+            if header.base_offset != offset or len(found) >= CHUNK_BYTES:
+                await self._fill(range(first, offset), bytes(found), progress)
+                found, first = bytearray(), header.base_offset
+            found += batch
+            offset = header.next_offset
+        await self._fill(range(first, offset), bytes(found), progress)
+
+    async def _readable(self, offset: int, end: int) -> AsyncIterator[tuple[BatchHeader, bytes]]:
+        """The verified batches with records. What was given up is empty, and stays a hole."""
+        while offset < end:
+            try:
+                batches = (await self._read(offset, READ_BYTES)).batches
+            except DataLossError as error:
+                offset = error.next_offset if error.next_offset > offset else end
+                continue
+            if not batches:
+                return
+            for position, header in iter_headers(batches):
+                # At the start of a trimmed log, a batch is kept whole.
+                begins = offset in (header.base_offset, self.saved.start_offset)
+                if header.records_count and begins and header.next_offset <= end:
+                    verify_batch(batches, position)
+                    yield header, batches[position : position + header.size]
+                offset = header.next_offset
+
+    async def _fill(self, offsets: range, batches: bytes, progress: Progress) -> None:
+        if not batches:
+            return
+        self._has_filled = True
+        self.saved = await self._calls.blocking(fill, self._folder, self.name, self.saved, batches)
+        self._holes = without(self._holes, offsets)
+        progress.add(len(batches))
+        progress.say(
+            f"{self.topic.name}-{self._partition}: offsets {offsets[0]} to {offsets[-1]} can be "
+            "read again, and are saved"
+        )
 
     async def _copy(self, first: pb.ReadLogResponse, progress: Progress) -> None:
         before, start = self.saved, first.start_offset
@@ -309,7 +386,10 @@ class _LogCopy:
 
     async def _compare(self, saved: SavedLog, found: pb.ReadLogResponse) -> Continuity:
         last = None
-        if max(saved.start_offset, found.start_offset) < saved.end_offset <= found.end_offset:
+        # The batch that stands for a hole differs from the one that has come back.
+        ends_in_hole = any(end == saved.end_offset for _, end in self._earlier.holes(self.name))
+        start = max(saved.start_offset, found.start_offset)
+        if start < saved.end_offset <= found.end_offset and not ends_in_hole:
             with contextlib.suppress(DataLossError):
                 found = await self._read(saved.end_offset - 1, 1)
                 last = read_header(found.batches) if found.batches else None
@@ -397,7 +477,7 @@ class _Copying:
         others = [each for each in copies if not each.topic.internal]
         await self._wait_for_commits()
         await in_parallel(_LogCopy.load, copies)
-        suspect_bytes = sum(chunk.size for each in copies for chunk in each.suspects)
+        suspect_bytes = sum(chunk.size for each in copies for chunk in (*each.suspects, *each.due))
         progress.begin("verifying the earlier", suspect_bytes)
         await in_parallel(lambda each: each.check(progress), copies)
         await self._for_available(_LogCopy.cut, groups, _ENDS_AT_ONCE)

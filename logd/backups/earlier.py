@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from hashlib import sha256
 from typing import Final
 
 from logd_wire.errors import DataLossError
@@ -19,12 +20,15 @@ from logd.backups.folder import (
     report_key,
 )
 from logd.backups.sweeping import is_due
+from logd.backups.thinning import DAY_MS
 from logd.metadata import PartitionImage
 from logd.model.ids import TopicId
 
 #: Every run lists the chunks while that takes one request, and after that only now and then.
 LISTED_MAX: Final = 1_000
 _LISTED: Final = "listed.json"
+#: The runs read every chunk once in this time.
+_ROUND_MS: Final = 30 * DAY_MS
 
 
 class Earlier:
@@ -98,6 +102,12 @@ class Earlier:
         if self._suspects_all or report_key(name, chunk) in self._reports:
             return True
         return self._sizes is not None and self._sizes.get(key) != chunk.size
+
+    def is_turn_of(self, name: str, chunk: Chunk) -> bool:
+        """Its key gives each chunk a moment in the round, so no run keeps a position."""
+        last_ms = self.backup.began_ms if self.backup else self._now_ms
+        moment_ms = int.from_bytes(sha256(chunk_key(name, chunk).encode()).digest())
+        return (moment_ms - last_ms) % _ROUND_MS < self._now_ms - last_ms
 
     def note(self, name: str, log: SavedLog) -> None:
         """Record progress, for the next run if this one is interrupted."""

@@ -119,6 +119,18 @@ def test_a_run_with_verify_heals_what_nobody_has_reported():
     simulated.check(simulated.run(verify=True))
 
 
+def test_normal_runs_read_each_chunk_in_turn_and_heal_it():
+    simulated = SimulatedBackups(partitions=12)
+    damaged = set(keys_of(simulated.run()))
+    for key in damaged:
+        flip(simulated.store, key)
+    for _ in range(30):
+        backup = simulated.run(0, after_ms=DAY_MS)
+        found = {key for key in damaged if any(key in note for note in simulated.notes)}
+        assert len(found) < 6, "a run reads only its share"
+    simulated.check(backup)
+
+
 @pytest.mark.parametrize(("listed_max", "after_ms"), [(1_000, 1), (0, SWEEP_MS)])
 def test_a_missing_chunk_is_noticed_without_verify(listed_max, after_ms, monkeypatch):
     monkeypatch.setattr(earlier, "LISTED_MAX", listed_max)
