@@ -20,6 +20,7 @@ class LogConfig:
     With `compacts` only the newest record of each key is kept; `cleaner.plan` has what the settings
     between mean. With `is_queue` retention and cleaning keep the log's `PinnedOffsets`. With
     `uses_append_time` a producer's records get the time of their append as their timestamp.
+    With `believes_old_times` an old timestamp always counts: the tier keeps what retention takes.
     """
 
     segment_bytes: int = 64 * 1024 * 1024
@@ -37,6 +38,7 @@ class LogConfig:
     producer_ids_max: int = 10_000
     is_queue: bool = False
     uses_append_time: bool = False
+    believes_old_times: bool = False
     #: The age at which a segment is closed; only closed ones are compacted.
     roll_ms: int = field(init=False, repr=False)
 

@@ -12,6 +12,7 @@ A longer retention must not delete sooner, so records that were old at their app
 least as long again, up to the whole retention.
 `LogAppendTime` follows a wall clock that may have been set back, so it counts only for appends
 since `dated_since_ms`. An old one there comes from a restore or a mirror, and is the true age.
+The local retention of a tiered topic loses no record, so it believes every old timestamp.
 
 *A compacted segment* may hold records of any age, and gain newer ones with each pass. Its beginning
 therefore goes alone, up to the last entry of its time index whose append time has expired. That
@@ -222,6 +223,8 @@ def _times_of(segment: Segment) -> _Times:
 def _believed_ms(times: _Times, config: LogConfig, moment: Moment) -> int:
     """Return the time that the age of some batches is counted from; see the module's text."""
     stamp_ms, first_ms, append_ms = times
+    if config.believes_old_times and 0 <= stamp_ms <= min(append_ms, moment.now_ms):
+        return stamp_ms
     # A timestamp that the log has set is a date, by a clock that may have been wrong.
     is_doubted = config.uses_append_time and first_ms < moment.dated_since_ms
     is_plausible = not is_doubted and first_ms - config.retention_ms <= stamp_ms <= append_ms

@@ -96,7 +96,18 @@ class Upload(NamedTuple):
     last_epoch: int
 
 
-def build_object(view: LogView, offsets: range, ids: tuple[int, int], now_ms: int) -> Upload:
+class Extent(NamedTuple):
+    """The bounds of one object."""
+
+    #: Of `OBJECT_BYTES`.
+    share: float
+    #: It takes no further segment that was appended to so long after the beginning of its first.
+    span_ms: int
+
+
+def build_object(
+    view: LogView, offsets: range, extent: Extent, ids: tuple[int, int], now_ms: int
+) -> Upload:
     """Make an object of the first batches of `offsets`, which end at or below a stable end.
 
     `ids` are its own and its parent's. Raises what `LogView.read` raises.
@@ -105,8 +116,10 @@ def build_object(view: LogView, offsets: range, ids: tuple[int, int], now_ms: in
     content = io.BytesIO()
     entries: list[BlockEntry] = []
     offset, position, lowest_ms, last_epoch = offsets.start, 0, INT64_MAX, 0
-    while offset < offsets.stop and position < OBJECT_BYTES and len(entries) < _BLOCKS_MAX:
-        batches, end = _read_block(view, offset, offsets.stop)
+    size = extent.share * OBJECT_BYTES
+    stop = min(offsets.stop, view.end_of_span(offset, extent.span_ms, 2 * OBJECT_BYTES))
+    while offset < stop and position < size and len(entries) < _BLOCKS_MAX:
+        batches, end = _read_block(view, offset, stop)
         low_ms, high_ms, last_epoch = _summary(batches)
         aborted = b"".join(_ABORTED.pack(*each) for each in view.aborted(offset, end))
         block = batches + aborted

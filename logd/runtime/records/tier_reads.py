@@ -46,6 +46,9 @@ class Tier(Protocol):
     downloads go on, so that the caller's next try finds them.
     """
 
+    #: Set to ask the leader, once, to give up some segments ahead of their local retention.
+    is_short_of_space: bool
+
     @property
     def pointer(self) -> TierPointer: ...
 

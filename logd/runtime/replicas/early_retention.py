@@ -2,7 +2,8 @@
 
     short of space -> the active segment is closed -> a checkpoint -> retention and the cleaner
 
-Only a checkpoint tells a log which records its queue has finished with.
+Only a checkpoint tells a log which records its queue has finished with. A tiered
+partition gives way too, with the segments that its bucket has.
 """
 
 from __future__ import annotations
@@ -28,3 +29,13 @@ def is_short(room: int, partitions: Iterable[Partition]) -> bool:
     """Whether the queues whose messages may expire early take more space than is left."""
     sizes = (each.view.size_bytes for each in partitions if may_expire_early(each))
     return room < AMPLE_BYTES and max(room, 0) < sum(sizes)
+
+
+def may_leave_to_tier(partition: Partition) -> bool:
+    return partition.tier is not None and partition.view.size_bytes >= _LOG_BYTES_MIN
+
+
+def is_short_for_tier(room: int, partitions: Iterable[Partition]) -> bool:
+    """Whether the tiered partitions take four times the space that is left."""
+    sizes = (each.view.size_bytes for each in partitions if may_leave_to_tier(each))
+    return room < AMPLE_BYTES and 4 * max(room, 0) < sum(sizes)

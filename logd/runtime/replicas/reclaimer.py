@@ -2,7 +2,7 @@
 
 With room to spare, each step waits for its interval or delay, so that readers can finish and a
 mistaken setting can be taken back. On a full disk nothing waits. Before it is full, acknowledged
-messages give way: see `early_retention`.
+messages and uploaded segments give way: see `early_retention`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,13 @@ from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.housekeeping import report_removed, retain
 from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.disk_holders import disk_holders
-from logd.runtime.replicas.early_retention import AMPLE_BYTES, is_short, may_expire_early
+from logd.runtime.replicas.early_retention import (
+    AMPLE_BYTES,
+    is_short,
+    is_short_for_tier,
+    may_expire_early,
+    may_leave_to_tier,
+)
 from logd.runtime.replicas.queue_needs import QueueNeeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
@@ -39,8 +45,8 @@ _logger = logging.getLogger("logd.partitions")
 TICK_MS: Final = 1_000
 _SHORT_MS: Final = 500
 _RELAXED_MS: Final = 5_000
-#: On a full disk a queue's active segment is closed at this size, so that a purge can free it.
-_QUEUE_SEGMENT_BYTES: Final = MIB
+#: On a full disk the active segment of a queue or a tiered log is closed at this size, to be freed.
+_EARLY_SEGMENT_BYTES: Final = MIB
 
 
 class Reclaimer:
@@ -80,7 +86,7 @@ class Reclaimer:
         #: The partitions whose settings have changed since the last regular check.
         self._reconfigured: set[TopicPartitionId] = set()
         self._must_measure = False
-        #: Acknowledged messages are giving way, or their files are yet to be unlinked.
+        #: Messages or uploaded segments are giving way, or their files are yet to be unlinked.
         self._is_short = False
         #: Called when the cleaner may find such messages.
         self.on_short: Callable[[], None] = lambda: None
@@ -154,6 +160,26 @@ class Reclaimer:
                 await self._give_way(partition, room if is_short_here else 0)
         if self._is_short:
             self.on_short()
+        await self._leave_to_tier(room)
+
+    async def _leave_to_tier(self, room: int) -> None:
+        tiered = [each for each in self._partitions.values() if each.tier is not None]
+        is_short_here = is_short_for_tier(room, tiered)
+        for partition in tiered:
+            is_early = may_leave_to_tier(partition) and (
+                is_short_here or self._has_full_replica(partition)
+            )
+            if is_early and partition.tier is not None:
+                partition.tier.is_short_of_space = True
+            # A small log may be all that is left of a large one.
+            hurries = partition.log.retention.deletion.is_pending and (
+                is_early or room < AMPLE_BYTES
+            )
+            rolls = is_early and _should_roll(partition, room if is_short_here else 0)
+            if (rolls or hurries) and self._is_open(partition):
+                now_ms = self._steady.wall_ms()
+                await self._driver.call(partial(_hurry, partition, now_ms, rolls), partition)
+            self._is_short |= is_early or hurries
 
     async def _give_way(self, partition: Partition, room: int) -> None:
         moment, log = self._steady.check(), partition.log
@@ -293,9 +319,10 @@ class Reclaimer:
 
 
 def _should_roll(partition: Partition, room: int = 0) -> bool:
-    if partition.config.queue is None or partition.log.failed:
+    is_only_segment = partition.tier is not None and partition.view.segment_count == 1
+    if (partition.config.queue is None and not is_only_segment) or partition.log.failed:
         return False
-    return partition.log.retention.active_bytes >= max(_QUEUE_SEGMENT_BYTES, room // 16)
+    return partition.log.retention.active_bytes >= max(_EARLY_SEGMENT_BYTES, room // 16)
 
 
 def _unlink(partition: Partition, now_ms: int) -> None:

@@ -19,10 +19,9 @@ from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.cache import BlockCache
 from logd.runtime.tier.requests import Requests
+from logd.runtime.tier.uplink import Uplink
 from logd.storage import Moment
 
-#: Each holds an object in memory.
-_UPLOADS_AT_ONCE: Final = 4
 _COMMITS_AT_ONCE: Final = 16
 #: The pause before failed work is tried again.
 RETRY_MS: Final = 1_000
@@ -39,6 +38,7 @@ class TierContext:
     #: None: this node has no tier.
     requests: Requests | None
     cache: BlockCache
+    uplink: Uplink
     disk: Disk
     clock: Clock
     steady: SteadyClock
@@ -46,7 +46,6 @@ class TierContext:
     node_epoch: Callable[[], int]
     #: Starts work that ends before the logs are closed.
     spawn: Callable[[Coroutine[Any, Any, None]], None]
-    uploads: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_UPLOADS_AT_ONCE))
     commits: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_COMMITS_AT_ONCE))
 
     @property

@@ -36,6 +36,7 @@ from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import KINDS, Requests
 from logd.runtime.tier.sweeping import sweep_retired
 from logd.runtime.tier.tiered_log import TieredLog, Verified
+from logd.runtime.tier.uplink import Uplink
 from logd.runtime.tier.uploader import Uploader
 
 _TICK_MS: Final = 500
@@ -86,6 +87,7 @@ class TierKeeper:
             partitions=partitions,
             requests=None if ports.bucket is None else Requests(ports.bucket, ports.clock),
             cache=BlockCache(config.tier.cache_bytes, ports.clock),
+            uplink=Uplink(ports.clock),
             disk=ports.disk,
             clock=ports.clock,
             steady=steady,

@@ -82,6 +82,7 @@ class TieredLog:
         self._context = context
         self.partition = partition
         self.generation = generation
+        self.is_short_of_space = False
         self._news = Signal()
         self._moving = asyncio.Lock()
         self._is_restarting = False

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError, NotLeaderError, OffsetNotAvailableError, OutcomeUnknownError
@@ -30,9 +30,12 @@ from logd.runtime.tier.sweeping import sweep_partition
 from logd.runtime.tier.tiered_log import TieredLog
 from logd.storage import DeletedSegment, LogConfig, Moment, tier_objects
 from logd.storage.tier_chain import Listing
-from logd.storage.tier_objects import TierObject, Upload, build_object
+from logd.storage.tier_objects import Extent, TierObject, Upload, build_object
 
 _logger = logging.getLogger("logd.tier")
+
+#: Segments that have given way are unlinked within this time.
+_FREED_MS: Final = 2_000
 
 
 class _Put(NamedTuple):
@@ -60,6 +63,7 @@ class Uploader:
         self._basis: object = None
         self._local = self._partition.log.config
         self._is_check_due = self._is_sweep_due = False
+        self._freed_ms = 0
 
     def look(self, *, is_regular: bool) -> None:
         """Start what is due. `is_regular`: it is the time of the regular check of retention."""
@@ -76,7 +80,8 @@ class Uploader:
         self._is_sweep_due |= is_regular
         local_start = partition.log.start_offset
         if (
-            self._is_check_due
+            self._gives_way()
+            or self._is_check_due
             or local_start < pointer.start_offset
             or 0 < pointer.end_offset < local_start
             or partition.log.retention.may_expire_under(
@@ -154,11 +159,11 @@ class Uploader:
 
     async def _put_some(self, bucket: Requests, pointer: TierPointer) -> list[_Put | BaseException]:
         """Put the next object, and beside it those behind it for which the node has room."""
-        slots, base, parent_id = self._context.uploads, pointer.end_offset, pointer.last_id
+        uplink, base, parent_id = self._context.uplink, pointer.end_offset, pointer.last_id
         puts: list[asyncio.Future[_Put]] = []
         async with AsyncExitStack() as held:
-            while not (puts and slots.locked()):
-                await held.enter_async_context(slots)
+            while not (puts and uplink.is_busy):
+                await held.enter_async_context(uplink.slot())
                 if not self._is_upload_due(base):
                     break
                 try:
@@ -178,15 +183,18 @@ class Uploader:
         stable_end, view = partition.readable_end(True), partition.view
         offsets = range(base or view.start_offset, stable_end)
         ids = int.from_bytes(context.rng.randbytes(8)) >> 1 or 1, parent_id
+        # An object expires as a whole, so it may span no more time than a segment.
+        extent = Extent(context.uplink.object_share, partition.log.config.segment_ms)
         try:
             return await context.disk.read(
-                partial(build_object, view, offsets, ids, context.steady.wall_ms())
+                partial(build_object, view, offsets, extent, ids, context.steady.wall_ms())
             )
         except LogdError as error:
             raise partition.read_failed(error) from error
 
     async def _put(self, bucket: Requests, upload: Upload) -> _Put:
-        await bucket.put(self.log.downloads.key_of(upload.named), upload.content)
+        with self._context.uplink.watching():
+            await bucket.put(self.log.downloads.key_of(upload.named), upload.content)
         return _Put(upload.named, upload.last_epoch)
 
     async def _commit(
@@ -207,6 +215,24 @@ class Uploader:
         """Only the regular check takes the active segment, or each second would make an object."""
         partition = self._partition
         return min(partition.view.segments[-1].base_offset, partition.readable_end(True))
+
+    def _gives_way(self) -> bool:
+        """If a disk is short of space, let the older half of the segments go once uploaded."""
+        is_asked, self.log.is_short_of_space = self.log.is_short_of_space, False
+        now_ms = self._context.clock.monotonic_ms()
+        # Another owner may delete the objects, and a wrong bucket lacks them.
+        if not (is_asked and self._ownership.is_owned and now_ms >= self._freed_ms):
+            return False
+        segments, limit = self._partition.view.segments, self._closed_end()
+        ends = {each.base_offset for each in segments[1 : len(segments) // 2 + 1]}
+        if added := {end for end in ends if end <= limit}.difference(self._expired):
+            self._expired, self._freed_ms = sorted({*self._expired, *added}), now_ms + _FREED_MS
+            _logger.info(
+                "%s: a disk is short of space, so the offsets below %d are left to the tier",
+                self._partition.name,
+                max(added),
+            )
+        return bool(added)
 
     async def _retain(self) -> None:
         context, partition, basis = self._context, self._partition, self._basis
@@ -295,6 +321,7 @@ def _local_config(whole: LogConfig, tier: TierConfig) -> LogConfig:
         whole,
         retention_bytes=whole.retention_bytes if size == AS_RETENTION else size,
         retention_ms=whole.retention_ms if age_ms == AS_RETENTION else age_ms,
+        believes_old_times=age_ms != AS_RETENTION,
     )
 
 

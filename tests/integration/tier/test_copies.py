@@ -1,8 +1,11 @@
 """Backups, restores and the mirror, with tiered topics."""
 
+import asyncio
+
 import pytest
 from logd_wire.errors import InvalidConfigError
 
+from logd.backups import creating, loss_marks
 from logd.backups.omissions import warnings_of
 from tests.integration.backup.rig import Backups, image_of, new_cluster, write
 from tests.integration.mirrored.rig import batch, mirrored
@@ -90,8 +93,65 @@ def test_a_backup_names_a_missing_object_and_its_remedy(backups):
         assert key.split("-")[-2] in note and "bucket's versions" in note and "repair" not in note
         cluster.bucket.objects[key] = content
         await cluster.admin().verify_tier("t", 0)
+        assert not (await backups.create(cluster)).backup.holes
+
+    tiered(scenario)
+
+
+@pytest.mark.parametrize("lost", [slice(0, 2), slice(1, 4), slice(-2, None)])
+def test_each_backup_asks_for_its_holes_again(backups, lost, monkeypatch):
+    monkeypatch.setattr(creating, "CHUNK_BYTES", 3_000)
+
+    async def scenario(cluster):
+        await fill(cluster, {"local.retention.bytes": "0"})
+        await until(lambda: local_start(cluster) == 100)
+        stored = cluster.bucket.objects
+        gone = {key: stored.pop(key) for key in objects(cluster)[lost]}
+        await cluster.restart()
         await backups.create(cluster)
-        assert backups.folder.load().holes, "the guide asks for a new target"
+        assert (await backups.create(cluster)).copied_bytes == 0
+        while gone:
+            stored.update([gone.popitem()])
+            await cluster.admin().verify_tier("t", 0)
+            holes = (await backups.create(cluster)).backup.holes.values()
+            lacking = {at for some in holes for hole in some for at in range(*hole)}
+            assert lacking == {at for key in gone for at in offsets_of(key)}
+        await write(cluster, "t", [b"new"])
+        assert (await backups.create(cluster)).copied_bytes < 200
+        assert not loss_marks.marks(backups.folder)
+        async with new_cluster(config=NODES) as new:
+            assert await backups.restore(new)
+            assert await values(new) == [*VALUES, b"new"]
+
+    tiered(scenario)
+
+
+def test_a_hole_does_not_keep_a_backup_from_new_records_while_the_bucket_is_away(backups):
+    async def scenario(cluster):
+        await fill(cluster)
+        del cluster.bucket.objects[objects(cluster)[1]]
+        before = (await backups.create(cluster)).backup
+        cluster.bucket.is_away = True
+        await cluster.restart()
+        await write(cluster, "t", [b"new"])
+        after = (await backups.create(cluster)).backup
+        assert after.holes == before.holes and after.size > before.size and not after.lacking
+
+    tiered(scenario)
+
+
+@pytest.mark.parametrize("stamps", ["CreateTime", "LogAppendTime"])
+def test_a_restore_keeps_only_the_local_retention_on_the_disk(backups, stamps):
+    async def scenario(cluster):
+        config = {"local.retention.bytes": "-2", "local.retention.ms": "100s"}
+        await cluster.create_topic("t", config=TIERED | config | {"message.timestamp.type": stamps})
+        await write(cluster, "t", VALUES)
+        await backups.create(cluster)
+        await asyncio.sleep(110)
+        async with new_cluster(config=NODES) as new:
+            assert await backups.restore(new)
+            await until(lambda: local_start(new) == 100, limit_s=20)
+            assert await values(new) == VALUES
 
     tiered(scenario)
 

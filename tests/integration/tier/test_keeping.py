@@ -3,11 +3,17 @@
 import asyncio
 
 import pytest
-from logd_wire.errors import InvalidConfigError, LogdError, StorageFullError
+from logd_wire.errors import (
+    InvalidConfigError,
+    LogdError,
+    OffsetNotAvailableError,
+    StorageFullError,
+)
 from logd_wire.limits import KIB, MIB
 
 from logd.metadata.tier_records import TierMoved
 from logd.model.ids import NO_NODE
+from logd.storage import tier_objects
 from logd.testing import MemoryCluster
 from tests.integration.backup.rig import image_of, numbered, partition_of, write
 from tests.integration.tier.rig import (
@@ -140,6 +146,60 @@ def test_records_expire_by_age_in_the_tier_and_then_on_the_node():
     tiered(scenario)
 
 
+@pytest.mark.parametrize("local", [{"local.retention.ms": "22s"}, {"local.retention.ms": "-2"}])
+def test_a_slow_topic_forgets_its_records_as_soon_as_without_a_tier(local):
+    async def scenario(cluster):
+        config = {"remote.storage.enable": "true", "retention.ms": "24s", "segment.ms": "2s"}
+        await cluster.create_topic("t", config=config | local)
+        async with cluster.producer() as producer:
+            for second in range(60):
+                await producer.send_and_wait("t", b"a visit")
+                assert second - 24 - 2 - 4 <= start(cluster) <= max(second - 23, 0)
+                await asyncio.sleep(1)
+
+    tiered(scenario)
+
+
+@pytest.mark.parametrize(("local_ms", "kept_from"), [("1h", 100), ("3h", 0), ("-2", 0)])
+def test_local_retention_believes_old_timestamps(local_ms, kept_from):
+    async def scenario(cluster):
+        config = {"retention.ms": "1h" if local_ms == "-2" else "3h", "local.retention.bytes": "-2"}
+        await cluster.create_topic("t", config=TIERED | config | {"local.retention.ms": local_ms})
+        await write(cluster, "t", VALUES, timestamp=cluster.clock.wall_ms() - 7_200_000)
+        await asyncio.sleep(10)
+        assert local_start(cluster) == kept_from and await values(cluster) == VALUES
+
+    tiered(scenario)
+
+
+@pytest.mark.parametrize("bytes_per_s", [1_200, 300])
+def test_a_backlog_drains_over_a_link_that_is_too_narrow_for_all_puts(bytes_per_s):
+    async def scenario(cluster):
+        bucket, sending = cluster.bucket, []
+
+        async def put(key, data):
+            left = len(data)
+            sending.append(key)
+            try:
+                for _ in range(8):
+                    await asyncio.sleep(1)
+                    if (left := left - bytes_per_s / len(sending)) <= 0:
+                        bucket.objects[key] = data
+                        return
+                raise OffsetNotAvailableError("the server does not answer in time")
+            finally:
+                sending.remove(key)
+
+        await cluster.create_topic("t", config={"segment.bytes": "2KiB"})
+        await write(cluster, "t", VALUES)
+        bucket.put = put
+        await alter(cluster, TIERED)
+        await until(lambda: local_start(cluster) > 80, limit_s=200)
+        assert await values(cluster) == VALUES
+
+    tiered(scenario)
+
+
 def test_retention_and_trims_may_overtake_an_upload():
     async def scenario(cluster):
         await fill(cluster, {"retention.records": "120"})
@@ -221,6 +281,27 @@ def test_a_full_disk_refuses_writes_drops_nothing_and_empties_when_the_bucket_is
         assert await values(cluster) == [*VALUES, *sent, b"again"]
 
     tiered(scenario, config={"disk.free_bytes_min": "2MiB", "disk.journal_bytes": "0"})
+
+
+@pytest.mark.parametrize(("nodes", "segment"), [(1, "256KiB"), (1, "64MiB"), (3, "256KiB")])
+def test_a_short_disk_gives_up_what_is_uploaded(nodes, segment, monkeypatch):
+    monkeypatch.setattr(tier_objects, "OBJECT_BYTES", MIB)
+    sent = numbered(80, size=100 * KIB)
+
+    async def scenario(cluster):
+        config = {"remote.storage.enable": "true", "segment.bytes": segment}
+        await cluster.create_topic("t", config=config)
+        leader = image_of(cluster).topic_named("t").partition(0).leader_id
+        files = cluster.processes[short := leader % nodes + 1].files
+        files.capacity = files.total_bytes() - files.free_bytes() + 6 * MIB
+        async with cluster.producer() as producer:
+            for value in sent:
+                await producer.send_and_wait("t", value)
+                await asyncio.sleep(0.3)
+        await until(lambda: partition_of(cluster, "t", node=short).view.written_end_offset == 80)
+        assert local_start(cluster) > 0 and await values(cluster) == sent
+
+    tiered(scenario, nodes=nodes, config={"disk.free_bytes_min": "2MiB", "disk.journal_bytes": "0"})
 
 
 def test_a_quota_counts_local_bytes():
