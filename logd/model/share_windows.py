@@ -82,6 +82,8 @@ class WindowChange(NamedTuple):
     version: int = 0
     start_offset: int = NO_START
     runs: tuple[int, ...] = ()
+    #: The members that hold a renewed lock in it. This is not stored.
+    renewing: tuple[str, ...] = ()
 
 
 class WindowAnswer(NamedTuple):

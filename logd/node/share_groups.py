@@ -90,6 +90,9 @@ class ShareConnection:
             _check_no_queue(topic)
         return partition
 
+    def holds_locks(self) -> bool:
+        return any(self._broker.shares.holds_locks(key) for key in self._opened)
+
     def end(self, group_id: str, member_id: str, owner: object) -> None:
         """Close a session that had this owner when its last request began."""
         key = SessionKey(group_id, member_id, self._caller.principal)

@@ -400,6 +400,8 @@ class AskTransactions(Call[TransactionOutcomes]):
 class WindowsKept(PeerAnswer):
     #: In the order of the changes. What is granted is committed.
     answers: tuple[WindowAnswer, ...]
+    #: The members that hold a renewed lock in any window of the group.
+    renewing: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1904,7 +1904,7 @@ class SchemaChangeReply(_message.Message):
 class KeepWindowsRequest(_message.Message):
     __slots__ = ("sender", "group_id", "changes")
     class Change(_message.Message):
-        __slots__ = ("topic_id", "partition", "leader_epoch", "opening", "version", "start_offset", "runs")
+        __slots__ = ("topic_id", "partition", "leader_epoch", "opening", "version", "start_offset", "runs", "renewing")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -1912,6 +1912,7 @@ class KeepWindowsRequest(_message.Message):
         VERSION_FIELD_NUMBER: _ClassVar[int]
         START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         RUNS_FIELD_NUMBER: _ClassVar[int]
+        RENEWING_FIELD_NUMBER: _ClassVar[int]
         topic_id: bytes
         partition: int
         leader_epoch: int
@@ -1919,7 +1920,8 @@ class KeepWindowsRequest(_message.Message):
         version: int
         start_offset: int
         runs: _containers.RepeatedScalarFieldContainer[int]
-        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., opening: _Optional[int] = ..., version: _Optional[int] = ..., start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ...) -> None: ...
+        renewing: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., opening: _Optional[int] = ..., version: _Optional[int] = ..., start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ..., renewing: _Optional[_Iterable[str]] = ...) -> None: ...
     SENDER_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -1929,7 +1931,7 @@ class KeepWindowsRequest(_message.Message):
     def __init__(self, sender: _Optional[_Union[PeerSender, _Mapping]] = ..., group_id: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[KeepWindowsRequest.Change, _Mapping]]] = ...) -> None: ...
 
 class KeepWindowsResponse(_message.Message):
-    __slots__ = ("answers",)
+    __slots__ = ("answers", "renewing")
     class Answer(_message.Message):
         __slots__ = ("is_granted", "start_offset", "runs", "stored_epoch", "is_new")
         IS_GRANTED_FIELD_NUMBER: _ClassVar[int]
@@ -1944,8 +1946,10 @@ class KeepWindowsResponse(_message.Message):
         is_new: bool
         def __init__(self, is_granted: bool = ..., start_offset: _Optional[int] = ..., runs: _Optional[_Iterable[int]] = ..., stored_epoch: _Optional[int] = ..., is_new: bool = ...) -> None: ...
     ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    RENEWING_FIELD_NUMBER: _ClassVar[int]
     answers: _containers.RepeatedCompositeFieldContainer[KeepWindowsResponse.Answer]
-    def __init__(self, answers: _Optional[_Iterable[_Union[KeepWindowsResponse.Answer, _Mapping]]] = ...) -> None: ...
+    renewing: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, answers: _Optional[_Iterable[_Union[KeepWindowsResponse.Answer, _Mapping]]] = ..., renewing: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AppendDeadLettersRequest(_message.Message):
     __slots__ = ("sender", "topic_id", "partition", "batch")

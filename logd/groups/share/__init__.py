@@ -2,7 +2,8 @@
 
 window      the machine at a partition's leader: locks, delivery counts and the start offset
 groups      the coordinator's part: members, stored windows, and what operators do to them
-members     heartbeats and assignments
+members     heartbeats and sessions
+assignor    which members read which partitions
 refusals    the errors that only share groups have
 
 Their records are in `groups.share_records`. docs/internals/share-groups.md has the design.

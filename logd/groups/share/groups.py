@@ -88,8 +88,9 @@ class ShareGroups:
         if (group := self.groups.get(key.group_id)) is None:
             return
         if isinstance(key, WindowKey):
-            gone = group.windows.pop(TopicPartitionId(key.topic_id, key.partition), None)
-            self._window_count -= gone is not None
+            partition = TopicPartitionId(key.topic_id, key.partition)
+            self._window_count -= group.windows.pop(partition, None) is not None
+            group.renewing.pop(partition, None)
         elif isinstance(key, ShareMemberKey):
             group.members.pop(key.member_id, None)
             group.heard.pop(key.member_id, None)
@@ -162,7 +163,7 @@ class ShareGroups:
         answers = []
         room = self._settings.share_windows_max - self._window_count
         for change in changes:
-            before = group.windows.get(TopicPartitionId(change.topic_id, change.partition))
+            before = group.windows.get(at := TopicPartitionId(change.topic_id, change.partition))
             if change.version:
                 window, answer = _stored(before, change)
             elif before is None and (room := room - 1) < 0:
@@ -172,7 +173,17 @@ class ShareGroups:
             answers.append(answer)
             if window is not None:
                 records.append(window)
+            if answer.is_granted and change.renewing:
+                group.renewing[at] = change.renewing
+            elif answer.is_granted:
+                group.renewing.pop(at, None)
         return Decision(tuple(records), tuple(answers))
+
+    def renewing(self, group_id: str) -> tuple[str, ...]:
+        """The members that hold a renewed lock, as far as the leaders have said."""
+        if (group := self.groups.get(group_id)) is None:
+            return ()
+        return tuple(sorted(set[str]().union(*group.renewing.values())))
 
     def _opened(
         self, group: ShareGroup, before: WindowKept | None, change: WindowChange
@@ -316,7 +327,7 @@ def _stored(
         return None, _REFUSED
     if change.version <= before.version:
         return None, _GRANTED
-    topic_id, number, epoch, opening, version, start, runs = change
+    topic_id, number, epoch, opening, version, start, runs, _ = change
     kept = WindowKept(
         before.group_id, topic_id, number, start, runs, epoch, epoch, opening, version
     )

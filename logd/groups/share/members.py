@@ -6,7 +6,7 @@ learns its present part with each heartbeat.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from logd.groups.records import Forgotten, GroupRecord, Partitions
 from logd.groups.refusals import fenced, unknown_member
 from logd.groups.requests import JOINING, LEAVING, Decision, HeartbeatReply, MemberDescription
 from logd.groups.settings import GroupSettings
+from logd.groups.share.assignor import assign
 from logd.groups.share_records import FirstSeen, ShareGroupKept, ShareMemberKept, WindowKept
 from logd.groups.subscriptions import Topics
 from logd.model.ids import TopicPartitionId
@@ -47,8 +48,11 @@ class ShareGroup:
         self.windows: dict[TopicPartitionId, WindowKept] = {}
         #: When each member's session last began anew, and whether a heartbeat did that.
         self.heard: dict[str, tuple[int, bool]] = {}
-        #: The targets, with the group epoch and the topics that they were made for.
-        self._targets: tuple[int, Topics, dict[str, Partitions]] | None = None
+        #: The members with a renewed lock, by the windows that have one. Leaders repeat it.
+        self.renewing: dict[TopicPartitionId, tuple[str, ...]] = {}
+        #: The latest targets, and the group epoch and the topics that they are known to hold for.
+        self._targets: dict[str, Partitions] = {}
+        self._targets_basis: tuple[int, Topics] | None = None
 
     @property
     def state(self) -> str:
@@ -69,7 +73,9 @@ class ShareGroup:
             members = self.members | {said.member_id: member}
             seen = _first_seen(kept, members.values(), topics, settings)
             records.append(kept := ShareGroupKept(kept.group_id, kept.epoch + 1, seen))
-            targets = assign(members, topics)
+            # The decision may not reach the log, so the next call looks at the members again.
+            self._targets_basis = None
+            targets = self._targets = assign(members, topics, self._targets)
         else:
             targets = self.targets(topics)
         if said.member_epoch == JOINING or targets[said.member_id] != member.assigned:
@@ -128,10 +134,11 @@ class ShareGroup:
         return self.heard[member.member_id][0] + member.session_timeout_ms
 
     def targets(self, topics: Topics) -> dict[str, Partitions]:
-        epoch, made = self.kept.epoch, self._targets
-        if made is None or made[0] != epoch or made[1] is not topics:
-            made = self._targets = epoch, topics, assign(self.members, topics)
-        return made[2]
+        epoch, basis = self.kept.epoch, self._targets_basis
+        if basis is None or basis[0] != epoch or basis[1] is not topics:
+            self._targets = assign(self.members, topics, self._targets)
+            self._targets_basis = epoch, topics
+        return self._targets
 
     def described(self, topics: Topics, now_ms: int) -> Iterable[MemberDescription]:
         targets = self.targets(topics)
@@ -154,26 +161,6 @@ class ShareGroup:
                 rebalance_timeout_ms=0,
                 silent_ms=now_ms - heard_ms if is_heard else -1,
             )
-
-
-def assign(members: Mapping[str, ShareMemberKept], topics: Topics) -> dict[str, Partitions]:
-    """Give each member a partition of each of its topics, and each partition equally many members.
-
-    As in Kafka, a partition is shared only as far as that takes.
-    """
-    readers: dict[str, list[str]] = {}
-    for member_id in sorted(members):
-        for name in members[member_id].topics:
-            readers.setdefault(name, []).append(member_id)
-    assigned: dict[str, set[TopicPartitionId]] = {member_id: set() for member_id in members}
-    turn = 0
-    for name, member_ids in sorted(readers.items()):
-        partitions = topics[name].ids if name in topics else ()
-        for partition in partitions:
-            for _ in range(-(-len(member_ids) // len(partitions))):
-                assigned[member_ids[turn % len(member_ids)]].add(partition)
-                turn += 1
-    return {member_id: frozenset(each) for member_id, each in assigned.items()}
 
 
 def _first_seen(

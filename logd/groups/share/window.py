@@ -12,7 +12,7 @@ them lie in runs, so the work grows with the fetches under way and not with thei
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from logd.groups.share.refusals import RecordStateError
 from logd.model.share_settings import ShareConfig
 from logd.model.share_windows import RecordState, pack_run, unpack_runs
+from logd.model.units import INT32_MAX
 
 # Python 3.11 takes as long to look up a member of an enum as to call a function.
 _AVAILABLE: Final = RecordState.AVAILABLE
@@ -78,6 +79,8 @@ class Demand(NamedTuple):
     records_max: int
     #: Otherwise it takes more, up to the end of a batch.
     is_exact: bool
+    #: How many more at most. A batch that goes further is split.
+    surplus_max: int = INT32_MAX
 
 
 class Window:
@@ -92,8 +95,8 @@ class Window:
         self.size = self.locked = 0
         #: When the next lock ends.
         self.deadline_ms: int | None = None
-        #: For each holder: whether it has a lock that it has not renewed.
-        self.holders: dict[object, bool] = {}
+        #: For each holder: how many of its records have a renewed lock.
+        self.holders: dict[object, int] = {}
         #: The rejected and the exhausted runs, which wait for `archive`.
         self.failed: list[Run] = []
         self._available: Run | None = None
@@ -147,7 +150,7 @@ class Window:
                 if run.state is not _AVAILABLE:
                     at = run.end
                     continue
-                count = self._allowed(run, left, () if demand.is_exact else found.borders, config)
+                count = self._allowed(run, left, demand, found.borders, config)
                 is_suspect = _is_suspect(run.deliveries, config)
                 if count <= 0 or (is_suspect and taken):
                     left = 0
@@ -161,7 +164,9 @@ class Window:
         self._tidy()
         return taken
 
-    def _allowed(self, run: Run, wanted: int, borders: Sequence[int], config: ShareConfig) -> int:
+    def _allowed(
+        self, run: Run, wanted: int, demand: Demand, borders: Sequence[int], config: ShareConfig
+    ) -> int:
         """How many of an available run's records one delivery may have."""
         first, length, deliveries = run.first, run.end - run.first, run.deliveries
         if _is_last(deliveries, config):
@@ -171,9 +176,10 @@ class Window:
         if first >= self.end:
             wanted = min(wanted, config.locks_max - self.size)
             length = min(length, config.locks_max, 2 * config.locks_max - self.size)
-        if 0 < wanted < length and borders:
+        if 0 < wanted < length and borders and not demand.is_exact:
             # A batch that is split is sent once for each part.
-            wanted = borders[bisect_left(borders, first + wanted)] - first
+            whole = min(borders[bisect_left(borders, first + wanted)] - first, length)
+            wanted = whole if whole - wanted <= demand.surplus_max else wanted
         return min(wanted, length)
 
     def skip_to(self, offset: int) -> int:
@@ -221,17 +227,14 @@ class Window:
     def release(self, holder: object, config: ShareConfig, *, counts: bool = True) -> None:
         """End all locks of a holder. Unless that `counts`, their deliveries are taken back."""
         held = (run for run in self._runs if run.state is _ACQUIRED and run.holder == holder)
-        self._apply(
-            [
-                _released(run, config) if counts else Run(*run[:2], _AVAILABLE, run.deliveries - 1)
-                for run in held
-            ]
-        )
+        self._apply([_released(run, config) if counts else _taken_back(run) for run in held])
 
-    def expire(self, config: ShareConfig, now_ms: int) -> None:
-        """End the locks whose time is over."""
+    def expire(
+        self, config: ShareConfig, now_ms: int, counts: Callable[[Run], bool] = lambda _: True
+    ) -> None:
+        """End the locks whose time is over. A delivery is taken back unless it `counts`."""
         over = (run for run in self._runs if run.state is _ACQUIRED and run.until_ms <= now_ms)
-        self._apply([_released(run, config) for run in over])
+        self._apply([_released(run, config) if counts(run) else _taken_back(run) for run in over])
 
     def archive(self, failed: Iterable[Run]) -> None:
         """Finish runs of `failed`, or parts of them."""
@@ -285,7 +288,7 @@ class Window:
             if state is _ACQUIRED:
                 self.locked += end - first
                 self.deadline_ms = min(self.deadline_ms or until_ms, until_ms)
-                self.holders[holder] = self.holders.get(holder, False) or not is_renewed
+                self.holders[holder] = self.holders.get(holder, 0) + (end - first) * is_renewed
             elif state is _AVAILABLE:
                 self._available = self._available or run
             elif state is not _FINISHED and state is not _GAP:
@@ -315,6 +318,10 @@ def _is_last(deliveries: int, config: ShareConfig) -> bool:
 def _released(run: Run, config: ShareConfig) -> Run:
     is_over = run.deliveries >= config.deliveries_max
     return Run(run.first, run.end, RecordState.EXHAUSTED if is_over else _AVAILABLE, run.deliveries)
+
+
+def _taken_back(run: Run) -> Run:
+    return Run(run.first, run.end, _AVAILABLE, run.deliveries - 1)
 
 
 def _judged(run: Run, verdict: Verdict, config: ShareConfig, now_ms: int) -> Run:

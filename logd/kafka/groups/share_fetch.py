@@ -24,6 +24,8 @@ from logd.runtime.shares.shares import CLOSING, OPENING
 
 _FIRST_VERSION_WITH_RENEWALS: Final = 2
 _RECORD_LIMIT: Final = 1
+#: confluent-kafka cannot ask for an exact limit, and the locks of a huge batch would expire.
+_SURPLUS_FACTOR: Final = 3
 #: The longest that a fetch is held back for a quota, and that its client is told to pause.
 _THROTTLE_MS_MAX: Final = 500
 #: Java's consumer takes any other code in a partition's fetch for a defect, and throws.
@@ -54,6 +56,7 @@ class _Sharing:
         )
         session.throttles.append(self.throttle)
         session.closers.append(self.connection.close)
+        session.is_held = self.connection.holds_locks
 
 
 class _Response:
@@ -221,7 +224,8 @@ def _terms(request: Fields) -> ShareTerms:
         check_range(name, request[name], 0, 0 if request["is_renew_ack"] else INT32_MAX)
     check_range("share_acquire_mode", request["share_acquire_mode"], 0, _RECORD_LIMIT)
     min_bytes, wait_ms, bytes_max, records_max = map(request.__getitem__, limits)
-    demand = Demand(records_max, is_exact=request["share_acquire_mode"] == _RECORD_LIMIT)
+    is_exact = request["share_acquire_mode"] == _RECORD_LIMIT
+    demand = Demand(records_max, is_exact, _SURPLUS_FACTOR * records_max)
     return ShareTerms(min(min_bytes, bytes_max), wait_ms, bytes_max, demand)
 
 

@@ -34,6 +34,7 @@ def decode_windows_call(request: pb.KeepWindowsRequest) -> KeepWindows:
             values.number("version", each.version),
             values.number("start_offset", each.start_offset, minimum=0 if each.version else -1),
             _runs(each.runs),
+            tuple(each.renewing),
         )
         for each in request.changes
     )
@@ -42,7 +43,7 @@ def decode_windows_call(request: pb.KeepWindowsRequest) -> KeepWindows:
 
 def encode_windows_answer(answer: WindowsKept) -> pb.KeepWindowsResponse:
     answers = (pb.KeepWindowsResponse.Answer(**each._asdict()) for each in answer.answers)
-    return pb.KeepWindowsResponse(answers=answers)
+    return pb.KeepWindowsResponse(answers=answers, renewing=answer.renewing)
 
 
 def decode_windows_answer(response: pb.KeepWindowsResponse) -> WindowsKept:
@@ -50,7 +51,7 @@ def decode_windows_answer(response: pb.KeepWindowsResponse) -> WindowsKept:
         WindowAnswer(it.is_granted, it.start_offset, _runs(it.runs), it.stored_epoch, it.is_new)
         for it in response.answers
     )
-    return WindowsKept(tuple(answers))
+    return WindowsKept(tuple(answers), tuple(response.renewing))
 
 
 def _runs(numbers: Iterable[int]) -> tuple[int, ...]:

@@ -43,7 +43,7 @@ from logd.model.access import Mode, TokenGroups
 from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
-from logd.model.share_windows import WindowAnswer, WindowChange
+from logd.model.share_windows import WindowChange
 from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.accepted_losses import follow_loss, new_losses
 from logd.runtime.groups.driver import GROUP_RECORDS, GroupDriver
@@ -58,7 +58,7 @@ from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.drivers import Drivers
 from logd.runtime.machines.internal_topic import Coordinators, InternalTopic, wait_loaded
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing, paced, slices
-from logd.runtime.peers import Bounds, BoundsQuery
+from logd.runtime.peers import Bounds, BoundsQuery, WindowsKept
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.records.log_bounds import LogBounds
@@ -297,15 +297,14 @@ class GroupCoordinator:
 
         return await driver.decide(move)
 
-    async def keep_windows(
-        self, group_id: str, changes: Sequence[WindowChange]
-    ) -> tuple[WindowAnswer, ...]:
+    async def keep_windows(self, group_id: str, changes: Sequence[WindowChange]) -> WindowsKept:
         """Open and store windows for the leader of their partitions."""
 
-        def keep(groups: Groups, _now: int, _wall: int) -> Decision[tuple[WindowAnswer, ...]]:
+        def keep(groups: Groups, _now: int, _wall: int) -> Decision[WindowsKept]:
             decision = groups.shares.keep(group_id, changes)
             self._losses.storing(groups, decision.records)
-            return decision
+            kept = WindowsKept(decision.reply, groups.shares.renewing(group_id))
+            return Decision(decision.records, kept)
 
         return await self.decide(group_id, keep)
 

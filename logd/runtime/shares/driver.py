@@ -14,12 +14,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol
+from typing import Final, Protocol, cast
 
 from logd_wire.errors import LogdError, NotLeaderError
 from logd_wire.shield import wake
 
-from logd.groups.share.window import Acknowledgement, Demand, Found, Run, Window, not_held
+from logd.groups.share.window import Acknowledgement, Demand, Found, Run, Verdict, Window, not_held
 from logd.model.share_settings import reset_age_ms
 from logd.model.share_windows import RecordState, WindowAnswer, WindowChange, cut_at
 from logd.runtime.records.offset_lookup import OffsetLookup
@@ -30,6 +30,8 @@ from logd.runtime.shares.keeper import WindowKeeper
 
 #: How often a window without records for its readers asks whether an operator has moved it.
 _CHECK_MS: Final = 5_000
+#: One with locks asks sooner, to know of renewals on other nodes before its own locks expire.
+_LOCKED_CHECK_MS: Final = 500
 _RETRY_MS: Final = 500
 _SHORT_RETRY_MS: Final = 50
 #: Failovers make dead letters fail for a moment, which is not worth a warning.
@@ -40,8 +42,14 @@ _REASONS: Final = {RecordState.REJECTED: "rejected", RecordState.EXHAUSTED: "lim
 class Reader(Protocol):
     """A session. It holds the locks of its member."""
 
+    member_id: str
+
     def touch(self, driver: WindowDriver, /) -> None:
         """The driver may have records for it, or is closed."""
+        ...
+
+    def let_expire(self, run: Run, /) -> bool:
+        """One of its locks expires. Returns whether that delivery counts."""
         ...
 
 
@@ -78,7 +86,7 @@ class WindowDriver:
         self._writing_call = self._written_call = 0
         #: A reader waits for a write by a later call than this.
         self._wanted_after = -1
-        self._check_ms = 0
+        self._checked_ms = 0
         #: 0: the next call opens the window.
         self._opening = 0
         self._retry_ms = 0
@@ -106,10 +114,12 @@ class WindowDriver:
             self._changed(window)
         self._close_if_idle()
 
-    def holds(self, reader: Reader, *, unrenewed: bool = False) -> bool:
-        """Whether the reader has a lock, or one that it has not renewed."""
-        holders = {} if self.window is None else self.window.holders
-        return holders.get(reader, False) if unrenewed else reader in holders
+    def holds(self, reader: Reader) -> bool:
+        return self.window is not None and reader in self.window.holders
+
+    def renewed_by(self, reader: Reader) -> int:
+        """How many of the reader's records have a renewed lock."""
+        return 0 if self.window is None else self.window.holders.get(reader, 0)
 
     @property
     def is_full(self) -> bool:
@@ -117,7 +127,8 @@ class WindowDriver:
 
     def check(self, now_ms: int) -> None:
         """Open the window, or make sure now and then that it is still this node's to keep."""
-        if self.window is None or now_ms >= self._check_ms:
+        window, age_ms = self.window, now_ms - self._checked_ms
+        if window is None or age_ms >= (_LOCKED_CHECK_MS if window.locked else _CHECK_MS):
             self._keeper.send(self)
 
     def is_confirmed(self, reader: Reader, after_call: int) -> bool:
@@ -175,6 +186,10 @@ class WindowDriver:
         if (window := self.window) is None:
             raise not_held(said[0].first)
         window.acknowledge(reader, said, self._keeper.config, self._clock.monotonic_ms())
+        if any(each.verdict is Verdict.RENEW for each in said):
+            self._keeper.note_renewing([reader.member_id])
+            # The member's sessions on other nodes learn of it from the coordinator.
+            self._keeper.send(self)
         self._changed(window)
         return self._stored(window)
 
@@ -200,7 +215,11 @@ class WindowDriver:
 
     def _expire(self, window: Window) -> None:
         self._timer = None
-        window.expire(self._keeper.config, self._clock.monotonic_ms())
+        window.expire(
+            self._keeper.config,
+            self._clock.monotonic_ms(),
+            lambda run: cast("Reader", run.holder).let_expire(run),
+        )
         self._changed(window)
 
     def _stop_timer(self) -> None:
@@ -273,13 +292,15 @@ class WindowDriver:
         window, now_ms = self.window, self._clock.monotonic_ms()
         place = *self.partition.id, self._leader_epoch
         if window is not None:
-            self._check_ms = now_ms + _CHECK_MS
+            self._checked_ms = now_ms
             if self._wanted_after >= self._written_call or window.version > self._stored_version:
                 # Only a write proves that the coordinator is not deposed too.
                 window.raise_version()
                 self._writing_call = self._keeper.call_number
+            holders = cast("dict[Reader, int]", window.holders)
+            renewing = tuple(each.member_id for each, count in holders.items() if count)
             return WindowChange(
-                *place, self._opening, window.version, window.start, window.stored()
+                *place, self._opening, window.version, window.start, window.stored(), renewing
             )
         if self.is_closed or self._opening or now_ms < self._retry_ms:
             return None

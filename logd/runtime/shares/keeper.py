@@ -6,7 +6,7 @@ without an answer is simply made again with the newest state.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Final, Protocol
 
 from logd_wire.backoff import doubled
@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError, NetworkError
 
 from logd.model.share_settings import ShareConfig, share_config
 from logd.model.share_windows import WindowAnswer, WindowChange
-from logd.runtime.peers import WINDOW_CHANGES_MAX, KeepWindows
+from logd.runtime.peers import WINDOW_CHANGES_MAX, KeepWindows, WindowsKept
 from logd.runtime.shares.context import ShareContext
 
 _TIMEOUT_MS: Final = 3_000
@@ -47,6 +47,10 @@ class WindowKeeper:
         self._is_running = False
         #: The number of the call whose changes are collected, or were last.
         self.call_number = 0
+        #: The members that hold a renewed lock on any node, as of the last answer.
+        self.renewing: frozenset[str] = frozenset()
+        #: When each member was last known to hold one, the oldest first.
+        self._renewed_ms: dict[str, int] = {}
         self._stored: object = self
         self._config: ShareConfig
 
@@ -57,6 +61,17 @@ class WindowKeeper:
             self._stored = stored
             self._config = share_config(host.image.group_config(self.group_id), host.config.shares)
         return self._config
+
+    def note_renewing(self, member_ids: Iterable[str]) -> None:
+        now_ms, known = self._context.ports.clock.monotonic_ms(), self._renewed_ms
+        for member_id in member_ids:
+            known.pop(member_id, None)
+            known[member_id] = now_ms
+        while known and known[oldest := next(iter(known))] < now_ms - self.config.lock_ms:
+            del known[oldest]
+
+    def has_renewed(self, member_id: str, since_ms: int) -> bool:
+        return member_id in self._renewed_ms and self._renewed_ms[member_id] >= since_ms
 
     def send(self, window: KeptWindow) -> None:
         """Ask for its `change` soon, and again until that is `answered`."""
@@ -71,7 +86,7 @@ class WindowKeeper:
         while taken := self._take():
             begun_ms = clock.monotonic_ms()
             try:
-                answers = await self._call(tuple(taken.values()))
+                kept = await self._call(tuple(taken.values()))
             except LogdError as error:
                 self._due = dict.fromkeys(taken) | self._due
                 await clock.sleep_ms(pause_ms)
@@ -81,7 +96,9 @@ class WindowKeeper:
                     self._context.warn(self.group_id, "store", f"cannot store its state: {error}")
                 continue
             pause_ms, failing_ms = _PAUSE_MS_MIN, 0
-            for (window, change), answer in zip(taken.items(), answers, strict=True):
+            self.renewing = frozenset(kept.renewing)
+            self.note_renewing(kept.renewing)
+            for (window, change), answer in zip(taken.items(), kept.answers, strict=True):
                 window.answered(change, answer)
         self._is_running = False
 
@@ -96,7 +113,7 @@ class WindowKeeper:
                 runs += len(change.runs)
         return taken
 
-    async def _call(self, changes: tuple[WindowChange, ...]) -> Sequence[WindowAnswer]:
+    async def _call(self, changes: tuple[WindowChange, ...]) -> WindowsKept:
         host = self._context.host
         node_id = (await host.groups.find(self.group_id)).leader_id
         if node_id == host.config.node.id:
@@ -104,4 +121,4 @@ class WindowKeeper:
         kept = await host.ask(node_id, KeepWindows(self.group_id, changes), timeout_ms=_TIMEOUT_MS)
         if len(kept.answers) != len(changes):
             raise NetworkError(f"the answer of node {node_id} does not fit the call")
-        return kept.answers
+        return kept

@@ -67,19 +67,21 @@ class _Fetch:
         self.after_call = after_call
         #: Whether the last look has found records that wait for `WindowDriver.is_confirmed`.
         self.awaits_confirmation = False
-        #: Whether a last attempt makes it wait for the member's own verdicts.
+        #: Whether a last attempt or a renewed lock makes it wait for the member's own verdicts.
         self.awaits_verdicts = False
         self.find = find
         self.memory = memory
         self.bytes_max = min(terms.bytes_max, RESPONSE_BYTES_MAX)
         self.demand = terms.demand
         self.size = 0
+        #: Whether a partition's next batch had no room. The next fetch begins with it.
+        self.has_left_out = False
         self.deliveries: Deliveries = {}
 
     def add(self, key: TopicPartitionId, delivery: Delivery, count: int) -> None:
         self.deliveries[key] = delivery
         self.size += len(delivery.batches)
-        self.demand = Demand(self.demand.records_max - count, self.demand.is_exact)
+        self.demand = self.demand._replace(records_max=self.demand.records_max - count)
 
     @property
     def has_answer(self) -> bool:
@@ -88,7 +90,7 @@ class _Fetch:
 
     @property
     def is_full(self) -> bool:
-        return self.demand.records_max <= 0 or self.size >= self.bytes_max
+        return self.demand.records_max <= 0 or self.size >= self.bytes_max or self.has_left_out
 
 
 class ShareSession:
@@ -96,10 +98,12 @@ class ShareSession:
 
     def __init__(
         self,
+        member_id: str,
         keeper: WindowKeeper,
         context: ShareContext,
         driver_of: Callable[[Partition], WindowDriver],
     ) -> None:
+        self.member_id = member_id
         self.keeper = keeper
         self._context = context
         self._clock = context.ports.clock
@@ -117,6 +121,8 @@ class ShareSession:
         self._delivered_ms = 0
         #: Where it has got a record on its last attempt.
         self._on_trial: WindowDriver | None = None
+        #: Whether it has let a lock expire while it renews another one.
+        self._is_preoccupied = False
         self._fetch: _Fetch | None = None
         #: The keeper's last call when the latest request came.
         self._after_call = 0
@@ -148,6 +154,25 @@ class ShareSession:
             self._touched[key] = None
             self._has_news = True
             self._wake.set()
+
+    @property
+    def holds_locks(self) -> bool:
+        return any(each.holds(self) for each in self._holding)
+
+    def _renewed(self) -> int:
+        """How many of the member's records have a renewed lock. Those elsewhere count as one."""
+        here = sum(each.renewed_by(self) for each in self._holding)
+        return here or int(self.member_id in self.keeper.renewing)
+
+    def let_expire(self, run: Run) -> bool:
+        """Java's consumer fetches on during a long job, and hands out nothing until that ends."""
+        since_ms = run.until_ms - self.keeper.config.lock_ms
+        if run.is_renewed:
+            return True
+        if self._renewed():
+            self._is_preoccupied = True
+            return False
+        return not self.keeper.has_renewed(self.member_id, since_ms)
 
     def _end_fetch(self) -> None:
         self._fetch = None
@@ -286,13 +311,13 @@ class ShareSession:
         return size >= min_bytes
 
     async def _collect(self, fetch: _Fetch, ready: Iterable[WindowDriver]) -> None:
-        """A record on its last attempt shares its member with no other that could crash it."""
         for driver in ready:
-            is_on_trial = self._on_trial is not None and self._on_trial.holds(self, unrenewed=True)
-            fetch.awaits_verdicts = is_on_trial
-            if self._fetch is not fetch or fetch.is_full or is_on_trial:
+            if self._fetch is not fetch or fetch.is_full:
                 return
-            self._on_trial, key = None, driver.partition.id
+            fetch.awaits_verdicts = self._demand(fetch).records_max <= 0
+            if fetch.awaits_verdicts:
+                return
+            key = driver.partition.id
             if key not in self._touched or self._drivers.get(key) is not driver:
                 continue
             offset = driver.next_offset()
@@ -309,10 +334,22 @@ class ShareSession:
             except LogdError as error:
                 fetch.deliveries[key] = error.with_traceback(None)
 
+    def _demand(self, fetch: _Fetch) -> Demand:
+        """What the member can work on now. Nothing shares it with a record on its last attempt."""
+        demand, renewed = fetch.demand, self._renewed()
+        if self._on_trial is not None and not self._on_trial.holds(self):
+            self._on_trial = None
+        self._is_preoccupied &= renewed > 0
+        if self._on_trial is not None or self._is_preoccupied:
+            return demand._replace(records_max=0)
+        if demand.is_exact:
+            return demand._replace(records_max=demand.records_max - renewed)
+        return demand
+
     def _must_finish_first(self, driver: WindowDriver) -> bool:
         if driver.window is None or not driver.window.is_last_attempt(self.keeper.config):
             return False
-        return any(each.holds(self, unrenewed=True) for each in self._holding)
+        return self.holds_locks or self.member_id in self.keeper.renewing
 
     async def _take(self, fetch: _Fetch, driver: WindowDriver, offset: int) -> None:
         window, partition, news = driver.window, driver.partition, driver.news
@@ -323,13 +360,19 @@ class ShareSession:
             is_stalled = read is None and driver.news == news
             if read is None or driver.window is not window or self._fetch is not fetch:
                 return
-            if fetch.memory.try_hold(fetch.size + len(read.data)):
+            size, records = len(read.data), sum(end - first for first, end in read.found.spans)
+            driver.sizes = size // max(records, 1) + 1, size // len(read.found.borders)
+            fits = not fetch.size or fetch.size + size <= fetch.bytes_max
+            if fits and fetch.memory.try_hold(fetch.size + size):
                 # The right, or the node's standing, may have ended during the read.
                 fetch.find(partition.id)
                 self._lock(fetch, driver, read)
                 return
-            size = len(read.data)
             del read
+            fetch.has_left_out = fetch.size > 0
+            if partition.id in self.partitions:
+                # Behind the partitions that were served, it would never find room.
+                self._touched = {partition.id: None} | self._touched
         except OffsetOutOfRangeError as error:
             if offset >= partition.start_offset:
                 is_stalled = not partition.is_in_tier(offset, error)
@@ -368,12 +411,10 @@ class ShareSession:
             driver.is_reading = False
 
     def _lock(self, fetch: _Fetch, driver: WindowDriver, read: Batches) -> None:
-        found, size, config = read.found, len(read.data), self.keeper.config
-        records = sum(end - first for first, end in found.spans)
-        driver.sizes = size // max(records, 1) + 1, size // len(found.borders)
-        if (fetch.size and fetch.size + size > fetch.bytes_max) or self._must_finish_first(driver):
+        demand, config = self._demand(fetch), self.keeper.config
+        if demand.records_max <= 0 or self._must_finish_first(driver):
             return
-        if runs := driver.acquire(self, found, fetch.demand):
+        if runs := driver.acquire(self, read.found, demand):
             delivery = Delivery(read.holding(runs[0].first, runs[-1].end), runs)
             count = sum(run.end - run.first for run in runs)
             self._holding[driver], self._delivered_ms = None, self._clock.monotonic_ms()

@@ -12,7 +12,7 @@ from logd_wire.errors import OverloadedError
 from logd.groups.share.refusals import SessionEpochError, SessionLimitError, SessionNotFoundError
 from logd.model.ids import TopicPartitionId
 from logd.model.units import INT32_MAX
-from logd.runtime.peers import KeepWindows, PeerAnswer, ShareCall, WindowsKept
+from logd.runtime.peers import KeepWindows, PeerAnswer, ShareCall
 from logd.runtime.records.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.dead_letters import DeadLetters
@@ -82,7 +82,8 @@ class Shares:
             if group is None:
                 keeper = WindowKeeper(key.group_id, self._context)
                 group = self._groups[key.group_id] = _GroupHere(keeper, {}, {})
-            session = ShareSession(group.keeper, self._context, partial(self._driver_of, group))
+            driver_of = partial(self._driver_of, group)
+            session = ShareSession(key.member_id, group.keeper, self._context, driver_of)
             group.sessions[key] = session
             self._session_count += 1
         session.update((), list(session.partitions))
@@ -119,6 +120,10 @@ class Shares:
                 )
             session.epoch = epoch % INT32_MAX + 1
         return session
+
+    def holds_locks(self, key: SessionKey) -> bool:
+        group = self._groups.get(key.group_id)
+        return group is not None and key in group.sessions and group.sessions[key].holds_locks
 
     def close(self, key: SessionKey, owner: object) -> None:
         """End a session and its locks, unless another owner has opened it since."""
@@ -162,8 +167,7 @@ class Shares:
 
     async def answer(self, call: ShareCall) -> PeerAnswer:
         if isinstance(call, KeepWindows):
-            groups = self._context.host.groups
-            return WindowsKept(await groups.keep_windows(call.group_id, call.changes))
+            return await self._context.host.groups.keep_windows(call.group_id, call.changes)
         return await self._letters.append(call)
 
     def gauges(self) -> ShareGauges:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from itertools import chain
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from logd.groups import Commit, Groups, GroupSettings, OffsetToCommit, TopicView
-from logd.groups.share.members import ShareHeartbeat, assign
+from logd.groups.share.assignor import assign
+from logd.groups.share.members import ShareHeartbeat
 from logd.groups.share.refusals import RecordStateError
 from logd.groups.share.window import Acknowledgement, Demand, Found, Verdict, Window
 from logd.groups.share_records import ShareMemberKept
@@ -109,13 +111,36 @@ def test_a_window_does_what_the_model_does(gaps, steps):
         assert is_same or window is not before or window.version > version
 
 
-@given(st.integers(1, 20), st.integers(1, 20))
-def test_each_member_and_each_partition_is_assigned(member_count, partition_count):
-    member = ShareMemberKept("g", "", 1, 0, "", "", "", 1, ("t",), frozenset())
-    topic = TopicView(TOPIC, partition_count)
-    assigned = assign(dict.fromkeys(map(str, range(member_count)), member), {"t": topic}).values()
-    assert frozenset().union(*assigned) == set(topic.ids)
-    assert min(map(len, assigned)) >= max(max(map(len, assigned)) - 1, 1)
+def assigned(numbers, topics, before):
+    member = ShareMemberKept("g", "", 1, 0, "", "", "", 1, tuple(topics), frozenset())
+    return assign(dict.fromkeys(map(str, numbers), member), topics, before)
+
+
+@given(st.lists(st.sets(st.integers(0, 20), min_size=1), min_size=1), st.integers(1, 20))
+def test_each_member_and_each_partition_is_assigned_equally(histories, partition_count):
+    topics, parts = {"t": TopicView(TOPIC, partition_count)}, {}
+    for numbers in histories:
+        parts = assigned(numbers, topics, parts)
+        sizes, readers = list(map(len, parts.values())), Counter(chain(*parts.values()))
+        assert readers == dict.fromkeys(topics["t"].ids, -(-len(numbers) // partition_count))
+        assert min(sizes) >= max(max(sizes) - 1, 1)
+        assert assigned(numbers, topics, parts) == parts
+
+
+@given(st.sets(st.integers(0, 20), min_size=2), st.integers(21, 60), st.data())
+def test_only_the_partitions_of_a_member_that_comes_or_goes_move(numbers, partition_count, data):
+    topics = {"t": TopicView(TOPIC, partition_count)}
+    others = numbers - {data.draw(st.sampled_from(sorted(numbers)))}
+    few = assigned(others, topics, {})
+    more = assigned(numbers, topics, few)
+    again = assigned(others, topics, more)
+    assert all(few[it] >= more[it] <= again[it] for it in few)
+
+
+def test_the_odd_partitions_of_many_topics_are_spread_over_the_members():
+    topics = {str(number): TopicView(bytes([number]) * 16, 3) for number in range(10)}
+    parts = assigned([0, 1], topics, assigned([0], topics, {}))
+    assert list(map(len, parts.values())) == [15, 15]
 
 
 def test_only_the_last_opening_stores_a_window_and_nothing_late_takes_it_back():
