@@ -81,6 +81,10 @@ class GroupLag:
     `lag_ms` is now minus the append time of the first unfinished record, 0 when there is none.
     `error` says why the partition's leader could not be asked. `lost` counts the records that
     retention or a trim removed before the group had committed them.
+
+    A share group has `delivered` so many offsets from `committed` on. `finished` has those of them
+    that need no more work, except in the result of `group_lags`. `dead_letters_waiting` counts
+    those that it has given up, until their letters are stored.
     """
 
     partition: TopicPartition
@@ -92,6 +96,9 @@ class GroupLag:
     lag_ms: int | None
     error: str = ""
     lost: int = 0
+    dead_letters_waiting: int = 0
+    delivered: int = 0
+    finished: tuple[range, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

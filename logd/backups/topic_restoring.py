@@ -22,7 +22,7 @@ from logd.backups.calls import Calls, Progress, in_parallel
 from logd.backups.choosing import Choice, described, find_topic
 from logd.backups.defaults import kept_settings, notes_on_defaults
 from logd.backups.folder import Backup, Folder, log_name
-from logd.backups.log_filling import LogFiller
+from logd.backups.log_filling import LogFiller, Saved
 from logd.backups.restoring import (
     check_factor,
     check_sizes,
@@ -33,6 +33,7 @@ from logd.backups.restoring import (
     mirror_note,
 )
 from logd.groups.mirrored import COPIED
+from logd.groups.records import OffsetCommitted
 from logd.groups.share_records import ShareGroupKept, WindowKept
 from logd.metadata import ClusterImage, TopicImage
 from logd.metadata.queue_topics import topic_name_for
@@ -46,6 +47,7 @@ from logd.model.mirror_source import MIRROR_SETTINGS, MIRROR_SOURCE
 from logd.model.names import GROUP_TOPIC, check_topic_name
 from logd.model.queue_config import QUEUE, QUEUE_NAME, is_queue
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
+from logd.model.share_settings import offset_reset_of
 from logd.model.topic_config import canonical_topic_config
 from logd.reports.errors import NotFound, UsageProblem
 from logd.runtime.quorum.record_codec import encode_metadata_record
@@ -268,9 +270,7 @@ class _TopicRestoration:
         groups: dict[tuple[str, bool, bool], list[pb.RestoreOffsetsRequest.Offset]] = {}
         self._progress.begin("reading groups", 0)
         for log in self._group_logs:
-            for each in await self._calls.blocking(self._filler.saved_offsets, log):
-                if isinstance(each, ShareGroupKept) or each.topic_id != self._saved.topic_id:
-                    continue
+            for each in self._in_topic(await self._calls.blocking(self._filler.saved_offsets, log)):
                 if isinstance(each, WindowKept):
                     kind, at, metadata = (False, True), each.start_offset, ""
                 else:
@@ -301,6 +301,25 @@ class _TopicRestoration:
         )
         await in_parallel(self._calls.restore_offsets, requests)
         return sorted({group_id for group_id, *_ in groups})
+
+    def _in_topic(self, saved: list[Saved]) -> Iterator[OffsetCommitted | WindowKept]:
+        """With a window for each partition that a share group has yet to fetch from."""
+        topic, opened = self._saved, {it.key for it in saved if isinstance(it, WindowKept)}
+        for each in saved:
+            if not isinstance(each, ShareGroupKept):
+                if each.topic_id == topic.topic_id:
+                    yield each
+            elif not is_queue(topic.config):
+                yield from (it for it in self._first_windows(each) if it.key not in opened)
+
+    def _first_windows(self, group: ShareGroupKept) -> Iterator[WindowKept]:
+        topic, reset = self._saved, offset_reset_of(self._backup.image.group_config(group.group_id))
+        for seen in (each for each in group.topics if each.name == topic.name):
+            for number, name in enumerate(_logs_of(topic)):
+                log = self._backup.logs[name]
+                at_end = seen.begins_at_end(topic.topic_id, number, reset)
+                start = log.end_offset if at_end else log.start_offset
+                yield WindowKept(group.group_id, topic.topic_id, number, start)
 
     def _position_in(self, topic: TopicImage, partition: int, offset: int) -> int:
         """A mirrored position may be ahead of the log. Only a mirror would fill that gap."""

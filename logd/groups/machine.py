@@ -72,14 +72,22 @@ from logd.model.transactions import Marker
 class Groups:
     """The groups of one partition of `__consumer_offsets`. One caller at a time."""
 
-    def __init__(self, settings: GroupSettings, *, new_pattern: NewPattern) -> None:
+    def __init__(
+        self,
+        settings: GroupSettings,
+        *,
+        new_pattern: NewPattern,
+        share_offset_reset: Callable[[str], str] = lambda _: "latest",
+    ) -> None:
         self._settings = settings
         self._subscriptions = Subscriptions(new_pattern)
         self._groups: dict[str, Group] = {}
         self._offsets = Offsets()
         self.pending = PendingOffsets()
         self.classic = ClassicGroups(settings, self._groups)
-        self.shares = ShareGroups(settings, self._subscriptions, self._has_consumer_group)
+        self.shares = ShareGroups(
+            settings, self._subscriptions, self._has_consumer_group, share_offset_reset
+        )
         self._recreations = Recreations(
             self._subscriptions, self._groups, self.classic, self._offsets
         )
@@ -424,10 +432,8 @@ class Groups:
         return self._offsets.offset(group_id, partition)
 
     def stored_offsets(self, group_id: str) -> Iterable[tuple[TopicId, int, int]]:
-        """The topic, partition number and offset of all that a group has, to be read once. They are
-        unsorted, and include the negative ones of Kafka's clients."""
-        if windows := self.shares.windows(group_id):
-            return [(each.topic_id, each.partition, each.start_offset) for each in windows]
+        """The topic, partition number and offset of a consumer group's commits, to be read once.
+        They are unsorted, and include the negative ones of Kafka's clients."""
         is_deleted = self._subscriptions.is_deleted
         return (each for each in self._offsets.snapshot(group_id) if not is_deleted(each[0]))
 

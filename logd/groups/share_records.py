@@ -42,6 +42,14 @@ class FirstSeen(NamedTuple):
     topic_id: bytes
     partitions: int
 
+    def is_new(self, topic_id: TopicId, number: int) -> bool:
+        """Whether this partition of a topic with the name came later."""
+        return topic_id != self.topic_id or number >= self.partitions
+
+    def begins_at_end(self, topic_id: TopicId, number: int, offset_reset: str) -> bool:
+        """Whether the first fetch of this partition passes over all that it has by then."""
+        return offset_reset == "latest" and not self.is_new(topic_id, number)
+
 
 @dataclass(frozen=True, slots=True)
 class ShareGroupKept:

@@ -208,6 +208,10 @@ def share_config(stored: Mapping[str, str], node: SharesSection) -> ShareConfig:
     return ShareConfig._make(values[each.name] for each in _EFFECTIVE)
 
 
+def offset_reset_of(stored: Mapping[str, str]) -> str:
+    return stored.get(OFFSET_RESET.name, str(OFFSET_RESET.default))
+
+
 def reset_age_ms(offset_reset: str) -> int | None:
     """The duration of `by_duration:`; None for `earliest` and `latest`.
 

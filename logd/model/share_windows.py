@@ -50,9 +50,10 @@ def end_of(start: int, runs: Iterable[int]) -> int:
     return start + sum(run >> 8 for run in runs)
 
 
-def finished_in(runs: Iterable[int]) -> int:
-    """How many of these offsets need no more work."""
-    return sum(run >> 8 for run in runs if run & 7 in (RecordState.FINISHED, RecordState.GAP))
+def finished_in(start: int, runs: Iterable[int]) -> Iterator[tuple[int, int]]:
+    """The first offset and the end of each run that needs no more work."""
+    done = RecordState.FINISHED, RecordState.GAP
+    return ((first, end) for first, end, state, _ in unpack_runs(start, runs) if state in done)
 
 
 def failed_in(runs: Iterable[int]) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -70,6 +70,8 @@ class GroupFigures(NamedTuple):
     rate: float | None
     growth: float | None
     lost: int = 0
+    #: A share group's waiting dead letters, where it has not moved since the sample before.
+    letters_stuck: int = 0
 
     @property
     def keeps_up(self) -> bool:
@@ -165,6 +167,8 @@ class Activity:
     #: The open ones.
     transactions: Sequence[TransactionInfo] = ()
     failures: dict[str, Failure] = field(default_factory=dict)
+    #: The group, partition and offset of each window that has waited for dead letters.
+    _awaiting_letters: Container[tuple[object, ...]] = field(default=(), repr=False)
     _rings: dict[str, Ring] = field(default_factory=dict, repr=False)
     _slopes: dict[str, Slopes] = field(default_factory=dict, repr=False)
 
@@ -273,6 +277,7 @@ class Activity:
         self._keep("lag", behind, at_ms)
         seconds = {name: sums.lag_ms and sums.lag_ms / 1000 for name, sums in found.items()}
         self._keep("lag_s", seconds, at_ms)
+        stuck = self._stuck_letters(lags)
         self.groups = {
             (name := each.group_id): GroupFigures(
                 name,
@@ -284,9 +289,24 @@ class Activity:
                 rates[name],
                 growth[name],
                 total_lost(lags.get(name, ())),
+                letters_stuck=stuck[name],
             )
             for each in groups
         }
+
+    def _stuck_letters(self, lags: Mapping[str, Sequence[GroupLag]]) -> Counter[str]:
+        """Every letter waits for a moment, so one sample says nothing."""
+        waiting = {
+            (name, each.partition, each.committed): each.dead_letters_waiting
+            for name, of_group in lags.items()
+            for each in of_group
+            if each.dead_letters_waiting
+        }
+        stuck: Counter[str] = Counter()
+        for place, count in waiting.items():
+            stuck[place[0]] += count if place in self._awaiting_letters else 0
+        self._awaiting_letters = waiting
+        return stuck
 
     def take_queues(self, queues: Mapping[str, QueueSample], at_ms: int, steady_ms: int) -> None:
         counts = {name: each.counts for name, each in queues.items()}

@@ -365,6 +365,19 @@ def _of_group(group: GroupFigures) -> Iterator[Finding]:
             "group",
             group.name,
         )
+    if group.letters_stuck:
+        yield Finding(
+            "group_awaits_letters",
+            WARNING,
+            f"Group {group.name} waits for its dead-letter topic",
+            f"{counted(group.letters_stuck, 'dead letter is', 'dead letters are')} not stored, "
+            "and the group stops at its limit on locks.",
+            "Create or enable that topic, or give it room. This names it",
+            _about("group config", group.name),
+            "group",
+            group.name,
+        )
+        return
     if not group.lag or group.name in (REDRIVE_GROUP, *map(redrive_group_of, group.topics)):
         return
     name, age = group.name, format_duration(group.lag_ms or 0)

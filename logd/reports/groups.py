@@ -81,6 +81,38 @@ def database_note(group_id: str, changes: Iterable[OffsetChange]) -> str:
     )
 
 
+def seek_counts(change: OffsetChange, lag: GroupLag | None) -> tuple[int, int]:
+    """How many offsets come again after a move, and how many unfinished ones never come."""
+    if lag is None:
+        before = change.after if change.before is None else change.before
+        return max(before - change.after, 0), max(change.after - before, 0)
+    before = change.before
+    if before is None:
+        # A share group that would begin at the end has no lag.
+        before = (lag.end_offset or 0) if lag.records == 0 else change.after
+    # What retention has removed is not skipped by this move.
+    first, after = max(before, lag.start_offset or 0), change.after
+    finished = sum(len(range(max(it.start, first), min(it.stop, after))) for it in lag.finished)
+    return max(max(before + lag.delivered, first) - after, 0), max(after - first, 0) - finished
+
+
+def unfinished(lag: GroupLag) -> list[range]:
+    """The offsets between those that a share group has finished, up to the end of the log."""
+    firsts = [lag.committed or 0, *(each.stop for each in lag.finished)]
+    ends = [*(each.start for each in lag.finished), lag.end_offset or 0]
+    return [span for span in map(range, firsts, ends) if span]
+
+
+def letters_note(changes: Iterable[OffsetChange], lags: Iterable[GroupLag]) -> str:
+    """What a seek does to a share group's waiting dead letters; empty if there are none."""
+    moved = {each.partition for each in changes}
+    count = sum(each.dead_letters_waiting for each in lags if each.partition in moved)
+    if not count:
+        return ""
+    letters = counted(count, "waiting dead letter")
+    return f"The seek discards {letters}; their records come again only if it goes back to them."
+
+
 def _sql_text(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 

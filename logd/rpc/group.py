@@ -96,7 +96,9 @@ class GroupHandlers:
                 members=each.members,
                 group_epoch=each.group_epoch,
                 is_share=each.is_share,
-                lag=None if found is None else await self._lag_response(found, pacer),
+                lag=None
+                if found is None
+                else await self._lag_response(found, pacer, is_brief=True),
                 lag_refused=found is None and each.group_id in lags,
             )
         return response
@@ -128,12 +130,14 @@ class GroupHandlers:
         found = await self._edge.redirecting(self._groups.lag(caller, request.group_id))
         return await self._lag_response(found, Pacer(self._edge.clock))
 
-    async def _lag_response(self, found: list[Lag], pacer: Pacer) -> group_pb2.GroupLagResponse:
+    async def _lag_response(
+        self, found: list[Lag], pacer: Pacer, *, is_brief: bool = False
+    ) -> group_pb2.GroupLagResponse:
         # The sort is stable, and the partitions of a topic are in order already.
         found.sort(key=lambda lag: self._name(lag.position.partition.topic_id))
         response = group_pb2.GroupLagResponse()
         async for each in pacer.each(found):
-            response.partitions.append(values.lag_message(each, self._name))
+            response.partitions.append(values.lag_message(each, self._name, is_brief=is_brief))
         return response
 
     async def delete_offsets(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import chain
 
 from logd_proto.v1 import group_pb2
 from logd_wire.errors import InvalidRequestError
@@ -19,6 +20,7 @@ from logd.groups import (
 )
 from logd.model.clocks import date_of
 from logd.model.ids import TopicId
+from logd.model.share_windows import end_of, failed_in, finished_in
 from logd.model.transactions import Transactional
 from logd.node.groups import ByTopic
 from logd.node.incidents import presentable
@@ -133,10 +135,12 @@ def offset_message(
     )
 
 
-def lag_message(lag: Lag, name: Callable[[TopicId], str]) -> group_pb2.PartitionLag:
+def lag_message(
+    lag: Lag, name: Callable[[TopicId], str], *, is_brief: bool = False
+) -> group_pb2.PartitionLag:
     """How far one partition is behind."""
     position, bounds = lag.position, lag.bounds
-    return group_pb2.PartitionLag(
+    message = group_pb2.PartitionLag(
         topic_id=position.partition.topic_id,
         topic=name(position.partition.topic_id),
         partition=position.partition.partition,
@@ -149,6 +153,11 @@ def lag_message(lag: Lag, name: Callable[[TopicId], str]) -> group_pb2.Partition
         lost=lag.lost,
         error=None if lag.error is None else to_proto(presentable(lag.error, "GroupLag")),
     )
+    if runs := position.runs:
+        message.dead_letters_waiting, message.delivered = failed_in(runs), end_of(0, runs)
+        if not is_brief:
+            message.finished.extend(chain.from_iterable(finished_in(position.offset, runs)))
+    return message
 
 
 def member_message(

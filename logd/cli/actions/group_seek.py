@@ -6,16 +6,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from logd_client import Admin, Offset, OffsetChange, TopicPartition
+from logd_client import Admin, GroupDescription, Offset, OffsetChange, TopicPartition
 from logd_wire.errors import GroupNotFoundError, OffsetOutOfRangeError, UnknownTopicError
 
 from logd.cli.exits import UsageProblem
 
 
-def member_count(admin: Admin, group_id: str) -> int | None:
+def existing(admin: Admin, group_id: str) -> GroupDescription | None:
     """None: a seek would create the group."""
     try:
-        return len(admin.describe_group(group_id).members)
+        return admin.describe_group(group_id)
     except GroupNotFoundError:
         return None
 

@@ -177,7 +177,8 @@ out of range for any partition, the command fails and changes nothing.
 it and give that file to --to-file, which also reads the output of `logd group lag`.
 
 A consumer with run(database=...) follows the offsets in its database: delete those too.
-A share group forgets its acknowledgements and delivery counts in the partitions that are reset.
+A share group is reset in every partition that it subscribes to. It forgets its acknowledgements,
+delivery counts and waiting dead letters there.
 
 \b
 Examples:
@@ -233,6 +234,7 @@ def seek(
     from logd.cli.input.offset_files import read_offsets
     from logd.cli.input.seek_targets import parse_place
     from logd.cli.views import group_view
+    from logd.reports.groups import letters_note
 
     invocation = invocation_of(ctx)
     dry_run = not invocation.yes
@@ -249,9 +251,13 @@ def seek(
             place = {"to": admin.group_offsets(to_group)}
             if not place["to"]:
                 raise UsageProblem(f"--to-group: {to_group} has no committed offsets")
-        members = group_seek.member_count(admin, group_id)
+        found = group_seek.existing(admin, group_id)
+        members = len(found.members) if found else None
+        lags = admin.group_lag(group_id) if found and found.dead_letters_waiting else []
         changes = group_seek.move(admin, group_id, place, topics or (), numbers, dry_run=dry_run)
     group_view.emit_changes(invocation, changes, dry_run=dry_run)
+    if note := letters_note(changes, lags):
+        invocation.say(note)
     if changes:
         invocation.say(group_view.seek_summary(group_id, changes, members, dry_run=dry_run))
     else:

@@ -16,7 +16,7 @@ from logd_wire.words import counted
 
 from logd.console.places import partition_numbers, spelled
 from logd.console.web import PageRequest, Problem, Response, command_on, quoted
-from logd.reports.groups import database_note
+from logd.reports.groups import database_note, letters_note, seek_counts
 from logd.reports.places import parse_group_place
 from logd.reports.times import format_time
 
@@ -39,6 +39,8 @@ class Plan:
     to: str
     moves: list[Move]
     command: str
+    #: What else the visitor should know.
+    notes: tuple[str, ...]
 
     @property
     def again(self) -> int:
@@ -62,8 +64,7 @@ class Plan:
     def effect(self) -> str:
         again = f"{counted(self.again, 'record')} will come again"
         skipped = f", and {self.skipped:,} will be skipped" if self.skipped else ""
-        note = database_note(self.group, (each.change for each in self.moves))
-        return f"{again}{skipped}. {note}".rstrip()
+        return " ".join([f"{again}{skipped}.", *filter(None, self.notes)])
 
 
 async def preview(request: PageRequest) -> Response:
@@ -122,19 +123,17 @@ async def _plan(request: PageRequest) -> Plan:
     moves = []
     for change in changes:
         known = lags.get(change.partition)
-        start, end = (known.start_offset, known.end_offset) if known else (None, None)
-        # What retention has removed is not skipped by this move.
-        before = change.after if change.before is None else max(change.before, start or 0)
-        ahead = change.after - before
+        end = known.end_offset if known else None
         lag = None if end is None else max(end - change.after, 0)
-        moves.append(Move(change, max(-ahead, 0), max(ahead, 0), lag))
+        moves.append(Move(change, *seek_counts(change, known), lag))
     if not moves:
         hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
         raise Problem(400, "There is nothing to move", hint=hint)
+    notes = database_note(group, changes), letters_note(changes, lags.values())
     if changes != planned or request.text("partition").strip():
-        return Plan(group, to, moves, _command_with_offsets(group, moves))
+        return Plan(group, to, moves, _command_with_offsets(group, moves), notes)
     options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")
-    return Plan(group, to, moves, command_on(("group", "seek"), group, *options))
+    return Plan(group, to, moves, command_on(("group", "seek"), group, *options), notes)
 
 
 def _as_promised(

@@ -27,6 +27,7 @@ from logd.groups.settings import GroupSettings
 from logd.groups.share.members import ShareGroup, ShareHeartbeat
 from logd.groups.share.refusals import is_consumer_group
 from logd.groups.share_records import (
+    FirstSeen,
     ShareGroupKept,
     ShareKey,
     ShareMemberKept,
@@ -36,14 +37,14 @@ from logd.groups.share_records import (
     WindowKey,
 )
 from logd.groups.subscriptions import Subscriptions
-from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.ids import TopicPartitionId
 from logd.model.share_windows import (
+    NO_START,
     WindowAnswer,
     WindowChange,
     cut_at,
     end_of,
     failed_in,
-    finished_in,
 )
 
 #: The protocol type of a share group, and the name that Kafka gives its assignor.
@@ -57,9 +58,15 @@ class ShareGroups:
     """The part of the groups' machine for share groups. Only `apply` and `forget` change them."""
 
     def __init__(
-        self, settings: GroupSettings, subscriptions: Subscriptions, is_taken: Callable[[str], bool]
+        self,
+        settings: GroupSettings,
+        subscriptions: Subscriptions,
+        is_taken: Callable[[str], bool],
+        offset_reset: Callable[[str], str],
     ) -> None:
-        """`is_taken` says whether a consumer group has an id."""
+        """`is_taken` says whether a consumer group has an id, and `offset_reset` gives a group's
+        `share.auto.offset.reset`."""
+        self._offset_reset = offset_reset
         self._settings = settings
         self._subscriptions = subscriptions
         self._is_taken = is_taken
@@ -193,10 +200,7 @@ class ShareGroups:
         window = before or WindowKept(group.kept.group_id, topic_id, number)
         if name is None or leader_epoch < window.leader_epoch:
             return None, _REFUSED
-        is_new = any(
-            seen.name == name and (seen.topic_id != topic_id or number >= seen.partitions)
-            for seen in group.kept.topics
-        )
+        is_new = any(it.name == name and it.is_new(topic_id, number) for it in group.kept.topics)
         answer = WindowAnswer(True, window.start_offset, window.runs, window.stored_epoch, is_new)
         return replace(window, leader_epoch=leader_epoch, opening=opening, version=0), answer
 
@@ -220,8 +224,9 @@ class ShareGroups:
         """Let windows begin anew at these offsets. A group that does not exist is created."""
         group = self._found_or_new(group_id)
         records: list[GroupRecord] = []
-        if offsets and not group.kept.epoch:
-            records.append(replace(group.kept, epoch=1))
+        kept = replace(group.kept, epoch=group.kept.epoch or 1, topics=self._seen(group, offsets))
+        if offsets and kept != group.kept:
+            records.append(kept)
         room = self._settings.share_windows_max - self._window_count
         for topic_id, number, offset, *_ in offsets:
             before = group.windows.get(TopicPartitionId(topic_id, number))
@@ -230,6 +235,15 @@ class ShareGroups:
             epoch = before.leader_epoch if before else -1
             records.append(WindowKept(group_id, topic_id, number, offset, leader_epoch=epoch))
         return records
+
+    def _seen(self, group: ShareGroup, offsets: Iterable[OffsetToCommit]) -> tuple[FirstSeen, ...]:
+        """The group's topics with those of `offsets`, whose later partitions are new to it too."""
+        seen = {each.name: each for each in group.kept.topics}
+        for topic_id in sorted({each.topic_id for each in offsets}):
+            name = self._subscriptions.name_of(topic_id)
+            if name is not None and name not in seen and len(seen) < self._settings.topics_max:
+                seen[name] = FirstSeen(name, topic_id, self._subscriptions.topics[name].partitions)
+        return tuple(sorted(seen.values()))
 
     def delete_offsets(
         self, group_id: str, partitions: Iterable[TopicPartitionId]
@@ -286,17 +300,25 @@ class ShareGroups:
         found = () if group is None else (group.windows[at] for at in sorted(group.windows))
         return [each for each in found if each.start_offset >= 0 and not is_deleted(each.topic_id)]
 
-    def as_commits(self, group_id: str) -> Iterator[OffsetCommitted]:
-        """The starts of the windows, for tools that know committed offsets."""
-        for each in self.windows(group_id):
-            name = self._subscriptions.name_of(each.topic_id) or ""
-            place = each.topic_id, each.partition, each.start_offset
-            yield OffsetCommitted(group_id, *place, -1, "", 0, name)
+    def unopened(self, group_id: str) -> Iterator[tuple[TopicPartitionId, int]]:
+        """The partitions of the group's topics that are not among `windows`. Each has 0 if it is
+        read from the start of its log, and NO_START if from its end at the first fetch."""
+        group, offset_reset = self.groups[group_id], self._offset_reset(group_id)
+        for seen in group.kept.topics:
+            view = self._subscriptions.topics.get(seen.name)
+            for at in view.ids if view else ():
+                if at not in group.windows or group.windows[at].start_offset < 0:
+                    yield at, NO_START if seen.begins_at_end(*at, offset_reset) else 0
 
-    def finished(self, group_id: str) -> dict[tuple[TopicId, int], int]:
-        """How many offsets beyond the start of each window are no lag."""
-        windows = (each for each in self.windows(group_id) if each.runs)
-        return {(each.topic_id, each.partition): finished_in(each.runs) for each in windows}
+    def as_commits(self, group_id: str) -> Iterator[OffsetCommitted]:
+        """Where the group stands, for tools that know committed offsets."""
+        starts = [
+            (each.topic_id, each.partition, each.start_offset) for each in self.windows(group_id)
+        ]
+        starts += ((*at, start) for at, start in self.unopened(group_id) if start >= 0)
+        for place in sorted(starts):
+            name = self._subscriptions.name_of(place[0]) or ""
+            yield OffsetCommitted(group_id, *place, -1, "", 0, name)
 
     # --- losses ------------------------------------------------------------------------------
 

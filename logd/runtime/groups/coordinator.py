@@ -43,6 +43,7 @@ from logd.model.access import Mode, TokenGroups
 from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.node_config import NodeConfig
+from logd.model.share_settings import offset_reset_of
 from logd.model.share_windows import WindowChange
 from logd.model.transactions import Marker, Transactional
 from logd.runtime.groups.accepted_losses import follow_loss, new_losses
@@ -136,7 +137,11 @@ class GroupCoordinator:
         )
         self._context = MachineContext(
             noun=_TOPIC.noun,
-            new_machine=lambda: Groups(settings, new_pattern=compile_pattern),
+            new_machine=lambda: Groups(
+                settings,
+                new_pattern=compile_pattern,
+                share_offset_reset=lambda it: offset_reset_of(metadata.image.group_config(it)),
+            ),
             stored=GROUP_RECORDS,
             serving=lambda: serving() and not metadata.image.is_restoring,
             disk=disk,
@@ -286,12 +291,11 @@ class GroupCoordinator:
         return await driver.decide(lambda groups, now_ms, _: groups.share_heartbeat(said, now_ms))
 
     async def move_share_group(self, request: Commit) -> Outcomes:
-        """Set start offsets, as `commit` sets committed ones."""
+        """Set start offsets, also beyond the end of a log, as `commit_as_given` does."""
         driver = self._coordinators.driver_of(request.group_id)
-        ends = await self._ends(request.offsets)
 
         def move(groups: Groups, _now_ms: int, _wall_ms: int) -> Decision[Outcomes]:
-            decision = groups.move_share_group(request, ends)
+            decision = groups.move_share_group(request, {})
             self._losses.committing(groups, request, decision.reply)
             return decision
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 
 from logd_wire.errors import LogdError
 
 from logd.groups import Groups
+from logd.groups.share_records import WindowKept
 from logd.model.ids import TopicId, TopicPartitionId
+from logd.model.share_windows import finished_in
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.peers import Bounds, BoundsAnswer, BoundsQuery
 
@@ -23,8 +25,10 @@ class Position:
     partition: TopicPartitionId
     member_id: str
     offset: int
-    #: Offsets beyond `offset` that a share group has finished.
-    finished: int = 0
+    #: Those of a share group's window.
+    runs: tuple[int, ...] = ()
+    #: A share group has yet to fetch here. It will begin at the log's start, or with -1 at its end.
+    is_unopened: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +50,10 @@ def positions(groups: Groups, group_id: str) -> Pausing[list[Position]]:
 
     The result is as of this call, whatever the machine decides during the pauses.
     """
-    return _positions(
-        groups.stored_offsets(group_id), groups.owners(group_id), groups.shares.finished(group_id)
-    )
+    if group_id in groups.shares.groups:
+        windows, unopened = groups.shares.windows(group_id), list(groups.shares.unopened(group_id))
+        return _share_positions(windows, unopened, groups.assigned(group_id))
+    return _positions(groups.stored_offsets(group_id), groups.owners(group_id))
 
 
 def positions_of_many(
@@ -60,7 +65,6 @@ def positions_of_many(
 def _positions(
     stored: Iterable[tuple[TopicId, int, int]],
     owners: Iterable[tuple[TopicPartitionId, str]],
-    finished: Mapping[tuple[TopicId, int], int],
 ) -> Pausing[list[Position]]:
     #: Member id and offset, by topic and number. Numbers sort much faster than pairs.
     topics: defaultdict[TopicId, dict[int, tuple[str, int]]] = defaultdict(dict)
@@ -77,9 +81,25 @@ def _positions(
     for topic_id in sorted(topics):
         for number in sorted(topics[topic_id]):
             at = TopicPartitionId(topic_id, number)
-            found.append(Position(at, *topics[topic_id][number], finished.get(at, 0)))
+            found.append(Position(at, *topics[topic_id][number]))
             yield from pause_if_due(done)
     return found
+
+
+def _share_positions(
+    windows: Iterable[WindowKept],
+    unopened: Iterable[tuple[TopicPartitionId, int]],
+    owners: Mapping[TopicPartitionId, str],
+) -> Pausing[list[Position]]:
+    found, done = {}, count(1)
+    for each in windows:
+        at = TopicPartitionId(each.topic_id, each.partition)
+        found[at] = Position(at, owners.get(at, ""), each.start_offset, each.runs)
+        yield from pause_if_due(done)
+    for at, start in unopened:
+        found[at] = Position(at, owners.get(at, ""), start, is_unopened=True)
+        yield from pause_if_due(done)
+    return [found[at] for at in sorted(found)]
 
 
 def queries(found: Iterable[Position]) -> list[BoundsQuery]:
@@ -97,11 +117,18 @@ def lags(found: Iterable[Position], answers: Iterable[BoundsAnswer], wall_ms: in
 def _lag(position: Position, answer: BoundsAnswer, wall_ms: int) -> Lag:
     if isinstance(answer, LogdError):
         return Lag(position, None, -1, -1, answer)
+    if position.is_unopened:
+        if position.offset < 0:
+            return Lag(position, answer, 0, 0, None)
+        position = replace(position, offset=answer.start_offset)
     if position.offset < 0:
         return Lag(position, answer, -1, -1, None)
     # What retention took is not to be finished any more; what is not committed yet is not there.
     records = max(answer.high_watermark - max(position.offset, answer.start_offset), 0)
-    records -= answer.skipped + (position.finished if position.offset >= answer.start_offset else 0)
+    finished = finished_in(position.offset, position.runs) if position.runs else ()
+    records -= answer.skipped + sum(
+        max(end - max(first, answer.start_offset), 0) for first, end in finished
+    )
     if records <= 0:
         return Lag(position, answer, 0, 0, None)
     appended_ms = answer.append_time_ms

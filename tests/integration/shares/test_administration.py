@@ -115,7 +115,9 @@ def test_offsets_create_a_group_and_are_deleted_by_topic_or_with_it():
         await (await begin(cluster)).leave()
         await cluster.admin().delete_group(GROUP)
         assert await cluster.admin().list_groups() == []
-        assert await move(cluster, 11) is Code.OFFSET_OUT_OF_RANGE
+        assert await move(cluster, -2) is Code.OFFSET_OUT_OF_RANGE
+        assert await move(cluster, 11) is Code.NONE
+        assert await offsets(cluster) == [(11, 0)]
         assert await move(cluster, 8) is Code.NONE
         a = await Member(cluster).join()
         assert await a.offsets() == [8, 9]

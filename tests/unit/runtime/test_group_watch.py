@@ -23,7 +23,7 @@ class ManyGroups:
         self.count = count
         self.looked_at: list[str] = []
         self.pauses: list[int] = []
-        self.shares = SimpleNamespace(finished=lambda _group_id: {})
+        self.shares = SimpleNamespace(groups={})
 
     def listing(self) -> list[Any]:
         return [SimpleNamespace(group_id=f"g{number}", members=0) for number in range(self.count)]

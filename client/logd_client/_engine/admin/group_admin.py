@@ -192,12 +192,15 @@ class GroupAdmin:
         commits = await self._commits(group_id, () if isinstance(to, Mapping) else names)
         before = {tp: each.offset for tp, each in commits.items()}
         in_database = {tp for tp, it in commits.items() if it.metadata.startswith(_DATABASE_MARK)}
-        if not before and not names and not isinstance(to, Mapping):
+        shared = [] if isinstance(to, Mapping) else await self._shared_partitions(group_id)
+        before |= {it.partition: it.committed for it in shared if it.committed is not None}
+        read = {*before, *(each.partition for each in shared)}
+        if not read and not names and not isinstance(to, Mapping):
             raise GroupNotFoundError(
                 f"group {group_id!r} has no committed offsets",
                 hint="choose the topics to reset: topics=[...], --topic",
             )
-        after = await self._places(to, shift, before, await self._chosen(before, to, names))
+        after = await self._places(to, shift, before, await self._chosen(read, to, names))
         if not dry_run:
             await self._store(group_id, after, in_database)
         return [
@@ -216,13 +219,23 @@ class GroupAdmin:
                 "`logd group describe GROUP -m` names them",
             )
 
+    async def _shared_partitions(self, group_id: str) -> list[GroupLag]:
+        """Those that a share group subscribes to, also before it has fetched from them."""
+        try:
+            is_share = (await self.describe_group(group_id)).type == "share"
+        except GroupNotFoundError:
+            return []
+        return (
+            [it for it in await self.group_lag(group_id) if it.partition.topic] if is_share else []
+        )
+
     async def _chosen(
-        self, before: Mapping[TopicPartition, int], to: Place | None, names: Sequence[str]
+        self, read: Iterable[TopicPartition], to: Place | None, names: Sequence[str]
     ) -> list[TopicPartition]:
         if isinstance(to, Mapping):
             return sorted(tp for tp in to if not names or tp.topic in names)
         if not names:
-            return sorted(before)
+            return sorted(read)
         await self._ids(names)
         return [
             TopicPartition(name, number)
@@ -376,4 +389,7 @@ def _lag(each: pb.PartitionLag) -> GroupLag:
         lag_ms=if_known(each.lag_ms),
         error=each.error.message,
         lost=each.lost,
+        dead_letters_waiting=each.dead_letters_waiting,
+        delivered=each.delivered,
+        finished=tuple(map(range, each.finished[::2], each.finished[1::2])),
     )
