@@ -571,6 +571,19 @@ class Admin:
         """Return a group's committed offsets, each the next offset to read in its partition."""
         return self._life.run(self._life.use().groups.committed(group_id), "group_offsets")
 
+    def group_commits(self, group_id: str) -> dict[TopicPartition, tuple[int, str]]:
+        """Return a group's committed offsets, each with the metadata that was stored with it."""
+        return self._life.run(self._life.use().groups.commits(group_id), "group_commits")
+
+    def store_group_commits(
+        self, group_id: str, commits: Mapping[TopicPartition, tuple[int, str]]
+    ) -> None:
+        """Commit offsets for a group without members, each with up to 4 096 bytes of metadata.
+
+        Raises UnknownTopicError, OffsetOutOfRangeError and GroupNotEmptyError.
+        """
+        self._life.run(self._life.use().groups.store(group_id, commits), "store_group_commits")
+
     def alter_group_offsets(
         self,
         group_id: str,

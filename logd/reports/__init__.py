@@ -13,6 +13,7 @@ drain        the plan that empties a node
 times        the notation of times, durations and sizes
 places       the notation of places in a log
 trim         the offsets before which a trim removes records
+redrive      which dead letters are sent back, and the commits that remember it
 key_places   the partitions that a tombstone must reach
 spellings    the ways in which stored bytes are written for people
 search       the search for a text under all those spellings

@@ -15,6 +15,7 @@ from logd.reports.commands import command_on
 
 if TYPE_CHECKING:
     from logd_client import Record
+    from logd_wire import Headers
 
 HEADER_PREFIX: Final = "logd-dlq-"
 HEADER_PREFIXES: Final = (HEADER_PREFIX, DEAD_LETTER_HEADER)
@@ -52,10 +53,11 @@ def dead_letter_of(record: Record[Any, Any]) -> DeadLetter | None:
     return DeadLetter(fields["topic"], partition, cause or "unknown", is_copy=not is_bare)
 
 
-def redrive_command(topic: str, origin: str, group: str) -> str:
-    """Through a file, because `consume` commits what it has printed even if `produce` fails."""
-    read = command_on(("consume",), topic, "-g", group, "-e", "-J")
-    return f"{read} > letters.jsonl && {command_on(('produce',), origin, '-J')} < letters.jsonl"
+def way_back(letter: DeadLetter, headers: Headers, partitions: int) -> tuple[Headers, int | None]:
+    """The headers and the partition with which a letter returns to its topic, if that has so many
+    `partitions`. It keeps its key and value, and gets the present time."""
+    own = tuple(each for each in headers if not each[0].startswith(HEADER_PREFIXES))
+    return own, letter.partition if letter.partition in range(partitions) else None
 
 
 def unread_finding(topic: str, count: int, example: DeadLetter) -> Finding:

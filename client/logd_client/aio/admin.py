@@ -566,6 +566,19 @@ class Admin:
         """Return a group's committed offsets, each the next offset to read in its partition."""
         return await self._life.arun(self._life.use().groups.committed(group_id))
 
+    async def group_commits(self, group_id: str) -> dict[TopicPartition, tuple[int, str]]:
+        """Return a group's committed offsets, each with the metadata that was stored with it."""
+        return await self._life.arun(self._life.use().groups.commits(group_id))
+
+    async def store_group_commits(
+        self, group_id: str, commits: Mapping[TopicPartition, tuple[int, str]]
+    ) -> None:
+        """Commit offsets for a group without members, each with up to 4 096 bytes of metadata.
+
+        Raises UnknownTopicError, OffsetOutOfRangeError and GroupNotEmptyError.
+        """
+        await self._life.arun(self._life.use().groups.store(group_id, commits))
+
     async def alter_group_offsets(
         self,
         group_id: str,

@@ -38,7 +38,10 @@ The input is text: a byte-order mark, CRLF and UTF-16 make no difference, and bi
 --raw or -D. A line that cannot be read ends the command, after the lines before it have been sent.
 
 A tombstone without a partition goes to every partition that has its key, so the command first
-reads the topic. -J keeps each record's partition, and returns a dead letter to its origin's.
+reads the topic. -J keeps each record's partition.
+
+-J sends a dead letter of this topic back, as `logd topic redrive` does. It leaves out those of
+other topics, and then ends with code 1.
 
 \b
 Examples:
@@ -127,6 +130,11 @@ Repartition = Annotated[
     typer.Option("--repartition", help="With -J: choose partitions by key, not as the lines say."),
 ]
 
+CopyLetters = Annotated[
+    bool,
+    typer.Option("--copy-letters", help="With -J: store dead letters of any topic as they are."),
+]
+
 ValueSchema = Annotated[
     str | None,
     typer.Option(
@@ -194,6 +202,7 @@ def produce(
     ] = None,
     json_lines: JsonLines = False,
     repartition: Repartition = False,
+    copy_letters: CopyLetters = False,
     file: Annotated[
         str | None,
         typer.Option("--file", "-l", metavar="FILE", help="Read this file instead of stdin."),
@@ -220,7 +229,7 @@ def produce(
     recipe = _recipe(key, key_delimiter, headers, partition, template, empty_is_null, json_lines)
     if empty_is_null and json_lines:
         invocation.refuse_unused("-Z", 'with -J: a tombstone has "payload": null')
-    recipe = _checked(recipe, repartition=repartition)
+    recipe = _checked(recipe, repartition=repartition, copy_letters=copy_letters)
     recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
     parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
     options = {
@@ -273,7 +282,7 @@ def _recipe(
     )
 
 
-def _checked(recipe: Recipe, *, repartition: bool) -> Recipe:
+def _checked(recipe: Recipe, *, repartition: bool, copy_letters: bool) -> Recipe:
     """Refuse two sources of one field."""
     from dataclasses import replace
 
@@ -284,7 +293,9 @@ def _checked(recipe: Recipe, *, repartition: bool) -> Recipe:
         raise UsageProblem("-p names the one partition, so it excludes --repartition and %p in -f")
     if repartition and not recipe.envelopes:
         raise UsageProblem("--repartition needs -J: other lines are placed by their keys anyway")
-    return replace(recipe, repartitions=True) if repartition else recipe
+    if copy_letters and not recipe.envelopes:
+        raise UsageProblem("--copy-letters needs -J: other lines are no dead letters")
+    return replace(recipe, repartitions=repartition, copies_letters=copy_letters)
 
 
 def _with_schemas(
@@ -384,6 +395,7 @@ def _send(
     progress = Progress(invocation, f"to {topic}")
     started = time.monotonic()
     producer = open_producer(invocation, **options)
+    parser.partition_count = functools.cache(lambda: len(producer.partitions_for(topic)))
     sender = Sender(
         producer, topic, rate_per_second=rate, on_progress=progress.update, on_refused=refused
     )
@@ -403,12 +415,28 @@ def _send(
             parser.warn_of_missing_keys()
             summarize(invocation, sender, time.monotonic() - started)
         if failure is None:
+            _refuse_foreign_letters(parser, topic)
             return
         if sender.accepted:
             complain(extent(sender, parser.unit, parser.skip))
         if isinstance(failure, LogdError):
             failure = suggest_topic(failure, topic, invocation)
         raise failure
+
+
+def _refuse_foreign_letters(parser: Parser, topic: str) -> None:
+    if foreign := parser.foreign_letters:
+        from logd_wire.errors import InvalidRecordError
+        from logd_wire.words import counted
+
+        from logd.reports.redrive import named
+
+        raise InvalidRecordError(
+            f"left out {counted(foreign.total(), 'dead letter')} of {named(foreign)}; every other "
+            f"line went to {topic}",
+            hint="give the same input to `logd produce -J` for each of those topics; "
+            "--copy-letters would store them here",
+        )
 
 
 @contextlib.contextmanager

@@ -358,6 +358,42 @@ def trim(
     topic_trim.trim_topic(invocation, name, bound, numbers, dry_run=dry_run)
 
 
+REDRIVE_HELP = """Send the dead letters in a topic back to the topics in which they have failed.
+
+Each returns to its own partition, without the headers about its failure, and every group there gets
+it again. The group commits letters once they are stored, so the next run continues from there, as
+does the console. After an error it may repeat some.
+
+Letters without a copy of their record, and those whose topic does not exist, are skipped and
+counted. For the latter it asks in a terminal. No letter is deleted.
+
+\b
+Examples:
+  logd topic redrive dlq.images
+  logd topic redrive shop.dead -g shop.dead.logd-redrive
+"""
+
+
+@app.command("redrive", cls=Command, help=REDRIVE_HELP)
+def redrive(
+    ctx: typer.Context,
+    name: Name,
+    groups: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--group",
+            "-g",
+            metavar="GROUP",
+            help="The group that keeps the progress; repeatable. Default: redrive.",
+        ),
+    ] = None,
+) -> None:
+    from logd.cli.actions import redrive
+    from logd.reports.attention import REDRIVE_GROUP
+
+    redrive.redrive(invocation_of(ctx), name, groups or [REDRIVE_GROUP])
+
+
 REPAIR_HELP = """Repair damaged records from other replicas, and list unrecoverable records.
 
 Nodes automatically repair damage that a read or the scrubber finds. If no replica has an intact

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from logd_wire import exact_json
 
-from logd.model.share_letters import DEAD_LETTER_HEADER, is_bare_letter
-
 if TYPE_CHECKING:
     from logd_wire import Headers
+
+    from logd.reports.dead_letters import DeadLetter
 
 #: How JSON for a schema is parsed: no digit and no repeated field is dropped.
 EXACT: Final[dict[str, Any]] = {
@@ -19,8 +19,6 @@ EXACT: Final[dict[str, Any]] = {
     "object_pairs_hook": exact_json.unique_members,
 }
 _SCHEMA_OPTIONS: Final = {"key_schema_id": "--key-schema", "value_schema_id": "--schema"}
-_ORIGIN: Final = f"{DEAD_LETTER_HEADER}topic"
-_ORIGIN_BYTES: Final = _ORIGIN.encode()
 #: What `consume -J` and kcat write for a record of text, and for any record.
 _TEXT_FIELDS: Final = frozenset(
     {"topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload"}
@@ -39,12 +37,11 @@ class PartEncoder(Protocol):
 
 def read_envelope(
     line: bytes,
-    topic: str,
     *,
     encode_key: PartEncoder | None = None,
     encode_value: PartEncoder | None = None,
 ) -> tuple[bytes | None, bytes | None, Headers, int | None, Any]:
-    """Value, key, headers, partition in `topic` and timestamp of a line that `consume -J` made.
+    """Value, key, headers, partition and timestamp of a line that `consume -J` made.
 
     With an encoder, that part is any JSON value, as `consume --decode -J` prints it.
     Raises ValueError.
@@ -71,20 +68,11 @@ def read_envelope(
     else:
         key = _bytes_of(document.get("key"), is_base64=False)
         value = _bytes_of(document["payload"], is_base64=False)
-    exact = document.get("headers_base64")
-    items = document.get("headers", []) if exact is None else exact
-    if not isinstance(items, list) or len(items) % 2:
-        raise ValueError("headers are no list of names and values")
-    headers = [
-        (str(items[at]), _bytes_of(items[at + 1], is_base64=exact is not None))
-        for at in range(0, len(items), 2)
-    ]
+    headers = _headers(document)
     partition = document.get("partition")
     if partition is not None and (type(partition) is not int or partition < 0):
         raise ValueError(f"{str(partition)[:40]!r} is no partition")
-    if headers and b"dlq" in line and document.get("topic") != topic:
-        partition = _origin_of(headers, topic, partition)
-    return value, key, tuple(headers), partition, document.get("ts")
+    return value, key, headers, partition, document.get("ts")
 
 
 def _refuse_unknown(document: dict[str, Any]) -> None:
@@ -96,25 +84,37 @@ def _refuse_unknown(document: dict[str, Any]) -> None:
             )
 
 
-def _origin_of(headers: Any, topic: str, partition: int | None) -> int | None:
-    """A dead letter of `topic` returns to where it has failed, not to its own partition."""
+def _headers(document: dict[str, Any]) -> Headers:
+    exact = document.get("headers_base64")
+    items = document.get("headers", []) if exact is None else exact
+    if not isinstance(items, list) or len(items) % 2:
+        raise ValueError("headers are no list of names and values")
+    return tuple(
+        [
+            (str(items[at]), _bytes_of(items[at + 1], is_base64=exact is not None))
+            for at in range(0, len(items), 2)
+        ]
+    )
+
+
+def letter_in(line: bytes, topic: str) -> DeadLetter | None:
+    """None for any other line, and for a dead letter that was read from `topic` itself."""
+    if b"dlq" not in line:
+        return None
     from logd_client import Record
 
     from logd.reports.dead_letters import dead_letter_of
 
-    letter = dead_letter_of(Record("", -1, -1, None, None, headers, -1))
-    return letter.partition if letter and letter.topic == topic else partition
-
-
-def is_bare_letter_from(topic: str, line: bytes) -> bool:
-    """Whether the line is a dead letter that only names a record of `topic`."""
-    if _ORIGIN_BYTES not in line:
-        return False
     try:
-        value, key, headers, *_ = read_envelope(line, topic)
-    except ValueError:
-        return False
-    return (_ORIGIN, topic.encode()) in headers and is_bare_letter(key, value, headers)
+        document = json.loads(line)
+        source, headers = document.get("topic"), _headers(document)
+    except (ValueError, RecursionError, AttributeError):
+        # `read_envelope` says what is wrong with it.
+        return None
+    key, value = (document.get(f"{it}_base64", document.get(it)) for it in ("key", "payload"))
+    return (
+        None if source == topic else dead_letter_of(Record(source, -1, -1, key, value, headers, -1))
+    )
 
 
 def _part(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import field
 from itertools import compress
@@ -14,13 +15,14 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
-from logd.cli.input.envelopes import is_bare_letter_from, read_envelope
+from logd.cli.input.envelopes import letter_in, read_envelope
 from logd.cli.input.lines import read_chunks, split, text_chunks
 from logd.cli.input.template import InputTemplate
 from logd.model.share_letters import WHY_BARE
 
 if TYPE_CHECKING:
     from logd.cli.input.json_values import Encoder
+    from logd.reports.dead_letters import DeadLetter
 
 Record = ProducerRecord[bytes, bytes]
 
@@ -44,6 +46,8 @@ class Recipe:
     envelopes: bool = False
     #: Whether the partition in such a document is left out.
     repartitions: bool = False
+    #: Whether dead letters among such documents are records like any other.
+    copies_letters: bool = False
     #: What writes the JSON of a key or a value with its schema. It raises ValueError.
     encode_key: Encoder | None = None
     encode_value: Encoder | None = None
@@ -103,6 +107,10 @@ class Parser:
         self._keyless = 0
         self._first_keyless = ""
         self._doubts: set[str] = set()
+        #: The dead letters of other topics, which were left out, by topic.
+        self.foreign_letters: Counter[str] = Counter()
+        #: Asks for the topic's number of partitions. Only a dead letter needs it.
+        self.partition_count: Callable[[], int] = lambda: 0
 
     def chunks(self, stream: BinaryIO) -> Iterator[Chunk]:
         """Yield the records of `stream`. Raises BadLine and NotText."""
@@ -147,11 +155,8 @@ class Parser:
         if skips_blanks and min(lines) < b"!":
             wanted = [bool(line.strip()) or self._blank_is_record(line) for line in lines]
             lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
-        if self.recipe.envelopes:
-            wanted = [not is_bare_letter_from(self._topic, line) for line in lines]
-            if not all(wanted):
-                self._warn(f"dead letters without a copy are not sent back: {WHY_BARE}")
-                lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
+        if self.recipe.envelopes and not all(wanted := list(map(self._is_wanted, lines))):
+            lines, numbers = list(compress(lines, wanted)), list(compress(numbers, wanted))
         records: list[Record] = []
         problem = None
         try:
@@ -170,6 +175,18 @@ class Parser:
             may_be_title = not self._parsed_lines and not lines[0].startswith((b"{", b"["))
             hint = f"if it is a header, leave it out with --skip {number}" if may_be_title else ""
             raise BadLine(number, InvalidRecordError(problem, hint=hint))
+
+    def _letter_in(self, line: bytes) -> DeadLetter | None:
+        return None if self.recipe.copies_letters else letter_in(line, self._topic)
+
+    def _is_wanted(self, line: bytes) -> bool:
+        if b"dlq" not in line or (letter := self._letter_in(line)) is None:
+            return True
+        if letter.topic != self._topic:
+            self.foreign_letters[letter.topic] += 1
+        elif not letter.is_copy:
+            self._warn(f"dead letters without a copy are not sent back: {WHY_BARE}")
+        return letter.topic == self._topic and letter.is_copy
 
     def _blank_is_record(self, line: bytes) -> bool:
         """Blanks may be delimiters or a value, and an empty line the tombstone of -k with -Z."""
@@ -222,8 +239,13 @@ class Parser:
         keeps_partition = recipe.partition is None and not recipe.repartitions
         for line in lines:
             value, own_key, headers, partition, timestamp = read_envelope(
-                line, self._topic, encode_key=recipe.encode_key, encode_value=recipe.encode_value
+                line, encode_key=recipe.encode_key, encode_value=recipe.encode_value
             )
+            if headers and (letter := self._letter_in(line)) is not None:
+                from logd.reports.dead_letters import way_back
+
+                headers, partition = way_back(letter, headers, self.partition_count())
+                timestamp = None
             if key is not None and own_key not in (None, key):
                 raise ValueError("it has another key than -k; leave out one of them")
             yield ProducerRecord(

@@ -16,6 +16,7 @@ from logd.console.registry import Registry
 from logd.console.sampling import activity
 from logd.console.topics.matching import Excerpt
 from logd.console.topics.reading import Scan
+from logd.console.topics.redrive import sent_among
 from logd.console.topics.view import PARTITIONS_MAX, Gaps, View, reader_of
 from logd.console.web import PageRequest, Response
 from logd.reports.topics import summary_document
@@ -60,6 +61,7 @@ async def topic_page(request: PageRequest) -> Response:
         **await _about(request, view),
         **_progress(view, scan, gaps, running=goes_on, error=found.error),
         "records": found.records,
+        "sent": await sent_among(request, view.topic, found.records),
         "subjects": await request.clients.shared(Registry).subjects_of(view.topic.name),
         "is_tail": is_tail,
         "ends": view.cursor(found.ends),
@@ -104,7 +106,10 @@ async def _search_on(
             records = scan.take()
             running = not (scan.is_done or error) and time.monotonic() < deadline
             progress = _progress(view, scan, gaps, running=running, error=error)
-            yield request.render("topics/part.html", records=records, **progress).encode()
+            sent = await sent_among(request, view.topic, records)
+            yield request.render(
+                "topics/part.html", records=records, sent=sent, **progress
+            ).encode()
     yield tail.encode()
 
 

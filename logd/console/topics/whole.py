@@ -15,6 +15,7 @@ from logd.console.topics.reading import Spans
 from logd.console.topics.view import View, reader_of
 from logd.console.web import PageRequest, Problem, Response, command_on
 from logd.model.queue_config import is_queue
+from logd.reports.dead_letters import dead_letter_of
 from logd.reports.messages import readable_headers
 from logd.reports.records import envelope, timestamp_type
 
@@ -71,6 +72,7 @@ async def record_page(request: PageRequest) -> Response:
         record=decoded if shows_decoded else record,
         size=len(record.value or b""),
         framings=framings(decoded),
+        letter=dead_letter_of(record),
         has_decoded=decoding.has_decoded,
         shows_decoded=shows_decoded,
         line=consume_command(record, *["--decode"] * shows_decoded),
@@ -84,6 +86,9 @@ async def record_page(request: PageRequest) -> Response:
 async def record_value(request: PageRequest) -> Response:
     """The bytes of a record's value, as a file."""
     topic, record = await record_at(request)
+    if (letter := dead_letter_of(record)) and not letter.is_copy:
+        hint = "It has no value to download."
+        raise Problem(404, "This dead letter has no copy of its record", hint=hint)
     if record.value is None:
         raise Problem(404, "This record is a tombstone", hint="It has no value to download.")
 

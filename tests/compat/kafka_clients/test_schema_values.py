@@ -61,7 +61,7 @@ def copied(node, tmp_path):
         shell.out("produce", topic, "-J", "--schema", f"{topic}-value", stdin=printed)
         lines = shell.out("consume", topic, "-eJ").splitlines()[len(values) :]
         shell.out("topic", "delete", topic, "--yes")
-        return [read_envelope(line, pytest.fail)[0] for line in lines]
+        return [read_envelope(line)[0] for line in lines]
 
     return copy
 

@@ -52,7 +52,7 @@ async def page(tab):
 @contextmanager
 def _site(settings):
     with serve(settings) as node, console_of(node.grpc, free_port()) as console:
-        yield SimpleNamespace(address=node.grpc, amqp=node.amqp, url=console.url)
+        yield SimpleNamespace(address=node.grpc, amqp=node.amqp, kafka=node.kafka, url=console.url)
 
 
 @pytest.fixture(scope="module")

@@ -67,5 +67,5 @@ def test_a_dead_letter_without_a_copy_is_not_sent_back_but_can_be_moved(node: Sh
     assert node.out("consume", "origin", "-e") == b"copy\n"
     node.out("produce", "origin", "-J", stdin=letters.splitlines()[0])
     assert node.out("consume", "origin", "-e") == b"copy\n"
-    node.out("produce", "dlq.moved", "-J", stdin=letters)
+    node.out("produce", "dlq.moved", "-J", "--copy-letters", stdin=letters)
     assert len(node.out("consume", "dlq.moved", "-e", "-J").splitlines()) == 3

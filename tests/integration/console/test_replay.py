@@ -6,7 +6,7 @@ import pytest
 from logd_client import Acl, AuthError, TopicPartition
 from logd_client.aio import Consumer, Producer
 
-from logd.console.topics import redrive
+from logd.reports import redrive
 from tests.integration.console.test_exact_answers import agree
 from tests.integration.console.test_overview import kinds, showing
 from tests.integration.console.test_topic_pages import START_MS, all_pages, downloaded
@@ -80,8 +80,6 @@ async def test_letters_that_were_not_stored_are_not_committed(console):
     await fail(console, random.Random(1).randbytes(5_000))
     await console.admin.alter_topic_config("t", {"max.message.bytes": 2_000})
     assert (await console.post("/topics/dead/redrive", confirm="yes")).status_code >= 400
-    await fail(console, b"1", origin="gone")
-    assert (await console.post("/topics/dead/redrive", confirm="yes")).status_code == 404
     assert await console.admin.group_offsets("redrive") == {("dead", 0): 0}
 
 

@@ -58,7 +58,7 @@ async def all_pages(console, path, partitions=1, **query):
 async def downloaded(console, topic="t", **query):
     answer = await console.get(f"/topics/{topic}/download", **query)
     assert "attachment" in answer.headers["content-disposition"]
-    return [read_envelope(line, pytest.fail) for line in answer.content.splitlines()]
+    return [read_envelope(line) for line in answer.content.splitlines()]
 
 
 async def test_the_list_says_how_to_fill_it_and_sorts_and_filters(console):

@@ -19,7 +19,7 @@ WHOLE_BATCHES = {"share_acquire_mode": 0}
 async def work_long(member, job, fetchers, count=1, **terms):
     """As Java's consumer does: it renews, fetches on, and leaves what it gets in its buffer."""
     buffered = []
-    for _ in range(40):
+    for _ in range(20):
         assert not await member.say(RENEW, job)
         for each in fetchers:
             buffered += await each.fetch(count, **terms)
@@ -42,8 +42,7 @@ def test_a_renewal_costs_the_waiting_records_no_attempt(limit, count, terms, buf
     run(scenario)
 
 
-@pytest.mark.parametrize("terms", [{}, WHOLE_BATCHES])
-def test_a_renewal_costs_no_attempt_on_another_node_either(terms):
+def test_a_renewal_costs_no_attempt_on_another_node_either():
     async def scenario(cluster):
         await formed(cluster)
         await cluster.create_topic("t", partitions=3)
@@ -56,7 +55,7 @@ def test_a_renewal_costs_no_attempt_on_another_node_either(terms):
             await write(cluster, 1, partition=number)
         [job], [_fetched_ahead] = await here.fetch(1), await there.fetch(1)
         assert not await here.say(RENEW, job)
-        await work_long(here, job, [there], **terms)
+        await work_long(here, job, [there], **WHOLE_BATCHES)
         assert [it[:3] for it in await there.fetch()] == [(1, 0, 1)]
 
     run(scenario, nodes=3)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
@@ -129,6 +129,10 @@ class GroupAdmin:
         that is among `names`."""
         return {tp: each.offset for tp, each in (await self._commits(group_id, names)).items()}
 
+    async def commits(self, group_id: str) -> dict[TopicPartition, tuple[int, str]]:
+        found = await self._commits(group_id, ())
+        return {tp: (each.offset, each.metadata) for tp, each in found.items()}
+
     async def _commits(self, group_id: str, names: Iterable[str]) -> dict[TopicPartition, Any]:
         request = pb.FetchOffsetsRequest(group_id=group_id, member_epoch=-1)
         answer = await self._call(group_id, methods.FETCH_OFFSETS, request)
@@ -202,7 +206,8 @@ class GroupAdmin:
             )
         after = await self._places(to, shift, before, await self._chosen(read, to, names))
         if not dry_run:
-            await self._store(group_id, after, in_database)
+            marks = dict.fromkeys(in_database, _DATABASE_MARK)
+            await self.store(group_id, {tp: (at, marks.get(tp, "")) for tp, at in after.items()})
         return [
             OffsetChange(tp, before.get(tp), after[tp], tp in in_database) for tp in sorted(after)
         ]
@@ -286,13 +291,8 @@ class GroupAdmin:
         found = await all_offsets(self._cluster, self._clock, dict.fromkeys(partitions, spec))
         return {tp: answer.offset for tp, answer in found.items()}
 
-    async def _store(
-        self,
-        group_id: str,
-        offsets: Mapping[TopicPartition, int],
-        in_database: Container[TopicPartition],
-    ) -> None:
-        wanted = sorted(offsets)
+    async def store(self, group_id: str, commits: Mapping[TopicPartition, tuple[int, str]]) -> None:
+        wanted = sorted(commits)
         ids = await self._ids({tp.topic for tp in wanted})
         for first in range(0, len(wanted), COMMIT_OFFSETS_MAX):
             request = pb.CommitOffsetsRequest(group_id=group_id, member_epoch=-1)
@@ -300,9 +300,9 @@ class GroupAdmin:
                 request.offsets.add(
                     topic_id=ids[tp.topic],
                     partition=tp.partition,
-                    offset=offsets[tp],
+                    offset=commits[tp][0],
                     leader_epoch=-1,
-                    metadata=_DATABASE_MARK if tp in in_database else "",
+                    metadata=commits[tp][1],
                 )
             answer = await self._call(group_id, methods.COMMIT_OFFSETS, request)
             for outcome in answer.outcomes:
