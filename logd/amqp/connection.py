@@ -276,14 +276,14 @@ class AmqpConnection:
             channels=tuple(each.status() for each in channels if each.is_open),
         )
 
-    def _close_if_expired(self) -> bool:
+    def _close_if_token_ended(self) -> bool:
         """The publishes that wait for their rate have arrived in time, and are still stored."""
         logins, session, token = self._edge.services.logins, self._session, self._token
         if session is None or token is None:
             return False
         caller = session.negotiated.login.caller
         is_excused = token.excuses(self.channels.values())
-        if not logins.has_expired(caller):
+        if not logins.has_ended(caller):
             return False
         may_finish = logins.has_only_expired(caller)
         if may_finish and session.is_ending and session.produced.has_delayed(CLOSE_TIMEOUT_MS):
@@ -292,7 +292,7 @@ class AmqpConnection:
             session.is_logged_in.clear()
             return False
         # After this code, clients that recover by themselves connect again.
-        error = AmqpError(Code.CONNECTION_FORCED, str(logins.expiry(caller)))
+        error = AmqpError(Code.CONNECTION_FORCED, str(logins.ending(caller)))
         if may_finish and self._is_slowed:
             self._close_with(error)
             self._straggle()
@@ -301,10 +301,10 @@ class AmqpConnection:
         return True
 
     def rights_changed(self) -> None:
-        if self._close_if_expired():
+        if self._close_if_token_ended():
             return
         login = self._session.negotiated.login if self._session else None
-        if login and not (login.holds() or self._edge.services.logins.has_expired(login.caller)):
+        if login and not (login.holds() or self._edge.services.logins.has_ended(login.caller)):
             text = "the user or the cluster's mode has changed: log in again"
             self.fail(AmqpError(Code.CONNECTION_FORCED, text))
         for channel in list(self.channels.values()):
@@ -422,7 +422,7 @@ class AmqpConnection:
                     self._abandon()
                 self.wire.abort()
             return
-        if self._close_if_expired():
+        if self._close_if_token_ended():
             return
         self._note_activity(now_ms)
         if self._session:

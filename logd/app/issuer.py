@@ -18,8 +18,9 @@ from logd_wire.issuer_urls import is_loopback_url, is_safe_url
 from logd_wire.limits import KIB
 from logd_wire.pem import trust
 
+from logd.model.jwts import signing_keys
 from logd.model.oidc_settings import OidcSection
-from logd.node.logins.issuer_keys import NO_KEY, IssuerKeys, signing_keys
+from logd.node.logins.issuer_keys import NO_KEY, IssuerKeys
 from logd.node.logins.stored_keys import StoredKeys
 from logd.node.logins.tokens import Tokens
 from logd.runtime.ports import Clock, Disk

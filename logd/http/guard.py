@@ -18,12 +18,23 @@ from logd.model.access import ANONYMOUS, Mode, Operation
 from logd.model.addresses import is_loopback
 from logd.node.caller import Caller
 from logd.node.logins.origin import LoginPolicy, Origin
+from logd.node.logins.service import LoginService
 
 _NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 #: No public name server can point these at loopback. Docker's name for its host is `.internal`.
 _LOCAL_HOST: Final = r"(?i)((.*\.)?localhost\.?|.*\.internal|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 FOREIGN_HOST: Final = "without a login, Host has to be localhost or an IP address"
-CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="logd", charset="UTF-8"')
+
+
+def challenges(
+    request: Request, logins: LoginService, realm: str = "logd"
+) -> tuple[tuple[str, str], ...]:
+    """The headers of status 401. Basic comes first, because some tools read only one."""
+    offers = [f'Basic realm="{realm}", charset="UTF-8"']
+    if logins.tokens is not None:
+        has_token = (request.authorization or "").lower().startswith("bearer ")
+        offers.append(f'Bearer realm="{realm}"' + ', error="invalid_token"' * has_token)
+    return tuple(("WWW-Authenticate", each) for each in offers)
 
 
 def may_be_rebound(request: Request, origin: Origin, caller: Caller) -> bool:
@@ -70,7 +81,7 @@ class Guard:
             login = await services.logins.with_header(origin, request.authorization)
             services.security.require(login.caller, Operation.DESCRIBE)
         except AuthenticationError as error:
-            return text_response(401, str(error), CHALLENGE)
+            return text_response(401, str(error), *challenges(request, services.logins))
         except AuthError as error:
             return text_response(403, str(error))
         except OverloadedError as error:

@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl
 
 from logd_wire.errors import ErrorCode
 
-from logd.http.guard import FOREIGN_HOST, may_be_rebound
+from logd.http.guard import FOREIGN_HOST, challenges, may_be_rebound
 from logd.http.messages import JSON, Request, Response, json_response
 from logd.http.watch import NodeWatch
 from logd.management.api import answer
@@ -26,8 +26,8 @@ _STATUSES: Final = {
     ErrorCode.OUTCOME_UNKNOWN: 503,
 }
 #: Some tools send their password only for RabbitMQ's realm.
-_CHALLENGE: Final = ("WWW-Authenticate", 'Basic realm="RabbitMQ Management", charset="UTF-8"')
-_HEADERS: Final = {401: (_CHALLENGE,), 405: (("Allow", "GET, HEAD"),)}
+_REALM: Final = "RabbitMQ Management"
+_HEADERS: Final = {405: (("Allow", "GET, HEAD"),)}
 
 
 async def respond(watch: NodeWatch, request: Request) -> Response:
@@ -37,11 +37,11 @@ async def respond(watch: NodeWatch, request: Request) -> Response:
         body = await answer(await _call(watch, request), request.method, path)
         return Response(204, JSON, b"") if body is None else Response(200, JSON, body)
     except RefusalError as refusal:
-        return _response(refusal)
+        return _response(watch, request, refusal)
     except Exception as raised:
         error = presentable(raised, "the management API")
         status = _STATUSES.get(error.code, 503 if error.retriable else 500)
-        return _response(RefusalError(status, error.text))
+        return _response(watch, request, RefusalError(status, error.text))
 
 
 async def _call(watch: NodeWatch, request: Request) -> Call:
@@ -63,6 +63,8 @@ async def _call(watch: NodeWatch, request: Request) -> Call:
     )
 
 
-def _response(refusal: RefusalError) -> Response:
+def _response(watch: NodeWatch, request: Request, refusal: RefusalError) -> Response:
     response = json_response(refusal.status, refusal.document)
+    if refusal.status == 401 and watch.services is not None:
+        return replace(response, headers=challenges(request, watch.services.logins, _REALM))
     return replace(response, headers=_HEADERS.get(refusal.status, ()))

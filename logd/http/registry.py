@@ -8,7 +8,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode
 
 from logd.http.connection import HttpLimits
-from logd.http.guard import CHALLENGE, FOREIGN_HOST, may_be_rebound
+from logd.http.guard import FOREIGN_HOST, challenges, may_be_rebound
 from logd.http.messages import Request, Response
 from logd.model.addresses import is_loopback
 from logd.model.node_config import NodeConfig
@@ -73,7 +73,7 @@ class RegistryEndpoints:
             meter.failed(str(answer.error_code), duration_ns)
         else:
             meter.succeeded(duration_ns)
-        headers = (CHALLENGE,) if answer.status == 401 else ()
+        headers = challenges(request, self._logins) if answer.status == 401 else ()
         return Response(answer.status, _CONTENT_TYPE, answer.body, headers)
 
     async def _answer(self, request: Request) -> RegistryResponse:

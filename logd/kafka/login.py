@@ -19,7 +19,7 @@ from logd.node.logins.sasl import OAUTHBEARER, Sasl, mechanisms_of
 
 #: A lifetime of 0 would tell the client that its login never ends.
 _LIFETIME_MS_MIN: Final = 1_000
-#: A longer one could overflow a client's timer.
+#: A longer one could overflow a client's timer. The login ends then, also if its token does not.
 _LIFETIME_MS_MAX: Final = 86_400_000
 
 
@@ -28,12 +28,12 @@ def admit(session: KafkaSession, api: str, frame_bytes: int, *, is_early: bool =
 
     `is_early`: it has arrived under a valid token, and has waited for a rate since.
     """
+    logins = session.edge.services.logins
     if session.login is not None:
-        may_be_late = is_early or api in APIS
-        if not (may_be_late and session.edge.services.logins.has_only_expired(session.caller)):
+        may_be_late = is_early or (api in APIS and frame_bytes <= logins.login_bytes_max)
+        if not (may_be_late and logins.has_only_expired(session.caller)):
             check_login(session)
     elif api == "ApiVersions" or api in APIS:
-        logins = session.edge.services.logins
         if frame_bytes > (most := logins.login_bytes_max) and session.owes_login:
             text = f"a request before the login has {frame_bytes} bytes, over {most}"
             if session.sasl is not None:
@@ -42,14 +42,14 @@ def admit(session: KafkaSession, api: str, frame_bytes: int, *, is_early: bool =
     elif session.sasl is not None:
         raise AuthenticationError(f"it sent {api} before the end of its SASL login")
     else:
-        session.log_in(session.edge.services.logins.without_password(session.origin))
+        session.log_in(logins.without_password(session.origin))
 
 
 def check_login(session: KafkaSession) -> None:
     """Raise AuthenticationError if the connection has to log in again."""
     if session.login is not None and not session.login.holds():
-        if (logins := session.edge.services.logins).has_expired(session.caller):
-            raise logins.expiry(session.caller)
+        if (logins := session.edge.services.logins).has_ended(session.caller):
+            raise logins.ending(session.caller)
         raise AuthenticationError("its user or the cluster's mode changed, so it has to log in")
 
 
@@ -58,7 +58,9 @@ async def sasl_handshake(call: KafkaCall, request: Fields) -> Fields:
     logins = call.edge.services.logins
     mechanisms = mechanisms_of(logins)
     renews = session.caller.token is not None and mechanism == OAUTHBEARER and call.version > 0
-    if (session.login or session.sasl) and not renews:
+    # Handshakes alone must not keep a connection whose token has expired.
+    is_under_way = session.sasl is not None and session.sasl.login is None
+    if is_under_way or (session.login and not renews):
         code, session.farewell = Code.ILLEGAL_SASL_STATE, "SASL has to come first, and only once"
     elif mechanism not in mechanisms:
         code = Code.UNSUPPORTED_SASL_MECHANISM
@@ -82,7 +84,6 @@ async def sasl_authenticate(call: KafkaCall, request: Fields) -> Fields:
         return refusal(Code.SASL_AUTHENTICATION_FAILED, message_of(error))
     token, now_ms = session.caller.token, call.edge.clock.wall_ms()
     lifetime_ms = 0 if token is None else max(token.expires_ms - now_ms, _LIFETIME_MS_MIN)
-    lifetime_ms = min(lifetime_ms, _LIFETIME_MS_MAX)
     return {"error_message": None, "auth_bytes": reply, "session_lifetime_ms": lifetime_ms}
 
 
@@ -93,6 +94,8 @@ async def sasl_step(session: KafkaSession, message: bytes) -> bytes:
     if session.sasl.login is not None and session.login is None:
         session.log_in(session.sasl.login)
         session.sends_bare_sasl = False
+    if (token := session.caller.token) is not None:
+        token.expires_ms = min(token.expires_ms, session.edge.clock.wall_ms() + _LIFETIME_MS_MAX)
     return reply
 
 

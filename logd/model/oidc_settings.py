@@ -37,13 +37,31 @@ OIDC_SETTINGS: Final = (
         "aud",
         "The claim that has a token's audience. Amazon Cognito needs `client_id`.",
     ),
+    Setting(
+        "oidc.id_token_audience",
+        Kind.TEXTS,
+        "",
+        "The ids of the clients whose ID tokens log in, for an issuer with opaque access tokens.",
+    ),
+    Setting(
+        "oidc.token_types",
+        Kind.TEXTS,
+        '["JWT", "at+jwt"]',
+        "The `typ` of a token's header must be one of these. A token without one has `JWT`.",
+    ),
+    Setting(
+        "oidc.required_claims",
+        Kind.TEXTS,
+        "",
+        "Claims that every token must have, each as `NAME` or `NAME=VALUE`: `token_use=access`.",
+    ),
     Setting("oidc.user_claim", Kind.TEXT, "sub", "The claim that names a token's user."),
     Setting(
         "oidc.groups_claim",
         Kind.TEXT,
         "groups",
         "The claim that lists a token's groups. A dotted path reaches a nested claim: "
-        "`realm_access.roles`.",
+        "`realm_access.roles`. `scope` and `scp` are split at spaces.",
     ),
     Setting(
         "oidc.super_users",
@@ -94,7 +112,14 @@ OIDC_SETTINGS: Final = (
 )
 #: The same by their last part, which is also the field in `OidcSection`.
 ISSUER_SETTINGS: Final = {each.name.removeprefix("oidc."): each for each in OIDC_SETTINGS}
-_REQUIRED: Final = ("issuer", "audience", "audience_claim", "user_claim", "groups_claim")
+_REQUIRED: Final = (
+    "issuer",
+    "audience",
+    "audience_claim",
+    "token_types",
+    "user_claim",
+    "groups_claim",
+)
 _FOR_FETCHES: Final = ("jwks_uri", "discovery_token_file", "ca", "stored_keys_age_ms_max")
 
 
@@ -105,6 +130,9 @@ class OidcSection:
     issuer: str
     audience: tuple[str, ...]
     audience_claim: str
+    id_token_audience: tuple[str, ...]
+    token_types: tuple[str, ...]
+    required_claims: tuple[str, ...]
     user_claim: str
     groups_claim: str
     super_users: tuple[str, ...]
@@ -188,6 +216,7 @@ def oidc_section(
     for each in main.trusted:
         _check(each)
         _check_super_users(each)
+        _check_kinds(each)
         if (other := paths.setdefault(each.issuer, each.path)) != each.path:
             raise InvalidConfigError(
                 f"{other}.issuer and {each.path}.issuer are the same",
@@ -215,6 +244,21 @@ def _check_super_users(given: OidcSection) -> None:
             raise InvalidConfigError(
                 f"oidc.super_users has {name}, and {why}",
                 hint="list it in that section, without the prefix",
+            )
+
+
+def _check_kinds(given: OidcSection) -> None:
+    for each in given.required_claims:
+        if not re.fullmatch(r"[^\s=,]+(=[^\s=].*)?", each):
+            raise InvalidConfigError(
+                f"{given.path}.required_claims has {each[:100]!a}",
+                hint='write NAME or NAME=VALUE, and several as ["one", "two=value"]',
+            )
+    for each in given.token_types:
+        if not re.fullmatch(r"[\w.+/-]+", each):
+            raise InvalidConfigError(
+                f"{given.path}.token_types has {each[:100]!a}, which is no media type",
+                hint='write at+jwt, and several as ["JWT", "at+jwt"]',
             )
 
 

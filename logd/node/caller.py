@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from logd_wire.errors import AuthError
@@ -21,6 +22,8 @@ class TokenLogin:
     skew_ms: int = 0
     #: Whether its issuer's `super_users` has its user.
     is_super: bool = False
+    #: Whether its issuer has withdrawn the token's key. That ends it too.
+    is_withdrawn: Callable[[], bool] = lambda: False
 
 
 @dataclass(frozen=True, slots=True)

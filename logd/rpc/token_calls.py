@@ -16,8 +16,8 @@ T = TypeVar("T")
 
 #: A stream whose token has ended has this long to answer what it has accepted.
 STREAM_GRACE_S: Final = 2.0
-#: The wall clock may be set while a timer runs.
-_CHECK_MS_MAX: Final = 10_000
+#: A key may be withdrawn, or the wall clock set, while a timer runs.
+_CHECK_MS_MAX: Final = 2_000
 
 
 class TokenCalls:
@@ -46,7 +46,7 @@ class TokenCalls:
         except (ShuttingDownError, TimeoutError):
             if deadline.when() is None:
                 raise
-            raise self._logins.expiry(caller) from None
+            raise self._logins.ending(caller) from None
         finally:
             timers.pop(caller.token).cancel()
             if not timers:
@@ -59,7 +59,7 @@ class TokenCalls:
         loop, wait_ms = asyncio.get_running_loop(), self._logins.left_ms(caller.token)
 
         def check() -> None:
-            if self._logins.has_expired(caller):
+            if self._logins.has_ended(caller):
                 call.stop()
                 deadline.reschedule(loop.time() + grace_s)
             else:

@@ -92,7 +92,7 @@ async def test_nobody_gets_the_names_or_the_keys_of_another_issuer(tmp_path):
             (k8s.token(iss=main.url), "unknown key"),
             (k8s.token(iss=corp.url, headers={"kid": corp.keys[0].id}), "signature is wrong"),
             (k8s.token(iss=[k8s.url]), "from another issuer"),
-            (k8s.token("x" * 252), "no valid user"),
+            (k8s.token("x" * 256), "no valid user"),
             (k8s.token(lifetime_s=-1), "has expired"),
             (corp.token(lifetime_s=-1), "User:corp/ann"),
         ):

@@ -45,17 +45,20 @@ class Slowed:
         await self.sweeps()
 
     async def sweeps(self):
-        """Wait for a whole sweep of both ports: each closes a connection whose token has ended."""
+        """Wait for a whole sweep of both ports: each closes a connection whose login has ended."""
         logins = self.node.services.logins
         token = self.ports.token("eve", exp=self.node.ports.clock.wall_ms() // 1000 + 600)
         for _ in range(2):
             one, other = await self.ports.kafka(), await self.ports.amqp()
             await bearer(one, token)
             await other.open("PLAIN", f"\0\0{token}".encode())
-            has_expired = logins.has_expired
-            logins.has_expired = lambda it, usual=has_expired: "eve" in it.principal or usual(it)
+            has_ended, has_only_expired = logins.has_ended, logins.has_only_expired
+            logins.has_ended = lambda it, usual=has_ended: "eve" in it.principal or usual(it)
+            logins.has_only_expired = lambda it, usual=has_only_expired: (
+                "eve" not in it.principal and usual(it)
+            )
             assert await one.is_closed() and await other.expect("connection.close")
-            logins.has_expired = has_expired
+            logins.has_ended, logins.has_only_expired = has_ended, has_only_expired
 
     async def read_ahead(self, client):
         """Let the token end after the node has read what the client has sent."""
@@ -182,3 +185,15 @@ async def test_kafka_requests_count_by_their_arrival(slowed, renews):
         assert await client.is_closed()
     await until(lambda: slowed.records >= COUNT)
     assert slowed.records == COUNT + renews
+
+
+async def test_a_withdrawn_key_does_not_count_for_what_waits(slowed):
+    client = await slowed.ports.kafka()
+    await bearer(client, slowed.token)
+    for _ in range(COUNT):
+        client.send("Produce", 9, **kafka.producing("t", kafka.batch(BODY), acks=0))
+    await slowed.read_ahead(client)
+    await slowed.ports.rotate(keep_old=False)
+    await slowed.lift()
+    assert await client.is_closed()
+    assert slowed.records == 1

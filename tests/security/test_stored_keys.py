@@ -53,7 +53,7 @@ class Runs:
 
     async def answer(self, token):
         try:
-            return (await self.tokens.verify(token)).user
+            return (await self.tokens.verify(token)).claims.user
         except BadTokenError as error:
             return error.reason
         except OverloadedError:

@@ -13,7 +13,9 @@ from dataclasses import dataclass
 import grpc
 import httpx2
 import pytest
+from jwt import get_algorithm_by_name
 from jwt.utils import base64url_encode
+from logd_client.aio import Consumer, Producer
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import AuthenticationError
 
@@ -34,7 +36,8 @@ RULES = (
 )
 ENDING = {"lifetime_s": 0}
 INTERN = {"groups": ["shop", "interns"], "lifetime_s": 900}
-TOPIC_AUTHORIZATION_FAILED = 29
+TOPIC_AUTHORIZATION_FAILED, ILLEGAL_SASL_STATE = 29, 34
+ROUTES = ("admin", "/metrics"), ("admin", "/api/whoami"), ("schema_registry", "/subjects")
 
 
 @dataclass
@@ -51,6 +54,11 @@ class Ports:
     def expire(self):
         """Set the node's clock past the tokens that are ENDING, and past their allowance."""
         self.node.ports.clock.wall_ms = lambda: int(time.time() * 1000) + 31_000
+
+    async def rotate(self, *, keep_old):
+        """A token of the new key makes the node fetch the keys."""
+        self.issuer.rotate(keep_old=keep_old)
+        assert await self.by_grpc(self.token()) is None
 
     async def channel(self):
         channel = grpc.aio.insecure_channel(self.node.config.listeners.grpc, CHANNEL_OPTIONS)
@@ -92,10 +100,9 @@ class Ports:
         return None if response.is_success else response.text
 
     async def by_all(self, token):
-        routes = ("admin", "/metrics"), ("admin", "/api/whoami"), ("schema_registry", "/subjects")
         return [
             *[await each(token) for each in (self.by_grpc, self.by_kafka, self.by_amqp)],
-            *[await self.by_http(*each, token) for each in routes],
+            *[await self.by_http(*each, token) for each in ROUTES],
         ]
 
 
@@ -113,9 +120,9 @@ async def ports_at(directory):
         yield ports
 
 
-async def bearer(client, token):
+async def bearer(client, token, acting_for=""):
     assert not (await client.call("SaslHandshake", 1, mechanism="OAUTHBEARER"))["error_code"]
-    message = f"n,,\1auth=Bearer {token}\1trace=1\1\1".encode()
+    message = f"n,{acting_for},\1auth=Bearer {token}\1trace=1\1\1".encode()
     return await client.call("SaslAuthenticate", 2, auth_bytes=message)
 
 
@@ -154,6 +161,8 @@ async def test_every_port_names_the_cause_and_nothing_shows_a_token(tmp_path, ca
             "symmetric": forged(issuer, "HS256"),
             "too large": token(padding="x" * 25_000),
             "name of a local user": token("admin"),
+            "is an ID token": token(nonce="n"),
+            "no access token": token(headers={"typ": "logout+jwt"}),
         }
         good, shown = token(groups=MANY_GROUPS), []
         assert await ports.by_all(good) == [None] * 6
@@ -187,12 +196,138 @@ async def test_a_kafka_connection_follows_its_tokens(tmp_path):
         assert await fetch(renewed) == 0
         ports.expire()
         async with asyncio.timeout(20):
-            assert await writing.is_closed() and await waiting.is_closed()
+            assert await waiting.is_closed()
+        with pytest.raises((EOFError, ConnectionError)):
+            await produce(writing)
         assert [await each(renewed) for each in (fetch, *[produce] * 4)] == [0] * 5
         await bearer(renewed, ports.token(**INTERN))
         assert await produce(renewed) == await fetch(renewed) == TOPIC_AUTHORIZATION_FAILED
         assert "another user" in (await bearer(renewed, ports.token("eve")))["error_message"]
         assert await renewed.is_closed()
+
+
+async def test_a_silent_kafka_connection_may_only_renew_its_expired_token(tmp_path):
+    async with ports_at(tmp_path) as ports:
+        silent, halfway, stalling, holding = clients = [await ports.kafka() for _ in range(4)]
+        for each in clients:
+            await bearer(each, ports.token(**ENDING))
+            assert [await produce(each) for _ in range(3)] == [0] * 3
+        handshake = kafka.frame("SaslHandshake", 1, 0, mechanism="OAUTHBEARER")
+        halfway.writer.write(handshake[:-1])
+        holding.writer.write(kafka.frame("Metadata", 12, 0)[:-1])
+        await produce(silent)
+        ports.expire()
+        async with asyncio.timeout(20):
+            assert await holding.is_closed()
+        assert not (await bearer(silent, ports.token()))["error_code"]
+        assert await produce(silent) == 0
+        halfway.writer.write(handshake[-1:])
+        halfway.expect("SaslHandshake", 1)
+        assert not (await halfway.receive())["error_code"]
+        answers = [await stalling.call("SaslHandshake", 1, mechanism="OAUTHBEARER") for _ in "12"]
+        assert [each["error_code"] for each in answers] == [0, ILLEGAL_SASL_STATE]
+        assert await stalling.is_closed()
+
+
+async def test_a_kafka_login_ends_after_the_day_that_it_was_told(tmp_path):
+    async with ports_at(tmp_path) as ports:
+        token, now_ms = ports.token(lifetime_s=365 * 86_400), ports.node.ports.clock.wall_ms()
+        ports.node.ports.clock.wall_ms = lambda: now_ms
+        renewed, other = clients = [await ports.kafka() for _ in range(2)]
+        for each in clients:
+            assert (await bearer(each, token))["session_lifetime_ms"] == 86_400_000
+        now_ms += 86_431_000
+        assert (await bearer(renewed, token))["session_lifetime_ms"] == 86_400_000
+        assert await fetch(renewed) == 0
+        with pytest.raises((EOFError, ConnectionError)):
+            await fetch(other)
+
+
+async def test_a_withdrawn_key_ends_its_connections_and_no_others(tmp_path, monkeypatch):
+    monkeypatch.setattr("logd.rpc.token_calls._CHECK_MS_MAX", 20)
+    async with ports_at(tmp_path) as ports:
+        where = {"topic_id": ports.node.broker.image.topic_ids["t"], "leader_epoch": -1}
+        write = log_pb2.ProduceRequest(
+            batches=[{**where, "acks": -1, "records": kafka.batch(b"v")}]
+        )
+
+        async def connect(token):
+            await bearer(by_kafka := await ports.kafka(), token)
+            by_amqp = await (await ports.amqp()).open("PLAIN", f"\0\0{token}".encode())
+            channel, login = await ports.channel(), [("authorization", f"Bearer {token}")]
+            stream = ClientStream(channel, LOG + "Produce", log_pb2.ProduceResponse, metadata=login)
+            await use(by_kafka, by_amqp, stream)
+            return by_kafka, by_amqp, stream, channel
+
+        async def use(by_kafka, by_amqp, stream, *_):
+            assert [await produce(by_kafka) for _ in range(3)] == [0] * 3
+            await by_amqp.declare("q")
+            await stream.send(write)
+            assert not (await stream.receive()).results[0].error.message
+
+        leaked = ports.token()
+        ended, renewed = await connect(leaked), await connect(leaked)
+        await ports.rotate(keep_old=True)
+        await use(*ended)
+        await bearer(renewed[0], fresh := ports.token(lifetime_s=900))
+        await renewed[1].call("connection.update-secret", fresh.encode(), "")
+        await who(renewed[3], authorization=f"Bearer {fresh}")
+        del ports.issuer.keys[0]
+        await ports.rotate(keep_old=True)
+        async with asyncio.timeout(20):
+            assert await ended[0].is_closed()
+            assert "withdrawn" in str(await ended[1].expect("connection.close"))
+            with pytest.raises(AuthenticationError, match="key has been withdrawn"):
+                await ended[2].receive()
+        await use(*renewed)
+        assert all("unknown key" in each for each in await ports.by_all(leaked))
+
+
+async def test_clients_go_on_with_a_new_token_when_its_key_is_withdrawn(tmp_path, monkeypatch):
+    monkeypatch.setattr("logd.rpc.token_calls._CHECK_MS_MAX", 20)
+    async with ports_at(tmp_path) as ports:
+        login = {"bootstrap_servers": ports.node.config.listeners.grpc, "oauth_token": ports.token}
+        async with (
+            asyncio.timeout(30),
+            Producer(**login) as producer,
+            Consumer("t", auto_offset_reset="earliest", **login) as consumer,
+        ):
+            await producer.send_and_wait("t", b"before")
+            assert (await consumer.getone()).value == b"before"
+            await ports.rotate(keep_old=False)
+            while "withdrawn" not in str(ports.node.services.security.own_denials()):
+                await asyncio.sleep(0.02)
+            await producer.send_and_wait("t", b"after")
+            assert (await consumer.getone()).value == b"after"
+
+
+async def test_a_token_acts_for_no_other_user(tmp_path):
+    async with ports_at(tmp_path) as ports:
+        client, token = await ports.kafka(), ports.token("cn=bob,o=shop")
+        assert not (await bearer(client, token, "a=cn=3Dbob=2Co=3Dshop"))["error_code"]
+        for each in (client, await ports.kafka()):
+            assert "another user" in (await bearer(each, token, "a=admin"))["error_message"]
+
+
+async def test_amqp_knows_a_token_however_its_header_is_spaced(tmp_path):
+    async with ports_at(tmp_path) as ports:
+        key, claims = ports.issuer.keys[0], json.dumps(ports.issuer.claims("bob")).encode()
+        for start in (b"{\r\n  ", b"{\t", b" {"):
+            signed = b".".join(map(base64url_encode, (start + b'"alg": "ES256"}', claims)))
+            signature = get_algorithm_by_name("ES256").sign(signed, key.private)
+            assert (
+                await ports.by_amqp((signed + b"." + base64url_encode(signature)).decode()) is None
+            )
+        assert not ports.node.services.logins.is_token(b"correct-horse.battery.staple")
+
+
+async def test_http_ports_offer_bearer_beside_basic(tmp_path):
+    async with ports_at(tmp_path) as ports:
+        for route in ROUTES:
+            response = await ports.get(*route, ports.token(aud="other"))
+            first, second = response.headers.get_list("www-authenticate")
+            assert first.startswith("Basic realm=")
+            assert second.startswith("Bearer realm=") and second.endswith('error="invalid_token"')
 
 
 async def test_an_amqp_connection_follows_its_tokens(tmp_path):

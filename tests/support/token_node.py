@@ -84,7 +84,7 @@ class TokenNode:
 def token_node(folder):
     (password := folder / "password").write_text(ADMIN["sasl_plain_password"])
     settings = {"security.admin_password_file": password, "oidc.clock_skew_ms": 0}
-    settings["oidc.super_users"] = "operator"
+    settings |= {"oidc.super_users": "operator", "oidc.id_token_audience": "trusted-console"}
     with (
         Issuer() as issuer,
         serve({**settings, **issuer.settings(), "node.session_ms": "15s"}) as node,

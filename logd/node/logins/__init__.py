@@ -6,6 +6,7 @@ passwords    checks passwords and SCRAM proofs, and remembers the results
 tokens       verifies the signatures of tokens
 issuer_keys  an issuer's keys, and when they are fetched
 stored_keys  their copy in the data directory
+kinds        whether a token is an access token, without I/O
 claims       what a token says, without I/O
 backoff      delays a user at an address after a failure
 scram        the server's side of SCRAM, without I/O

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from logd_wire.errors import InvalidRequestError
-
-from logd.model.access import TokenGroups, check_user_name
+from logd.model.access import ANONYMOUS, ANY_USER, USER_PREFIX, TokenGroups
 from logd.model.oidc_settings import OidcSection
 
 EXPIRED: Final = "the token has expired"
 RENEW: Final = "send a new token before `exp`, and check the clocks of node and issuer"
 #: The end of the year 9999.
 _SECONDS_MAX: Final = 253_402_300_799
+#: What OpenID Connect allows in `sub`.
+_USER_CHARACTERS_MAX: Final = 255
 
 
 class BadTokenError(Exception):
@@ -52,8 +52,10 @@ def read_claims(claims: Mapping[str, Any], settings: OidcSection, now_ms: int) -
         raise BadTokenError("the token is not valid yet", "check the clocks of node and issuer")
     if not (user := user_of(claims, settings)):
         hint = f"{settings.path}.user_claim is {settings.user_claim}"
-        if not isinstance(_claim(claims, settings.user_claim), str):
+        if not isinstance(name := claim_at(claims, settings.user_claim), str):
             hint += ", and the token has no text in that claim"
+        elif len(name) > _USER_CHARACTERS_MAX:
+            hint += f", and may have {_USER_CHARACTERS_MAX} characters"
         raise BadTokenError("the token names no valid user", hint)
     groups = _groups(claims, settings)
     # A group is not just dropped, because a rule may deny it.
@@ -67,11 +69,12 @@ def read_claims(claims: Mapping[str, Any], settings: OidcSection, now_ms: int) -
 
 def _check_audience(claims: Mapping[str, Any], settings: OidcSection) -> None:
     path, name = settings.path, settings.audience_claim
-    found = _claim(claims, name)
-    if any(each in settings.audience for each in (found if isinstance(found, list) else [found])):
+    if has_any(claims, name, settings.audience) or has_any(
+        claims, "aud", settings.id_token_audience
+    ):
         return
     hint = f"`{name}` has to include {' or '.join(settings.audience)}, which is {path}.audience"
-    if found is None:
+    if claim_at(claims, name) is None:
         hint += (
             f"; the token has no such claim: have the issuer add it, or set {path}.audience_claim"
         )
@@ -82,15 +85,15 @@ def _check_audience(claims: Mapping[str, Any], settings: OidcSection) -> None:
 
 def user_of(claims: Mapping[str, Any], settings: OidcSection) -> str:
     """Empty if the claims name no valid one."""
-    name = _claim(claims, settings.user_claim)
-    if not isinstance(name, str):
-        return ""
-    try:
-        check_user_name(name)
-        check_user_name(settings.prefix + name)
-    except InvalidRequestError:
-        return ""
-    return settings.prefix + name
+    name = claim_at(claims, settings.user_claim)
+    is_valid = (
+        isinstance(name, str)
+        and name.strip()
+        and name.isprintable()
+        and len(name) <= _USER_CHARACTERS_MAX
+        and USER_PREFIX + name not in (ANONYMOUS, ANY_USER)
+    )
+    return f"{settings.prefix}{name}" if is_valid else ""
 
 
 def _time_ms(claims: Mapping[str, Any], name: str) -> int:
@@ -102,14 +105,14 @@ def _time_ms(claims: Mapping[str, Any], name: str) -> int:
 
 def _groups(claims: Mapping[str, Any], settings: OidcSection) -> TokenGroups:
     """Groups that cannot be read refuse the token, because a rule may deny one of them."""
-    found = _claim(claims, path := settings.groups_claim)
-    if found is None:
-        # Entra ID refers to its directory when a user has too many groups.
-        if _claim(claims, f"_claim_names.{path}") or _claim(claims, f"has{path}"):
-            hint = "have the issuer list only the groups that are assigned to this application"
-            raise BadTokenError("the issuer has left the groups out of the token", hint)
-        found = []
-    names: list[Any] = found if isinstance(found, list) else [found]
+    path = settings.groups_claim
+    # Entra ID refers to its directory when a user has too many groups.
+    if claim_at(claims, path) is None and (
+        claim_at(claims, f"_claim_names.{path}") or claim_at(claims, f"has{path}")
+    ):
+        hint = "have the issuer list only the groups that are assigned to this application"
+        raise BadTokenError("the issuer has left the groups out of the token", hint)
+    names = values_at(claims, path)
     if not all(isinstance(name, str) for name in names):
         hint = f"{settings.path}.groups_claim is {path}"
         raise BadTokenError("the token's groups are no list of names", hint)
@@ -123,12 +126,24 @@ def _shared(groups: TokenGroups) -> TokenGroups:
     return groups
 
 
-def _claim(claims: object, path: str) -> object:
+def has_any(claims: Mapping[str, Any], path: str, wanted: Sequence[str]) -> bool:
+    return any(each in wanted for each in values_at(claims, path))
+
+
+def values_at(claims: Mapping[str, Any], path: str) -> list[Any]:
+    """A claim has a list, or one value. Scopes are one text with spaces (RFC 8693, 4.2)."""
+    found = claim_at(claims, path)
+    if isinstance(found, str) and path.rpartition(".")[2] in ("scope", "scp"):
+        return found.split()
+    return found if isinstance(found, list) else [] if found is None else [found]
+
+
+def claim_at(claims: object, path: str) -> object:
     """A name may have dots itself, as in `kubernetes.io.namespace`."""
     if not isinstance(claims, Mapping):
         return None
     if path in claims:
         return claims[path]
     dots = (at for at, character in enumerate(path) if character == ".")
-    found = (_claim(claims.get(path[:at]), path[at + 1 :]) for at in dots)
+    found = (claim_at(claims.get(path[:at]), path[at + 1 :]) for at in dots)
     return next((each for each in found if each is not None), None)

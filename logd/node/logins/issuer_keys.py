@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from jwt import PyJWK, PyJWTError
 from logd_wire.backoff import doubled
 from logd_wire.errors import NetworkError
 
+from logd.model.jwts import SigningKey, signing_keys
 from logd.model.oidc_settings import OidcSection
 from logd.node.logins.stored_keys import Fetched, StoredKeys
 from logd.runtime.ports import Clock
@@ -20,11 +20,9 @@ from logd.runtime.signal import take_wake
 
 _logger = logging.getLogger("logd.node")
 
-_OF_RSA: Final = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
-ALGORITHMS: Final = (*_OF_RSA, "ES256", "ES384", "ES512", "EdDSA")
 NO_KEY: Final = (
     "it has no public key for signatures; those that count are of the type RSA, EC or OKP, "
-    "without the private part `d`"
+    "without the private part `d`, and with `verify` in any `key_ops`"
 )
 REFRESH_MS: Final = 300_000
 #: Unknown keys cause so many fetches at once, and then one in each interval.
@@ -53,7 +51,8 @@ class IssuerKeys:
         self._clock = clock
         self._stored = stored
         self._fetched: Fetched | None = None
-        self._keys: Sequence[PyJWK] = ()
+        self._keys: Sequence[SigningKey] = ()
+        self._encoded: frozenset[bytes] = frozenset()
         #: Whether the keys come from an earlier run of the node.
         self.are_stored = False
         #: Why the latest fetch failed; empty if it did not.
@@ -66,7 +65,7 @@ class IssuerKeys:
         self._sought: deque[str | None] = deque(maxlen=16)
 
     @property
-    def current(self) -> Sequence[PyJWK]:
+    def current(self) -> Sequence[SigningKey]:
         """A change replaces this object. A key is listed once for each of its algorithms."""
         if self.are_stored and (self.age_ms or 0) >= self.settings.stored_keys_age_ms_max:
             return ()
@@ -81,9 +80,13 @@ class IssuerKeys:
         """The time since the last successful fetch. One in the future is not trusted either."""
         return self._fetched and abs(self._clock.wall_ms() - self._fetched.at_ms)
 
-    def matching(self, key_id: str | None) -> list[PyJWK]:
-        """A token without `kid` may be signed with any key."""
-        return [key for key in self.current if key_id in (None, key.key_id)]
+    def has_withdrawn(self, key: SigningKey) -> bool:
+        """Open connections ask this before each request."""
+        return key.encoded not in self._encoded or not self.current
+
+    def _use(self, members: list[Any]) -> None:
+        self._keys = signing_keys(members)
+        self._encoded = frozenset(key.encoded for key in self._keys)
 
     async def seek(self, key_id: str | None, is_found: Callable[[], bool]) -> bool:
         """Ask the issuer for a new or replaced key, if that is allowed. Returns `is_found()`."""
@@ -112,8 +115,8 @@ class IssuerKeys:
     async def restore(self) -> None:
         """Take the stored keys, before any login. The issuer is asked which it has withdrawn."""
         if self._stored and (fetched := await self._stored.load()):
-            self._fetched, self._keys = fetched, signing_keys(fetched.members)
-            self.are_stored = True
+            self._use(fetched.members)
+            self._fetched, self.are_stored = fetched, True
             await self._refresh()
 
     async def run(self) -> None:
@@ -141,7 +144,7 @@ class IssuerKeys:
                 await asyncio.wait_for(asyncio.shield(self._stored.save(fetched)), _SAVE_S)
         is_new = not (self.current and self._fetched and self._fetched.members == members)
         if is_new:
-            self._keys = signing_keys(members)
+            self._use(members)
         self._fetched, self.are_stored = fetched, False
         if not members:
             self._fail(NO_KEY)
@@ -153,15 +156,3 @@ class IssuerKeys:
         if why != self.failure:
             _logger.warning("cannot get the keys of %s.issuer: %s", self.settings.path, why)
         self.failure = why
-
-
-def signing_keys(members: list[Any]) -> Sequence[PyJWK]:
-    """An issuer may also publish keys for encryption, or of types that are unknown here."""
-    keys: list[PyJWK] = []
-    for each in members:
-        # With `d` the private key is published, so anybody could sign.
-        if isinstance(each, dict) and each.get("use", "sig") == "sig" and "d" not in each:
-            is_any_rsa = each.get("kty") == "RSA" and "alg" not in each
-            with suppress(PyJWTError, ValueError, TypeError, LookupError, NotImplementedError):
-                keys += [PyJWK(each, name) for name in (_OF_RSA if is_any_rsa else [None])]
-    return tuple(key for key in keys if key.algorithm_name in ALGORITHMS)

@@ -6,18 +6,18 @@ import os
 import re
 from typing import Final
 
-from logd.model.access import Mechanism
+from logd.model.access import USER_PREFIX, Mechanism
 from logd.node.logins.origin import Origin
-from logd.node.logins.scram import Scram
+from logd.node.logins.scram import Scram, name_in
 from logd.node.logins.service import Login, LoginService
 
 PLAIN: Final = "PLAIN"
 MECHANISMS: Final = (*Mechanism, PLAIN)
 OAUTHBEARER: Final = "OAUTHBEARER"
-#: RFC 7628. The token alone names the user, so an authorization id and extensions have no effect.
+#: RFC 7628. The token alone names the user, so extensions have no effect.
 _BEARER: Final = re.compile(
-    rb"[ny],(?:a=[^,\x01]*)?,\x01(?:(?!auth=)[^\x01]+\x01)*"
-    rb"auth=(?i:bearer) ([^\x01]*)\x01(?:[^\x01]+\x01)*\x01"
+    rb"[ny],(?:a=(?P<acting_for>[^,\x01]*))?,\x01(?:(?!auth=)[^\x01]+\x01)*"
+    rb"auth=(?i:bearer) (?P<token>[^\x01]*)\x01(?:[^\x01]+\x01)*\x01"
 )
 
 
@@ -67,11 +67,14 @@ class Sasl:
     async def _bearer(self, message: bytes) -> bytes:
         if (found := _BEARER.fullmatch(message)) is None:
             raise ValueError("client-resp")
-        if self._renewed is None:
-            self.login = await self._logins.with_token(self._origin, found[1])
-        else:
-            await self._logins.with_new_token(self._origin, self._renewed.caller, found[1])
-            self.login = self._renewed
+        if (login := self._renewed) is None:
+            login = await self._logins.with_token(self._origin, found["token"])
+        caller, acting_for = login.caller, name_in(found["acting_for"] or b"")
+        if acting_for and caller.token is not None and USER_PREFIX + acting_for != caller.principal:
+            raise ValueError("authzid")
+        if self._renewed is not None:
+            await self._logins.with_new_token(self._origin, caller, found["token"])
+        self.login = login
         return b""
 
     def _challenge(self, message: bytes) -> bytes:

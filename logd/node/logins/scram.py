@@ -18,6 +18,11 @@ _FIRST: Final = rb"([ny],(?:a=(%b))?,)(n=(%b),r=(%b)%b)" % (_NAME, _NAME, _NONCE
 _FINAL: Final = rb"(c=([^,]+),r=(%b)%b),p=([^,]+)" % (_NONCE, _EXTENSIONS)
 
 
+def name_in(escaped: bytes) -> str:
+    """A user's name as SASL's messages have it. Raises ValueError."""
+    return escaped.replace(b"=2C", b",").replace(b"=3D", b"=").decode()
+
+
 class Scram:
     """One exchange: the client's first message, `challenge`, `verify`.
 
@@ -29,7 +34,7 @@ class Scram:
         if found is None or found[2] not in (None, found[4]):
             raise ValueError("client-first-message")
         self._header, _, self._transcript, name, self._client_nonce = found.groups()
-        self.user: str = name.replace(b"=2C", b",").replace(b"=3D", b"=").decode()
+        self.user = name_in(name)
 
     def challenge(self, verifier: Credential, server_nonce: bytes) -> bytes:
         """The server's first message."""

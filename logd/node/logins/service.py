@@ -10,7 +10,7 @@ from __future__ import annotations
 import hmac
 import os
 import re
-from base64 import b64decode
+from base64 import b64decode, urlsafe_b64decode
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -48,8 +48,9 @@ if TYPE_CHECKING:
     from logd.node.logins.issuer_keys import IssuerKeys
     from logd.node.logins.tokens import Tokens
 
-#: The shape of a JWT, whose header is the Base64 of a JSON object.
-_JWT: Final = re.compile(rb"(?:eyJ|eyA|ewo)[\w=-]{10,}\.[\w=-]+\.[\w=-]*\s*")
+_JWT_PARTS: Final = re.compile(rb"([\w-]{12,})=*\.[\w=-]+\.[\w=-]*\s*")
+_JSON_OBJECT: Final = re.compile(rb'\s*\{\s*"')
+_WITHDRAWN: Final = "the token's key has been withdrawn"
 _WRONG: Final = "wrong user name or password"
 _TOO_MANY: Final = "too many logins"
 _NO_KEYS: Final = "the issuer's keys cannot be fetched"
@@ -199,7 +200,7 @@ class LoginService:
 
     def is_token(self, password: bytes) -> bool:
         """For AMQP, which carries both in one field."""
-        return self.tokens is not None and _JWT.fullmatch(password) is not None
+        return self.tokens is not None and _is_like_jwt(password)
 
     async def with_token(self, origin: Origin, token: bytes) -> Login:
         """Log in with Bearer or OAUTHBEARER."""
@@ -213,7 +214,7 @@ class LoginService:
         if isinstance(caller, _Failure):
             return self._failed(origin, caller)
         return Login(
-            caller, lambda: self._access.is_logged_in(caller) and not self.has_expired(caller)
+            caller, lambda: self._access.is_logged_in(caller) and not self.has_ended(caller)
         )
 
     async def with_new_token(self, origin: Origin, caller: Caller, token: bytes) -> None:
@@ -233,38 +234,48 @@ class LoginService:
         if failure := self._obstacle(_vouched(origin), ""):
             return failure
         try:
-            claims = await self.tokens.verify(token.strip())
+            claims, is_withdrawn = await self.tokens.verify(token.strip())
         except BadTokenError as error:
             return _Failure(error.user, error.reason, error.hint)
         if self._user(name := claims.user) is not None:
             hint = "a token never logs in as one: remove that user, or change oidc.user_claim"
             return _Failure(name, "the token has the name of a local user", hint)
-        login = TokenLogin(claims.groups, claims.expires_ms, claims.skew_ms, claims.is_super)
+        login = TokenLogin(
+            claims.groups, claims.expires_ms, claims.skew_ms, claims.is_super, is_withdrawn
+        )
         return Caller(origin.peer, USER_PREFIX + name, token=login)
 
     def renew(self, held: Iterable[TokenLogin], fresh: TokenLogin) -> None:
-        """Give logins the expiry and the groups of another token of their user."""
+        """Give logins the expiry, the key and the groups of another token of their user."""
         has_new_groups = False
         for each in held:
             has_new_groups |= each.groups != fresh.groups
             each.groups, each.expires_ms = fresh.groups, fresh.expires_ms
+            each.is_withdrawn = fresh.is_withdrawn
         if has_new_groups:
             self._access.follow_groups()
 
     def left_ms(self, token: TokenLogin) -> int:
-        return token.expires_ms + token.skew_ms - self._clock.wall_ms()
+        return (
+            0 if token.is_withdrawn() else token.expires_ms + token.skew_ms - self._clock.wall_ms()
+        )
 
-    def has_expired(self, caller: Caller) -> bool:
+    def has_ended(self, caller: Caller) -> bool:
+        """Whether the caller's token has expired, or its key has been withdrawn."""
         return caller.token is not None and self.left_ms(caller.token) <= 0
 
     def has_only_expired(self, caller: Caller) -> bool:
-        """Whether a renewal is all that the login lacks."""
-        return self.has_expired(caller) and self._access.is_logged_in(caller)
+        """Whether a renewal is all that the login lacks. A withdrawn key may be a thief's."""
+        is_expired = self.has_ended(caller) and not _is_withdrawn(caller)
+        return is_expired and self._access.is_logged_in(caller)
 
-    def expiry(self, caller: Caller) -> AuthenticationError:
+    def ending(self, caller: Caller) -> AuthenticationError:
         """Record that a call or connection has outlasted its token, and return its error."""
-        self._audit.denied(caller, LOGIN, "", EXPIRED, refused=True)
-        return AuthenticationError(EXPIRED, hint=RENEW)
+        reason, hint = (
+            (_WITHDRAWN, "get a new token") if _is_withdrawn(caller) else (EXPIRED, RENEW)
+        )
+        self._audit.denied(caller, LOGIN, "", reason, refused=True)
+        return AuthenticationError(reason, hint=hint)
 
     @property
     def issuers(self) -> Sequence[IssuerKeys]:
@@ -425,9 +436,21 @@ def _failure_in_words(keys: IssuerKeys) -> str:
     return f"the keys of {keys.settings.path}.issuer cannot be fetched, so {effect}: {keys.failure}"
 
 
+def _is_withdrawn(caller: Caller) -> bool:
+    return caller.token is not None and caller.token.is_withdrawn()
+
+
+def _is_like_jwt(text: bytes) -> bool:
+    """Whether it has three parts, of which the first is the Base64 of a JSON object."""
+    if (parts := _JWT_PARTS.fullmatch(text)) is None:
+        return False
+    whole_groups = parts[1][: len(parts[1]) // 4 * 4]
+    return _JSON_OBJECT.match(urlsafe_b64decode(whole_groups)) is not None
+
+
 def _unless_token(name: str) -> str:
     """A client may send its token in the wrong field."""
-    return "(a token)" if _JWT.fullmatch(name.encode(errors="replace")) else name
+    return "(a token)" if _is_like_jwt(name.encode(errors="replace")) else name
 
 
 def _takes_hash(origin: Origin, name: str) -> bool:
