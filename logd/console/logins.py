@@ -13,6 +13,8 @@ from logd.console.problems import Problem
 from logd.console.sessions import new_cookie
 
 if TYPE_CHECKING:
+    from logd_client import Identity
+
     from logd.console.code_flow import CodeFlow
 
 #: Anybody can begin a sign-in, and its destination is kept in memory.
@@ -29,10 +31,11 @@ async def admit(request: PageRequest) -> None:
     refusal = Problem(401, "This cluster needs a login.")
     if request.session is None and request.site.require_login:
         raise refusal
-    try:
-        identity = await request.clients.identity()
-    except AuthenticationError:
-        identity = None
+    identity = await _identity(request)
+    if identity is None and request.session and (grant := request.session.grant):
+        # The issuer may have withdrawn the token's key, and still know the visitor.
+        grant.outdate()
+        identity = await _identity(request)
     if request.session is not None:
         if identity is None or identity.principal != f"User:{request.session.user}":
             await sessions.end(request.cookie)
@@ -43,6 +46,13 @@ async def admit(request: PageRequest) -> None:
         await sessions.anonymous.drop_shared()
         raise refusal
     request.identity = identity
+
+
+async def _identity(request: PageRequest) -> Identity | None:
+    try:
+        return await request.clients.identity()
+    except AuthenticationError:
+        return None
 
 
 def _destination(request: PageRequest) -> str:

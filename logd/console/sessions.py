@@ -7,12 +7,15 @@ import secrets
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire.errors import AuthenticationError
 
 from logd.console.clients import Clients
 from logd.model.access import ANONYMOUS, USER_PREFIX
+
+if TYPE_CHECKING:
+    from logd.console.grant import Grant
 
 SESSIONS_MAX: Final = 256
 SESSIONS_PER_USER_MAX: Final = 16
@@ -34,6 +37,11 @@ class BrowserSession:
     clients: Clients = field(repr=False)
     began_s: float
     used_s: float
+
+    @property
+    def grant(self) -> Grant | None:
+        """Its tokens, after single sign-on."""
+        return self.clients.options.get("oauth_token")
 
 
 class Sessions:
@@ -57,9 +65,9 @@ class Sessions:
         """The cookie of a new session. Raises AuthenticationError."""
         return await self._begin({"sasl_plain_username": user, "sasl_plain_password": password})
 
-    async def sign_in(self, token: Callable[[], str]) -> str:
+    async def sign_in(self, grant: Grant) -> str:
         """The same for the user whom the cluster finds in these tokens."""
-        return await self._begin({"oauth_token": token})
+        return await self._begin({"oauth_token": grant})
 
     async def _begin(self, login: Mapping[str, Any]) -> str:
         fresh = Clients(self.anonymous.bootstrap, {**self._tls, **login})
