@@ -83,13 +83,12 @@ def database_note(group_id: str, changes: Iterable[OffsetChange]) -> str:
 
 def seek_counts(change: OffsetChange, lag: GroupLag | None) -> tuple[int, int]:
     """How many offsets come again after a move, and how many unfinished ones never come."""
-    if lag is None:
-        before = change.after if change.before is None else change.before
-        return max(before - change.after, 0), max(change.after - before, 0)
     before = change.before
     if before is None:
         # A share group that would begin at the end has no lag.
-        before = (lag.end_offset or 0) if lag.records == 0 else change.after
+        before = (lag.end_offset or 0) if lag and lag.records == 0 else change.after
+    if lag is None:
+        return max(before - change.after, 0), max(change.after - before, 0)
     # What retention has removed is not skipped by this move.
     first, after = max(before, lag.start_offset or 0), change.after
     finished = sum(len(range(max(it.start, first), min(it.stop, after))) for it in lag.finished)

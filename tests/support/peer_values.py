@@ -171,6 +171,7 @@ def _of(kind: Any, name: str, how: Drawing) -> Any_:
 def _plain(kind: Any, name: str, how: Drawing) -> Any_:
     text, flag = how.texts(), st.just(True) if how.full else st.booleans()
     small = how.numbers(INT32_MAX)
+    members = st.lists(st.text(max_size=36), min_size=int(how.full), max_size=3).map(tuple)
     runs = st.lists(st.sampled_from([256, 2**40 + 12]), min_size=how.full, max_size=3).map(tuple)
     plain: dict[Any, Any_] = {
         bool: flag,
@@ -188,7 +189,7 @@ def _plain(kind: Any, name: str, how: Drawing) -> Any_:
         ),
         TopicId: ids,
         WindowChange: st.builds(
-            WindowChange, ids, small, small, st.integers(1, INT64_MAX), small, small, runs
+            WindowChange, ids, small, small, st.integers(1, INT64_MAX), small, small, runs, members
         ),
         WindowAnswer: st.builds(WindowAnswer, flag, small, runs, small, flag),
         DirectoryId: ids,
