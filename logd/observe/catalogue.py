@@ -274,9 +274,12 @@ _TIER: Final = (
     ),
     _gauge(
         "logd_tier_blocked",
-        "1 while the bucket fails, another cluster owns the tier, or tier.location is wrong.",
+        "1 while the bucket or the work on it fails, another cluster owns the tier, or "
+        "tier.location is wrong.",
     ),
-    _gauge("logd_tier_damaged_ranges", "Ranges of offsets whose object is missing or damaged."),
+    _gauge(
+        "logd_tier_damaged_ranges", "Ranges of offsets whose object is missing, damaged or refused."
+    ),
     _gauge("logd_tier_cache_bytes", "Memory for blocks of the tier, downloaded or under way."),
     _counter("logd_tier_uploaded_bytes_total", "Bytes that were put into the bucket."),
     _counter("logd_tier_downloaded_bytes_total", "Bytes that were read from the bucket."),

@@ -82,8 +82,8 @@ class Requests:
         page = await self._ask("list", partial(_next_page, pages))
         while page:
             yield page
-            # The end of a listing takes no request.
-            page = await self._ask("list", partial(_next_page, pages), counts_if_empty=False)
+            # A listing counts once.
+            page = await self._ask("list", partial(_next_page, pages), is_counted=False)
 
     async def check_listings(self, key: str) -> None:
         """Raise LogdError if the folder of an object that exists is listed as empty.
@@ -104,7 +104,7 @@ class Requests:
         await self._ask("delete", partial(self._bucket.delete, keys))
 
     async def _ask(
-        self, kind: str, request: Callable[[], Awaitable[T]], *, counts_if_empty: bool = True
+        self, kind: str, request: Callable[[], Awaitable[T]], *, is_counted: bool = True
     ) -> T:
         async with self._slots[kind]:
             if kind == "get":
@@ -121,7 +121,7 @@ class Requests:
                 self._reading.pop(request, None)
         if self._failures.pop(kind, None):
             _logger.info("a %s in the tier has succeeded again", kind)
-        self.counts[kind, True] += counts_if_empty or bool(answer)
+        self.counts[kind, True] += is_counted
         return answer
 
 
