@@ -103,6 +103,8 @@ class Downloads:
         #: By object id and position.
         self._losses: dict[tuple[int, int], Loss] = {}
         self._gaps: list[Loss] = []
+        #: For each download that asks again, the objects that it has not got.
+        self._doubted: dict[object, Sequence[TierObject]] = {}
 
     def key_of(self, stored: TierObject) -> str:
         return f"{self.folder}/{stored.name}"
@@ -115,6 +117,13 @@ class Downloads:
     def kept_for(self, loss: Loss) -> range:
         """The offsets of its object that the local log has, perhaps as the last copy."""
         return range(max(loss.covered.start, self._partition.log.start_offset), loss.covered.stop)
+
+    def last_copies(self) -> Iterator[int]:
+        """The first local offset of each object that is lost, or may turn out to be."""
+        start = self._partition.log.start_offset
+        yield from (kept.start for kept in map(self.kept_for, self.losses()) if kept)
+        for objects in self._doubted.values():
+            yield from (max(it.base_offset, start) for it in objects if it.end_offset > start)
 
     def in_words(self, loss: Loss) -> str:
         """Only what the local log lacks too is called lost."""
@@ -284,12 +293,14 @@ class Downloads:
                 )
                 gaps, is_plausible = chain.losses(), is_expected(objects)
                 if gaps or not is_plausible:
+                    self._doubted[listing] = gaps
                     await self._check_bucket(bucket)
                     await bucket.check_listings(owner_key(context.metadata.image))
                 if is_plausible and self._are_known(gaps):
                     break
         finally:
             del self._unlisted[listing]
+            self._doubted.pop(listing, None)
         _extend(chain, later, self._pointer().start_offset)
         self.chain, self._listed_ms = chain, context.clock.monotonic_ms()
         known, self._gaps = {each.cause for each in self._gaps}, [self._gap(it) for it in gaps]
@@ -365,18 +376,23 @@ class Downloads:
         decode: Callable[[memoryview], Sequence[T | None]],
     ) -> tuple[Sequence[T | None], str]:
         """The parts of the bytes at a position and of a size, and why some are None."""
-        async for waited_ms in self._tries():
-            try:
-                content = await bucket.read(self.key_of(stored), *extent)
-                fault = _MISSING if content is None else _DAMAGED
-            except InvalidConfigError as refusal:
-                content, fault = None, f"is refused: {refusal.message}"
-            if content is None:
-                await self._check_bucket(bucket)
-            parts = await self._context.disk.read(partial(decode, content or memoryview(b"")))
-            is_settled = fault != _MISSING and waited_ms >= _UNREADABLE_MS
-            if all(parts) or is_settled or self._are_known([stored]):
-                break
+        reading = object()
+        try:
+            async for waited_ms in self._tries():
+                try:
+                    content = await bucket.read(self.key_of(stored), *extent)
+                    fault = _MISSING if content is None else _DAMAGED
+                except InvalidConfigError as refusal:
+                    content, fault = None, f"is refused: {refusal.message}"
+                if content is None:
+                    await self._check_bucket(bucket)
+                parts = await self._context.disk.read(partial(decode, content or memoryview(b"")))
+                is_settled = fault != _MISSING and waited_ms >= _UNREADABLE_MS
+                if all(parts) or is_settled or self._are_known([stored]):
+                    break
+                self._doubted[reading] = [stored]
+        finally:
+            self._doubted.pop(reading, None)
         return parts, fault
 
     async def _tries(self) -> AsyncIterator[int]:
@@ -418,7 +434,9 @@ class Downloads:
         loss = self._loss(stored, lost, f"{self.key_of(stored)} {fault}")
         loss = loss._replace(is_refused=fault not in (_MISSING, _DAMAGED))
         if key not in self._losses and loss.end_offset > self._pointer().start_offset:
-            _logger.error("%s", self.in_words(loss))
+            # The log cuts a long message.
+            whole = {"object": self.key_of(stored), "fault": fault}
+            _logger.error("%s", self.in_words(loss), extra=whole)
         self._losses[key] = loss
         return loss
 

@@ -117,8 +117,7 @@ class TieredLog:
 
     @property
     def removable_end(self) -> int:
-        kept = map(self.downloads.kept_for, self.downloads.losses())
-        return min([self.pointer.end_offset, *(each.start for each in kept if each)])
+        return min([self.pointer.end_offset, *self.downloads.last_copies()])
 
     def stats(self) -> TierStats:
         pointer, view = self.pointer, self.partition.view

@@ -143,6 +143,7 @@ def test_a_refused_object_is_named_and_its_readers_wait(caplog):
         for words in (*found.damage, (await reported(cluster))["tier_damaged"], caplog.text):
             assert f"{key} is refused: access is denied" in words and "lost" not in words
         assert found.damage and not reading.done()
+        assert key in [vars(each).get("object") for each in caplog.records]
         del cluster.bucket.read
         assert await reading == VALUES and await reported(cluster) == {}
 

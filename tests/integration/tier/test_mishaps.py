@@ -50,8 +50,11 @@ def test_local_retention_keeps_the_last_copy_of_a_lost_object_s_records(is_missi
         content, kept = cluster.bucket.objects.pop(key), local_start(cluster)
         if not is_missing:
             cluster.bucket.objects[key] = b"?" * 100 + content[100:]
-        assert (await admin.verify_tier("t", 0, kept)).damage
+        verifying = asyncio.ensure_future(admin.verify_tier("t", 0, kept))
+        await asyncio.sleep(0.5)
+        # The node is still asking again.
         await write(cluster, "t", VALUES)
+        assert (await verifying).damage
         await asyncio.sleep(30)
         assert local_start(cluster) == kept
         assert "local retention waits" in (await reported(cluster))["tier_damaged"]
