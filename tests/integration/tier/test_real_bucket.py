@@ -110,13 +110,17 @@ def test_commands_clients_and_the_console_read_and_show_the_tier(site):
     assert "MiB in the tier" in (text := asyncio.run(page())) and "199 " in text
 
 
-def test_verify_names_damaged_objects_and_a_deleted_topic_leaves_none(site):
+@pytest.mark.parametrize("is_missing", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_verify_names_damaged_objects_and_a_deleted_topic_leaves_none(site, is_missing):
     [found] = site.json("tier", "verify", "orders")
     assert (found["objects"], found["damage"]) == (2, [])
     first, second = site.objects()
     content = site.store.get(first)
     site.store.put(first, content[:5_000_000] + b"?" + content[5_000_001:])
-    site.store.delete([second])
+    if is_missing:
+        site.store.delete([second])
+    else:
+        site.store.put(second, b"cut")
     done = site.shell.run("tier", "verify", "orders", "-F", "json")
     damaged, missing = json.loads(done.stdout)[0]["damage"]
     assert done.returncode == ExitCode.FAILED and b"2 damaged ranges" in done.stderr
