@@ -91,7 +91,7 @@ def test_partitions_take_turns_when_bytes_limit_a_fetch(partitions):
     async def scenario(cluster):
         a = await begin(cluster, 0, partitions)
         async with cluster.producer() as producer:
-            for number in 4 * list(range(partitions)):
+            for number in 6 * list(range(partitions)):
                 await producer.send_and_wait("t", bytes(1_000), partition=number)
         served, held = Counter(), []
         while served.total() < 3 * partitions:
