@@ -109,6 +109,8 @@ from logd_wire.errors import (
 from logd_client import _runtime  # noqa: F401
 from logd_client._securing import SecurityOptions
 from logd_client.values import (
+    BucketPartition,
+    BucketTopic,
     ClusterInfo,
     CompactedPartition,
     ConfigEntry,
@@ -282,6 +284,8 @@ __all__ = [
     "BindingInfo",
     "BootstrapError",
     "Breaker",
+    "BucketPartition",
+    "BucketTopic",
     "BufferFullError",
     "BulkDelivery",
     "Child",

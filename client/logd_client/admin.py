@@ -34,6 +34,7 @@ from logd_client.access_values import (
 )
 from logd_client.group_values import GroupDescription, GroupInfo, GroupLag, OffsetChange, Place
 from logd_client.values import (
+    BucketTopic,
     ClusterInfo,
     CompactedPartition,
     ConfigEntry,
@@ -269,12 +270,34 @@ class Admin:
         """
         return self._life.run(self._life.use().verify_tier(name, partition, offset), "verify_tier")
 
-    def claim_tier(self) -> str:
+    def claim_tier(self, *, discard: Iterable[str] = ()) -> str:
         """Make this cluster the owner of its tier, and return the tier's location.
 
         A copy or the original that has owned it stops uploading, and may lose its objects.
+        Raises `InvalidRequestError` if the bucket has later records of a topic than this cluster.
+        Those of the topics in `discard` are deleted instead.
         """
-        return self._life.run(self._life.use().claim_tier(), "claim_tier")
+        return self._life.run(self._life.use().claim_tier(discard), "claim_tier")
+
+    def list_tier(self, name: str = "") -> list[BucketTopic]:
+        """Return the topics in the tier's bucket, of all clusters, or only those called `name`."""
+        return self._life.run(self._life.use().list_tier(name), "list_tier")
+
+    def attach_tier(
+        self,
+        folder: str,
+        *,
+        name: str = "",
+        config: Mapping[str, ConfigValue] | None = None,
+        take_over: bool = False,
+    ) -> BucketTopic:
+        """Make the topic in a `folder` of `list_tier` a topic of this cluster, without a download.
+
+        `name` and `config` replace its own. One that `needs_take_over` is refused without
+        `take_over`. Its earlier cluster then neither uploads nor deletes any of it.
+        """
+        call = self._life.use().attach_tier(folder, name, config or {}, take_over=take_over)
+        return self._life.run(call, "attach_tier")
 
     def describe_cluster(self) -> ClusterInfo:
         """Return the cluster's id, nodes, controller and level."""

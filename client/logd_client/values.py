@@ -348,6 +348,42 @@ class PartitionTier:
 
 
 @dataclass(frozen=True, slots=True)
+class BucketPartition:
+    """A partition of a `BucketTopic`, up to its last complete upload.
+
+    `end_offset` is exclusive. `oldest_ms` and `newest_ms` are the extreme timestamps in its
+    objects, or -1. The objects of the offsets in `missing` are not in the bucket. Those of
+    `left_out` lie behind an unfinished upload, and are not attached.
+    """
+
+    partition: int
+    start_offset: int
+    end_offset: int
+    size_bytes: int
+    oldest_ms: int
+    newest_ms: int
+    missing: tuple[range, ...]
+    left_out: range
+
+
+@dataclass(frozen=True, slots=True)
+class BucketTopic:
+    """A topic in the tier's bucket, of any cluster. `folder` identifies it.
+
+    `state` is `here` for a topic of this cluster, `deleted`, `elsewhere`, or `unreadable` if its
+    description is. With `needs_take_over`, a cluster that may still run has it.
+    """
+
+    name: str
+    cluster_id: str
+    folder: str
+    state: str
+    needs_take_over: bool
+    config: Mapping[str, str]
+    partitions: tuple[BucketPartition, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class VerifiedObject:
     """The result of `Admin.verify_tier`.
 

@@ -154,11 +154,13 @@ class Restoration:
 
     async def _step(self, step: RestoreStep, records: list[bytes]) -> None:
         backup_id, self._steps = self._backup.backup_id, self._steps + 1
+        topics = self._backup.image.topics.values()
         request = pb.RestoreMetadataRequest(
             backup_id=backup_id,
             source_id=source_id(self._backup.image, self._calls.image),
             step=step,
             records=records,
+            needs_tier=step is RestoreStep.BEGIN and any(is_tiered(it.config) for it in topics),
             request_id=blake2b(b"%d" % self._steps, key=backup_id, digest_size=16).digest(),
         )
         await self._calls.anywhere(methods.RESTORE_METADATA, request)

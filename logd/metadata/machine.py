@@ -101,6 +101,7 @@ from logd.metadata.tier import (
     change_tier,
     with_generations,
 )
+from logd.metadata.tier_attaching import AttachTier, attach_tier
 from logd.metadata.topics import alter_topic, create_topic, delete_topic
 from logd.metadata.topology import TopologyCommand, change_topology
 from logd.metadata.voters import add_voter, update_voter
@@ -143,6 +144,7 @@ AnyCommand = (
     | AlterMirror
     | SchemaCommand
     | TierCommand
+    | AttachTier
 )
 
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
@@ -238,6 +240,8 @@ class MetadataMachine:
                 outcome = change_schemas(image, command)
             case MoveTier() | ClaimTier() | RetireTier():
                 outcome = change_tier(image, command)
+            case AttachTier():
+                outcome = attach_tier(image, settings, command)
             case _:
                 outcome = change_topology(image, settings, command)
         return within_level(image, with_generations(image, settings, outcome, now_ms))

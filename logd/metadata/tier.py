@@ -132,8 +132,9 @@ def _generation_records(
         for each in records
         if isinstance(each, TopicCreated | TopicConfigured | TopicDeleted)
     }
+    opened = {each.topic_id: each.generation for each in records if isinstance(each, TierOpened)}
     for topic_id, is_wanted in wanted.items():
-        generation = tier.generations.get(topic_id)
+        generation = tier.generations.get(topic_id, opened.get(topic_id))
         if generation is not None and not is_wanted:
             yield TierRetired(topic_id, generation)
         elif generation is None and is_wanted:

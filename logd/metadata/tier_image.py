@@ -9,12 +9,14 @@ from typing import Final, TypeVar
 
 from logd.metadata.table import Table
 from logd.metadata.tier_records import (
+    TierAttached,
     TierClaimed,
     TierMoved,
     TierOpened,
     TierPointer,
     TierRecord,
     TierRetired,
+    TierSource,
 )
 from logd.model.ids import TopicId, TopicPartitionId
 
@@ -38,6 +40,8 @@ class TierImage:
     pointers: Mapping[TopicPartitionId, TierPointer] = field(default_factory=_empty)
     #: By topic and generation.
     retired: Mapping[tuple[TopicId, int], TierRetired] = field(default_factory=_empty)
+    #: By topic and generation, until that is forgotten.
+    sources: Mapping[tuple[TopicId, int], tuple[TierSource, ...]] = field(default_factory=_empty)
 
     @property
     def is_used(self) -> bool:
@@ -60,6 +64,7 @@ class TierImage:
         yield from self.retired.values()
         yield from (TierOpened(*each) for each in self.generations.items())
         yield from (TierMoved(*key, pointer) for key, pointer in self.pointers.items())
+        yield from (TierAttached(*key, sources) for key, sources in self.sources.items())
 
 
 class TierDraft:
@@ -70,9 +75,16 @@ class TierDraft:
         self._generations = Table(image.generations)
         self._pointers = Table(image.pointers)
         self._retired = Table(image.retired)
+        self._sources = Table(image.sources)
 
     def freeze(self) -> TierImage:
-        return TierImage(self._claim, self._generations.now, self._pointers.now, self._retired.now)
+        return TierImage(
+            self._claim,
+            self._generations.now,
+            self._pointers.now,
+            self._retired.now,
+            self._sources.now,
+        )
 
     def apply(self, record: TierRecord) -> None:
         """Raises KeyError for a record that contradicts those before it."""
@@ -81,12 +93,15 @@ class TierDraft:
                 if record.location != self._claim.location:
                     # No node can reach the earlier bucket any more.
                     self._retired.own.clear()
+                    self._sources.own.clear()
                 self._claim = record
             case TierOpened() if record.topic_id not in self._generations.now:
                 self._generations.own[record.topic_id] = record.generation
             case TierMoved() if record.topic_id in self._generations.now:
                 key = TopicPartitionId(record.topic_id, record.partition)
                 self._pointers.own[key] = record.pointer
+            case TierAttached():
+                self._sources.own[record.topic_id, record.generation] = record.sources
             case TierRetired():
                 self._retire(record)
             case _:
@@ -100,5 +115,6 @@ class TierDraft:
                 del self._pointers.own[key]
         if record.emptied:
             del self._retired.own[topic_id, record.generation]
+            self._sources.own.pop((topic_id, record.generation), None)
         else:
             self._retired.own[topic_id, record.generation] = record

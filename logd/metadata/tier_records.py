@@ -7,7 +7,7 @@ from typing import ClassVar, NamedTuple
 from logd_wire.deferred import dataclass
 
 from logd.model.ids import TopicId
-from logd.model.levels import TIER_LEVEL
+from logd.model.levels import ATTACH_LEVEL, TIER_LEVEL
 
 
 class TierPointer(NamedTuple):
@@ -79,4 +79,26 @@ class TierRetired:
     emptied: bool = False
 
 
-TierRecord = TierClaimed | TierOpened | TierMoved | TierRetired
+class TierSource(NamedTuple):
+    """The folder of an earlier topic, whose objects an attached topic has taken over."""
+
+    folder: str
+    #: By partition, the offset at which the next source or the topic's own folder goes on.
+    ends: tuple[int, ...]
+
+    def end_of(self, partition: int) -> int:
+        return self.ends[partition] if partition < len(self.ends) else 0
+
+
+@dataclass(frozen=True, slots=True)
+class TierAttached:
+    """A generation begins with the objects of other folders, oldest first."""
+
+    version: ClassVar[int] = ATTACH_LEVEL
+
+    topic_id: TopicId
+    generation: int
+    sources: tuple[TierSource, ...]
+
+
+TierRecord = TierClaimed | TierOpened | TierMoved | TierRetired | TierAttached

@@ -56,8 +56,11 @@ TIER_LEVEL: Final = 22
 FLOOR_LEVEL: Final = 23
 FLOOR_RELEASE: Final = "0.6.0"
 
+#: `TierAttached`.
+ATTACH_LEVEL: Final = 24
+
 #: The highest level, which this release's nodes report when they register.
-METADATA_VERSION: Final = 23
+METADATA_VERSION: Final = 24
 
 
 def level_notice(before: int, after: int) -> str:

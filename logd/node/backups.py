@@ -21,6 +21,8 @@ from logd.model.mirror_source import MIRROR_ID, not_mirrored
 from logd.model.names import GROUP_TOPIC, check_group_id
 from logd.model.originals import Original
 from logd.model.restore_source import RESTORE_SOURCE, RestoreSource
+from logd.model.tier_settings import is_tiered
+from logd.model.topic_config import canonical_topic_config
 from logd.node import limits
 from logd.node.access import Access
 from logd.node.audit import Audit
@@ -89,8 +91,10 @@ class BackupService:
         check_range("bytes_max", bytes_max, 0, READ_BYTES_MAX)
         return await self._broker.copies.read(self._find(topic_id, partition), offset, bytes_max)
 
-    async def restore_metadata(self, caller: Caller, command: Restore) -> None:
+    async def restore_metadata(self, caller: Caller, command: Restore, *, needs_tier: bool) -> None:
         self._access.check_backup(caller, _RESTORE)
+        if needs_tier:
+            await self._broker.tier.check_may_upload()
         if (await self._broker.submit(command)).changed:
             what = {
                 RestoreStep.BEGIN: "began to restore",
@@ -105,6 +109,8 @@ class BackupService:
         check_topic_id(topic.topic_id)
         check_range("leader_epoch", topic.leader_epoch, 0, INT32_MAX // 2)
         if RESTORE_SOURCE.name in topic.config:
+            if is_tiered(dict(canonical_topic_config(topic.config))):
+                await self._broker.tier.check_may_upload()
             await self._create_marked(caller, topic)
             return
         if backup_id not in self._broker.image.topics:

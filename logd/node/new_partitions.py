@@ -15,6 +15,7 @@ from typing import Final
 from logd_wire.errors import LogdError, UnknownTopicError
 
 from logd.metadata import TopicImage
+from logd.metadata.tier_attaching import ATTACHED_GENERATION
 from logd.model.ids import NodeId
 from logd.node.broker import Broker
 from logd.runtime.peers import AwaitMetadata
@@ -68,6 +69,8 @@ class PartitionWait:
 
     def was_empty(self, topic: TopicImage, number: int) -> bool:
         """Whether a partition that is led here cannot have had records when the request came."""
+        if (topic.topic_id, ATTACHED_GENERATION) in self._broker.image.tier.sources:
+            return False
         known = self._image_at_arrival.topics.get(topic.topic_id)
         if known is None or number >= len(known.partitions):
             # After a change of its state, another node may have led it.

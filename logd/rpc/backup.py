@@ -106,7 +106,7 @@ class BackupHandlers:
             raise InvalidRequestError(f"a record cannot be restored: {cause}") from None
         backup_id, step = TopicId(request.backup_id), RestoreStep(request.step)
         command = Restore(backup_id, request.source_id, step, records, request.request_id)
-        await self._backups.restore_metadata(caller, command)
+        await self._backups.restore_metadata(caller, command, needs_tier=request.needs_tier)
         return pb.RestoreMetadataResponse()
 
     async def restore_topic(

@@ -130,6 +130,8 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "RepairPartition": UnaryMethod(admin_pb2.RepairPartitionRequest, admin.repair_partition),
         "VerifyTier": UnaryMethod(admin_pb2.VerifyTierRequest, tier.verify_tier, waits=True),
         "ClaimTier": UnaryMethod(admin_pb2.ClaimTierRequest, tier.claim_tier, waits=True),
+        "ListTier": UnaryMethod(admin_pb2.ListTierRequest, tier.list_tier, waits=True),
+        "AttachTier": UnaryMethod(admin_pb2.AttachTierRequest, tier.attach_tier, waits=True),
         "TrimTopic": UnaryMethod(admin_pb2.TrimTopicRequest, admin.trim_topic),
         "DescribeCluster": UnaryMethod(admin_pb2.DescribeClusterRequest, quorum.describe_cluster),
         "DescribeQuorum": UnaryMethod(admin_pb2.DescribeQuorumRequest, quorum.describe_quorum),

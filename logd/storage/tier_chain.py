@@ -53,10 +53,11 @@ class _Rows:
 class Listing(_Rows):
     """All objects that one or more listings of a folder have shown."""
 
-    def add(self, page: Iterable[tuple[str, int]]) -> None:
-        """Take keys and sizes, except those that no node has made."""
+    def add(self, page: Iterable[tuple[str, int]], end_offset: int = INT64_MAX) -> None:
+        """Take the keys and sizes of objects up to an end, except those that no node has made."""
         for key, size in page:
-            if (named := object_named(key.rpartition("/")[2], size)) is None:
+            named = object_named(key.rpartition("/")[2], size)
+            if named is None or named.end_offset > end_offset:
                 continue
             if (at := self._place_of(named.object_id, named.end_offset)) is None:
                 self._insert(bisect_right(self._ends, named.end_offset), named)

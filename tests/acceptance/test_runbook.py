@@ -225,7 +225,7 @@ def test_the_tier_is_blocked_or_damaged(operator, tmp_path):
                 "the records are only in the tier",
                 lambda: admin.describe_topic("orders").partitions[0].tier.local_start_offset == 2,
             )
-            [key] = (each.key for each in store.list() if not each.key.endswith("owner"))
+            [key] = (each.key for each in store.list() if "/0/" in each.key)
             content = store.get(key)
             store.delete([key])
             assert operator.shell.run("consume", "orders", "-o", "start", "-e").returncode

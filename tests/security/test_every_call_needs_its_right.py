@@ -90,6 +90,8 @@ GRPC = {
     "Admin/RepairPartition": needs("ALTER topic t", name="t"),
     "Admin/VerifyTier": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
     "Admin/ClaimTier": needs("ALTER cluster", "INVALID_CONFIG"),
+    "Admin/ListTier": needs("DESCRIBE cluster", "INVALID_CONFIG"),
+    "Admin/AttachTier": needs("ALTER cluster, CREATE topic n", "INVALID_REQUEST", name="n"),
     "Admin/CompactTopic": needs("ALTER topic t", "INVALID_REQUEST", name="t"),
     "Admin/PreviewTopicChange": needs(
         "ALTER_CONFIGS topic t", name="t", partitions=[0], set_config={"retention.ms": "1"}

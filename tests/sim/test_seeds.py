@@ -84,7 +84,7 @@ SAMPLE = {
     "replicas": (0, *(FEW_FROM + seed for seed in (1, 4, 8, 17, 24, 27, 32))),
     "sick": (0, 4, 6, 8),
     "sick racks": (0, 1, 17),
-    "tier": (0, 1, 3),
+    "tier": (0, 1, 2, 3),
     "transactions": tuple(FEW_FROM + seed for seed in (0, 1, 3, 7, 9, 11)),
     "year": range(1),
 }

@@ -31,7 +31,7 @@ from logd.metadata import (
 from logd.metadata.commands import ANY_DIRECTORY
 from logd.metadata.records import ExchangeDeleted, MetadataRecord
 from logd.metadata.restore import RestoreStep
-from logd.metadata.tier_records import TierPointer
+from logd.metadata.tier_records import TierPointer, TierSource
 from logd.model.access import (
     Credential,
     Denial,
@@ -402,6 +402,7 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     Mode: lambda _how: st.sampled_from(Mode),
     Mechanism: lambda _how: st.sampled_from(Mechanism),
     TierPointer: lambda how: _named_tuple(TierPointer, how),
+    TierSource: lambda how: _named_tuple(TierSource, how),
     Denial: lambda how: _named_tuple(Denial, how),
     SnapshotMeta: _snapshots,
     AppendRequest: _appends,

@@ -179,7 +179,7 @@ class FakeBroker:
         self.config, self.config_entries = load_node_config()
         self.identity = SimpleNamespace(cluster_id=CLUSTER_ID, node_id=1, version="99.0.0-test")
         self.stall = Stall(1)
-        self._machine = MetadataMachine(MetadataSettings())
+        self._machine = MetadataMachine(MetadataSettings(founding_level=METADATA_VERSION))
         #: The metadata quorum: this node leads it.
         self.view = FakeQuorum()
         self._submit(FormCluster(ClusterId(CLUSTER_ID)))

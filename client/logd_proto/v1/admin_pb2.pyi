@@ -223,8 +223,88 @@ class VerifyTierResponse(_message.Message):
     def __init__(self, checked: _Optional[_Union[OffsetSpan, _Mapping]] = ..., size_bytes: _Optional[int] = ..., damage: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClaimTierRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("discard",)
+    DISCARD_FIELD_NUMBER: _ClassVar[int]
+    discard: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, discard: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListTierRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ListTierResponse(_message.Message):
+    __slots__ = ("topics",)
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    topics: _containers.RepeatedCompositeFieldContainer[BucketTopic]
+    def __init__(self, topics: _Optional[_Iterable[_Union[BucketTopic, _Mapping]]] = ...) -> None: ...
+
+class BucketTopic(_message.Message):
+    __slots__ = ("name", "folder", "state", "needs_take_over", "config", "partitions")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FOLDER_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    folder: str
+    state: str
+    needs_take_over: bool
+    config: _containers.ScalarMap[str, str]
+    partitions: _containers.RepeatedCompositeFieldContainer[BucketPartition]
+    def __init__(self, name: _Optional[str] = ..., folder: _Optional[str] = ..., state: _Optional[str] = ..., needs_take_over: bool = ..., config: _Optional[_Mapping[str, str]] = ..., partitions: _Optional[_Iterable[_Union[BucketPartition, _Mapping]]] = ...) -> None: ...
+
+class BucketPartition(_message.Message):
+    __slots__ = ("offsets", "size_bytes", "oldest_ms", "newest_ms", "missing", "left_out")
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_MS_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_MS_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
+    offsets: OffsetSpan
+    size_bytes: int
+    oldest_ms: int
+    newest_ms: int
+    missing: _containers.RepeatedCompositeFieldContainer[OffsetSpan]
+    left_out: OffsetSpan
+    def __init__(self, offsets: _Optional[_Union[OffsetSpan, _Mapping]] = ..., size_bytes: _Optional[int] = ..., oldest_ms: _Optional[int] = ..., newest_ms: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[OffsetSpan, _Mapping]]] = ..., left_out: _Optional[_Union[OffsetSpan, _Mapping]] = ...) -> None: ...
+
+class AttachTierRequest(_message.Message):
+    __slots__ = ("folder", "name", "config", "take_over", "topic_id")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    FOLDER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    folder: str
+    name: str
+    config: _containers.ScalarMap[str, str]
+    take_over: bool
+    topic_id: bytes
+    def __init__(self, folder: _Optional[str] = ..., name: _Optional[str] = ..., config: _Optional[_Mapping[str, str]] = ..., take_over: bool = ..., topic_id: _Optional[bytes] = ...) -> None: ...
+
+class AttachTierResponse(_message.Message):
+    __slots__ = ("topic",)
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    topic: BucketTopic
+    def __init__(self, topic: _Optional[_Union[BucketTopic, _Mapping]] = ...) -> None: ...
 
 class ClaimTierResponse(_message.Message):
     __slots__ = ("location",)

@@ -46,18 +46,20 @@ class ReadLogResponse(_message.Message):
     def __init__(self, batches: _Optional[bytes] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., cleaned_end: _Optional[int] = ..., forgotten_end: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class RestoreMetadataRequest(_message.Message):
-    __slots__ = ("backup_id", "source_id", "step", "records", "request_id")
+    __slots__ = ("backup_id", "source_id", "step", "records", "request_id", "needs_tier")
     BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_TIER_FIELD_NUMBER: _ClassVar[int]
     backup_id: bytes
     source_id: bytes
     step: str
     records: _containers.RepeatedScalarFieldContainer[bytes]
     request_id: bytes
-    def __init__(self, backup_id: _Optional[bytes] = ..., source_id: _Optional[bytes] = ..., step: _Optional[str] = ..., records: _Optional[_Iterable[bytes]] = ..., request_id: _Optional[bytes] = ...) -> None: ...
+    needs_tier: bool
+    def __init__(self, backup_id: _Optional[bytes] = ..., source_id: _Optional[bytes] = ..., step: _Optional[str] = ..., records: _Optional[_Iterable[bytes]] = ..., request_id: _Optional[bytes] = ..., needs_tier: bool = ...) -> None: ...
 
 class RestoreMetadataResponse(_message.Message):
     __slots__ = ()

@@ -38,7 +38,7 @@ GROUP_LOG_KIND_SHARE_MEMBER: GroupLogKind
 GROUP_LOG_KIND_WINDOW: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired", "tier_attached")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -84,6 +84,7 @@ class MetadataRecord(_message.Message):
     TIER_OPENED_FIELD_NUMBER: _ClassVar[int]
     TIER_MOVED_FIELD_NUMBER: _ClassVar[int]
     TIER_RETIRED_FIELD_NUMBER: _ClassVar[int]
+    TIER_ATTACHED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -129,7 +130,8 @@ class MetadataRecord(_message.Message):
     tier_opened: TierOpened
     tier_moved: TierMoved
     tier_retired: TierRetired
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ..., tier_claimed: _Optional[_Union[TierClaimed, _Mapping]] = ..., tier_opened: _Optional[_Union[TierOpened, _Mapping]] = ..., tier_moved: _Optional[_Union[TierMoved, _Mapping]] = ..., tier_retired: _Optional[_Union[TierRetired, _Mapping]] = ...) -> None: ...
+    tier_attached: TierAttached
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ..., tier_claimed: _Optional[_Union[TierClaimed, _Mapping]] = ..., tier_opened: _Optional[_Union[TierOpened, _Mapping]] = ..., tier_moved: _Optional[_Union[TierMoved, _Mapping]] = ..., tier_retired: _Optional[_Union[TierRetired, _Mapping]] = ..., tier_attached: _Optional[_Union[TierAttached, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -783,6 +785,24 @@ class TierOpened(_message.Message):
     topic_id: bytes
     generation: int
     def __init__(self, topic_id: _Optional[bytes] = ..., generation: _Optional[int] = ...) -> None: ...
+
+class TierSource(_message.Message):
+    __slots__ = ("folder", "ends")
+    FOLDER_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    folder: str
+    ends: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, folder: _Optional[str] = ..., ends: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class TierAttached(_message.Message):
+    __slots__ = ("topic_id", "generation", "sources")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    generation: int
+    sources: _containers.RepeatedCompositeFieldContainer[TierSource]
+    def __init__(self, topic_id: _Optional[bytes] = ..., generation: _Optional[int] = ..., sources: _Optional[_Iterable[_Union[TierSource, _Mapping]]] = ...) -> None: ...
 
 class TierPointer(_message.Message):
     __slots__ = ("start_offset", "end_offset", "size_bytes", "last_id", "last_epoch", "marked_start", "marked_end", "marked_ms")

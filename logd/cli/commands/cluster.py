@@ -127,7 +127,7 @@ further, if every node is in service and supports the new level. It cannot be lo
 \b
 Examples:
   logd cluster level
-  logd cluster level --raise-to 23
+  logd cluster level --raise-to 24
 """
 
 

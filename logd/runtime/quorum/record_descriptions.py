@@ -59,7 +59,7 @@ from logd.metadata.schema_records import (
     SchemaVersionsDeleted,
     SubjectConfigured,
 )
-from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierRetired
+from logd.metadata.tier_records import TierAttached, TierClaimed, TierMoved, TierOpened, TierRetired
 from logd.model.ids import format_id
 from logd.model.vitals import sickness_in_words
 from logd.runtime.quorum.record_codec import decode_metadata_record
@@ -233,6 +233,11 @@ def _tier_opened(record: TierOpened) -> str:
     return f"topic {format_id(record.topic_id)} is tiered, in generation {record.generation}"
 
 
+def _tier_attached(record: TierAttached) -> str:
+    folders = ", ".join(each.folder for each in record.sources)
+    return f"topic {format_id(record.topic_id)} begins with the objects in {folders}"
+
+
 def _tier_moved(record: TierMoved) -> str:
     start, end, size, *_ = record.pointer
     where = f"topic {format_id(record.topic_id)} partition {record.partition}"
@@ -386,6 +391,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     TierOpened: _tier_opened,
     TierMoved: _tier_moved,
     TierRetired: _tier_retired,
+    TierAttached: _tier_attached,
     GroupConfigured: _group_configured,
     UserSet: _user_set,
     VhostSet: _vhost_set,

@@ -40,16 +40,17 @@ async def stats_of(
     partition: Partition, nodes: Container[NodeId], moment: Moment, disk: Disk
 ) -> PartitionStats:
     """What there is to tell of a partition that is on this node."""
-    view = partition.view
+    view, tier = partition.view, partition.tier
     return PartitionStats(
         start_offset=partition.start_offset,
-        end_offset=partition.high_watermark,
+        # A log may be about to begin anew at the end of its tier.
+        end_offset=max(partition.high_watermark, tier.pointer.end_offset if tier else 0),
         size_bytes=view.size_bytes,
         segments=view.segment_count,
         damage=tuple(str(damage) for damage in view.damage),
         retention=await _retention_of(partition, moment, disk),
         progress=tuple(replica_progress(partition, nodes)),
-        tier=None if partition.tier is None else partition.tier.stats(),
+        tier=None if tier is None else tier.stats(),
     )
 
 

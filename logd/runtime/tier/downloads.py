@@ -24,6 +24,7 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.tier_reads import TierLossError
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
+from logd.runtime.tier.folders import Folders
 from logd.runtime.tier.requests import Requests
 from logd.storage.tier_chain import Chain, Listing, chain_of
 from logd.storage.tier_objects import (
@@ -79,19 +80,20 @@ class Found(NamedTuple):
 
 
 class Downloads:
-    """The lookups in the tier of a partition, whose objects are in `folder`."""
+    """The lookups in the tier of a partition, whose objects are in `folders`."""
 
     def __init__(
         self,
         context: TierContext,
         partition: Partition,
-        folder: str,
+        folders: Folders,
         pointer: Callable[[], TierPointer],
         on_news: Callable[[], None],
     ) -> None:
         self._context = context
         self._partition = partition
-        self.folder = folder
+        self._folders = folders
+        self._stream = f"{folders.own}/{partition.id.partition}"
         self._pointer = pointer
         self._on_news = on_news
         #: It may end below the pointer, if another node has led since.
@@ -107,7 +109,10 @@ class Downloads:
         self._doubted: dict[object, Sequence[TierObject]] = {}
 
     def key_of(self, stored: TierObject) -> str:
-        return f"{self.folder}/{stored.name}"
+        return f"{self._folder_of(stored)}/{stored.name}"
+
+    def _folder_of(self, stored: TierObject) -> str:
+        return self._folders.holding(self._partition.id.partition, stored.end_offset)
 
     def losses(self) -> list[Loss]:
         """Those that are known, within the partition."""
@@ -203,7 +208,7 @@ class Downloads:
         cache, to_end = self._context.cache, next_offset >= found.entry.end_offset
         cache.note_read((found.stored.object_id, found.entry.position), to_end=to_end)
         self._read_ahead(found.entry.base_offset)
-        cache.note_stream(self.folder, found.entry)
+        cache.note_stream(self._stream, found.entry)
 
     def _recent_loss(self, key: tuple[int, int]) -> Loss | None:
         """A refusal is none, so that its readers wait for the next download."""
@@ -213,7 +218,7 @@ class Downloads:
 
     def _read_ahead(self, offset: int) -> None:
         cache, chain = self._context.cache, self.chain
-        window = cache.window_at(self.folder, offset)
+        window = cache.window_at(self._stream, offset)
         if not window or chain is None:
             return
         for stored, run in self._runs(chain, offset, window):
@@ -286,8 +291,9 @@ class Downloads:
         later = self._unlisted[listing] = []
         try:
             async for _ in self._tries():
-                async for page in bucket.pages(self.folder):
-                    await context.disk.read(partial(objects.add, page))
+                await self._folders.list(
+                    self._partition.id.partition, objects, bucket, context.disk
+                )
                 chain = await context.disk.read(
                     partial(chain_of, objects, offsets, pointer.last_id, now_ms)
                 )
@@ -426,7 +432,7 @@ class Downloads:
         name = f"*-{stored.end_offset:019}-*" + f"-{stored.object_id:016x}-*" * bool(
             stored.object_id
         )
-        return self._loss(stored, stored, f"{self.folder}/{name} {_MISSING}")
+        return self._loss(stored, stored, f"{self._folder_of(stored)}/{name} {_MISSING}")
 
     def _lose(self, stored: TierObject, entry: BlockEntry | None, fault: str) -> Loss:
         key = stored.object_id, _INDEX if entry is None else entry.position

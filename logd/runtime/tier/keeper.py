@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator, Mapping
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from logd_wire.errors import (
@@ -30,8 +31,12 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.signal import Signal, ended
 from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.tier.attaching import Attacher
 from logd.runtime.tier.cache import BlockCache
+from logd.runtime.tier.catalog import Describer
+from logd.runtime.tier.claiming import settle_later_records
 from logd.runtime.tier.context import TierContext, absent_key, wrong_location
+from logd.runtime.tier.folders import cluster_of
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import KINDS, Requests
 from logd.runtime.tier.sweeping import sweep_retired
@@ -41,6 +46,10 @@ from logd.runtime.tier.uploader import Uploader
 
 _TICK_MS: Final = 500
 _SWEEP_MS: Final = 5_000
+_CLAIM: Final = (
+    "if no other cluster uses these objects, run `logd cluster claim-tier`, which refuses while "
+    "the bucket has records that this cluster lacks"
+)
 
 
 class Standing(NamedTuple):
@@ -98,7 +107,9 @@ class TierKeeper:
         self._standing = standing
         path = ports.data_path or config.node.data_dir
         self._ownership = Ownership(self._context, path, standing.has_left)
-        self.claim = self._ownership.claim
+        self._describer = Describer(self._context, self._ownership)
+        self.attacher = Attacher(self._context, self._ownership)
+        self.check_may_upload = self._ownership.check_may_upload
         self._spawn = spawn
         self._tasks: dict[Task, None] = {}
         self._uploaders: dict[TopicPartitionId, Uploader] = {}
@@ -141,8 +152,10 @@ class TierKeeper:
     def _begin_loops(self) -> None:
         if self._is_started and not self._has_loops and self._context.metadata.image.tier.is_used:
             self._has_loops = True
-            for loop in (self._tend_partitions, self._tend_ownership, self._sweep_retired):
-                self._start(loop())
+            self._start(self._tend_partitions())
+            self._start(self._tend(self._ownership.tend))
+            self._start(self._tend(self._describer.tend))
+            self._start(self._sweep_retired())
 
     def _start(self, work: Coroutine[Any, Any, None]) -> None:
         if self._is_stopped:
@@ -181,9 +194,9 @@ class TierKeeper:
                 else:
                     self._uploaders.pop(key).log.close()
 
-    async def _tend_ownership(self) -> None:
+    async def _tend(self, tend: Callable[[int | None], Awaitable[None]]) -> None:
         while True:
-            await self._ownership.tend(self._standing.controller_term())
+            await tend(self._standing.controller_term())
             await self._pause(_TICK_MS)
 
     async def _sweep_retired(self) -> None:
@@ -215,6 +228,16 @@ class TierKeeper:
             await bucket.delete([absent_key(self._context.metadata.image)])
         return verified
 
+    async def claim(self, discard: Collection[str]) -> str:
+        """As `Ownership.claim`. Records that only the bucket has refuse it, or are discarded."""
+        return await self._ownership.claim(partial(settle_later_records, self._context, discard))
+
+    def _taken_over(self) -> Iterator[tuple[str, str]]:
+        """The name of each topic that is led here and was attached elsewhere, and that cluster."""
+        for log in self._led() if self._ownership.heirs else ():
+            if heir := self._ownership.heirs.get(log.folders.own):
+                yield log.partition.topic, cluster_of(heir)
+
     def _led(self) -> Iterator[TieredLog]:
         logs = (each.log for each in self._uploaders.values())
         return (log for log in logs if log.partition.is_led_here)
@@ -227,7 +250,7 @@ class TierKeeper:
             for words in each.failures.values()
         )
         of_node = bucket.failure or self._ownership.failure or self._sweep_failure
-        return of_node or next(of_partitions, "")
+        return of_node or self._describer.failure or next(of_partitions, "")
 
     def problems(self, *, with_names: bool) -> list[Reason]:
         """What health reports. `with_names`: the caller may see the names of all topics."""
@@ -243,8 +266,11 @@ class TierKeeper:
         if bucket is not None and (failure := self._failure(bucket, with_names=with_names)):
             found.append(Reason(TIER_UNREACHABLE, f"{waits} to the tier: {failure}"))
         if doubt := self._ownership.doubt:
-            remedy = "if no other cluster uses these objects, run `logd cluster claim-tier`"
-            found.append(Reason(TIER_NOT_OWNED, f"{doubt}, so {waits}; {remedy}"))
+            found.append(Reason(TIER_NOT_OWNED, f"{doubt}, so {waits}; {_CLAIM}"))
+        elif taken := next(self._taken_over(), None):
+            what = f"topic {taken[0]}" if with_names else "a topic"
+            words = f"cluster {taken[1][:32]} has attached {what}, whose new records stay local"
+            found.append(Reason(TIER_NOT_OWNED, f"{words}; move its clients to the attached topic"))
         losses = ((log.downloads, each) for log in self._led() for each in log.downloads.losses())
         # One that stops local retention comes first, because it fills the disks.
         if worst := max(losses, key=lambda it: bool(it[0].kept_for(it[1])), default=None):
@@ -266,7 +292,7 @@ class TierKeeper:
             size_bytes=sum(each.size_bytes for each in stats),
             waiting_bytes=sum(each.waiting_bytes for each in stats),
             damaged_ranges=sum(len(log.downloads.losses()) for log in self._led()),
-            is_blocked=is_used and is_blocked,
+            is_blocked=is_used and (is_blocked or any(self._taken_over())),
             cache_bytes=context.cache.held,
             uploaded_bytes=requests.uploaded_bytes if requests else 0,
             downloaded_bytes=requests.downloaded_bytes if requests else 0,

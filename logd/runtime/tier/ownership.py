@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -28,12 +28,14 @@ from logd.runtime.tier.context import (
     owner_key,
     wrong_location,
 )
+from logd.runtime.tier.owner_object import read_owner
 from logd.runtime.tier.requests import Requests
 
 _logger = logging.getLogger("logd.tier")
 
 _CHECK_MS: Final = 60_000
 _DOUBT_MS: Final = 10_000
+_LOOK_MS: Final = 3_000
 #: A copy of a running cluster is harmless from the next token on.
 _RENEW_MS: Final = 600_000
 
@@ -52,6 +54,8 @@ class Ownership:
         #: As of the last check; neither holds before the first.
         self.is_owned = False
         self.doubt = ""
+        #: By folder, the topic that has taken it over.
+        self.heirs: Mapping[str, str] = {}
         #: Why the controller's work keeps failing; empty if it does not.
         self.failure = ""
         self._pause_ms = self._retry_ms = 0
@@ -123,9 +127,14 @@ class Ownership:
                     )
         self._is_server_checked = True
 
-    async def may_delete(self) -> bool:
+    def may_change(self, folder: str) -> bool:
+        """Whether the topic with this folder was the cluster's own at the last check."""
+        return self.is_owned and folder not in self.heirs
+
+    async def may_delete(self, folder: str) -> bool:
         """Read the owner object. Until a renewal has ended, a copy may know its token too."""
-        return await self.check() and len(self._context.metadata.image.tier.claim.tokens) == 1
+        await self.check()
+        return self.may_change(folder) and len(self._context.metadata.image.tier.claim.tokens) == 1
 
     async def check(self) -> bool:
         """Read the owner object, and return `is_owned`. Raises LogdError."""
@@ -134,8 +143,9 @@ class Ownership:
         if bucket is None:
             self.is_owned, self.doubt = False, ""
             return False
-        found = await bucket.read_tagged(owner_key(metadata.image))
-        token = found and found[0].decode(errors="replace")
+        token, heirs, _ = await read_owner(bucket, owner_key(metadata.image))
+        # Checks may overtake each other.
+        self.heirs = {**self.heirs, **heirs}
         if token not in before.tokens:
             # The controller may have renewed it a moment ago.
             await wait_for_metadata(metadata)
@@ -167,31 +177,68 @@ class Ownership:
         has_moved = self._has_left(claim.peer_address) or (is_alone and claim.path != self._path)
         return bool(claim.tokens) and has_moved
 
-    async def claim(self) -> str:
+    async def claim(self, settle: Callable[[Requests], Awaitable[None]]) -> str:
         """Take the tier from whoever has it, and return its location. Raises LogdError.
 
-        An empty tier moves to this node's location.
+        `settle` deals with what another owner has uploaded, and may refuse.
         """
+        bucket = await self._locate()
+        if not await self.check():
+            await settle(bucket)
+        await self._claim(bucket, by_force=True)
+        await self.check()
+        return self._context.config.tier.location
+
+    async def open(self, *, may_take: bool) -> None:
+        """Put the owner object before the first topic. Raises LogdError.
+
+        With `may_take`, a cluster that has never had a token replaces another's.
+        """
+        bucket = await self._locate()
+        if not await self.check():
+            is_new = not self._context.metadata.image.tier.claim.tokens
+            await self._claim(bucket, by_force=may_take and is_new)
+            await self.check()
+
+    async def check_may_upload(self) -> None:
+        """Raise InvalidConfigError if the bucket is known to have another owner of this tier."""
+        metadata, bucket = self._context.metadata, self._context.requests
+        if bucket is None:
+            return
+        before = metadata.image.tier.claim
+        try:
+            async with asyncio.timeout(_LOOK_MS / 1000):
+                token, *_ = await read_owner(bucket, owner_key(metadata.image))
+                await wait_for_metadata(metadata)
+        except (LogdError, TimeoutError):
+            # Health reports an outage, and the uploads follow it.
+            return
+        claim = metadata.image.tier.claim
+        if doubt := self._objection(claim, token, is_known=token in before.tokens + claim.tokens):
+            raise InvalidConfigError(
+                f"this cluster would upload nothing to its tier: {doubt}",
+                hint="if no other cluster with this id runs, run `logd cluster claim-tier` first",
+            )
+
+    async def _locate(self) -> Requests:
+        """An empty tier moves to this node's location."""
         await wait_for_metadata(self._context.metadata)
         context = self._context
         tier, location = context.metadata.image.tier, context.config.tier.location
-        if not tier.is_used:
-            raise InvalidConfigError("there is no tier to claim: no topic is tiered")
+        if not (tier.is_used or location):
+            raise InvalidConfigError("there is no tier to claim: tier.location is not set")
         if context.bucket is None and location and tier.is_empty:
             async with self._claiming:
                 await self._commit(tier.claim, TierClaimed(location))
         if (bucket := context.bucket) is None:
             raise wrong_location(tier)
-        await self._claim(bucket, by_force=True)
-        await self.check()
-        return location
+        return bucket
 
     async def _claim(self, bucket: Requests, *, by_force: bool) -> None:
         context = self._context
         async with self._claiming:
             key = owner_key(context.metadata.image)
-            found = await bucket.read_tagged(key)
-            token, tag = (found[0].decode(errors="replace"), found[1]) if found else (None, None)
+            token, _, tag = owner = await read_owner(bucket, key)
             await wait_for_metadata(context.metadata)
             claim = context.metadata.image.tier.claim
             if not by_force and self._objection(claim, token, is_known=token in claim.tokens):
@@ -201,7 +248,8 @@ class Ownership:
                 tokens, own = (*claim.tokens, self._drawn), context.config
                 where = own.node.id, own.listeners.peer_advertised, self._path
                 claim = await self._commit(claim, TierClaimed(claim.location, tokens, *where))
-            if token != self._drawn and not await bucket.swap(key, self._drawn.encode(), tag):
+            content = owner._replace(token=self._drawn).content
+            if token != self._drawn and not await bucket.swap(key, content, tag):
                 raise _refused()
             confirmed = replace(claim, tokens=(self._drawn,))
             self._drawn = ""

@@ -1,6 +1,6 @@
 """Deletes objects. Nothing else does.
 
-Each deletion rests on metadata that was committed at least `tier.delete_delay_ms` ago and can never
+Each sweep rests on metadata that was committed at least `tier.delete_delay_ms` ago and can never
 be taken back, so it is right on a node that has since lost its role. The owner object is read
 just before it.
 """
@@ -18,7 +18,9 @@ from logd_wire.words import counted
 from logd.metadata.tier import RetireTier
 from logd.metadata.tier_records import TierPointer, TierRetired
 from logd.runtime.pacing import slices
-from logd.runtime.tier.context import TierContext, owner_key, topic_folder
+from logd.runtime.tier.context import TierContext, owner_key
+from logd.runtime.tier.descriptions import description_key
+from logd.runtime.tier.folders import Folders, folders_of
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.tiered_log import TieredLog
@@ -34,7 +36,7 @@ _PAGE: Final = 1_000
 async def sweep_partition(context: TierContext, log: TieredLog, ownership: Ownership) -> None:
     """Delete what the pointer's mark leaves out, if it is due, and set the next mark."""
     pointer, bucket = log.pointer, context.bucket
-    if bucket is None or not ownership.is_owned:
+    if bucket is None or not ownership.may_change(log.folders.own):
         return
     if pointer.marked_ms:
         if not context.is_past_delay(pointer.marked_ms, context.steady.check()):
@@ -45,7 +47,7 @@ async def sweep_partition(context: TierContext, log: TieredLog, ownership: Owner
         await log.trim(0)
         pages = slices(map(log.downloads.key_of, dead_objects(objects, pointer)), _PAGE)
         while keys := await context.disk.read(lambda: next(pages, None)):
-            if not await _delete(bucket, ownership, keys):
+            if not await _delete(bucket, ownership, log.folders, keys):
                 return
     await log.move(partial(_marked_anew, pointer.marked_ms, context.steady.wall_ms()))
 
@@ -81,19 +83,30 @@ async def sweep_retired(context: TierContext, retired: TierRetired, ownership: O
         and ownership.is_owned
         and context.is_past_delay(retired.since_ms, context.steady.check())
     ):
-        folder = topic_folder(metadata.image, retired.topic_id, retired.generation)
-        # Nothing looks at a forgotten generation again, so a second listing must find it empty.
-        await _empty(bucket, ownership, folder)
-        await bucket.check_listings(owner_key(metadata.image))
-        if await _empty(bucket, ownership, folder):
+        folders = folders_of(metadata.image, retired.topic_id, retired.generation)
+        if folders.own in ownership.heirs or await _remove(context, bucket, ownership, folders):
             await metadata.submit(RetireTier(replace(retired, emptied=True)), follow=False)
 
 
-async def _empty(bucket: Requests, ownership: Ownership, folder: str) -> bool:
+async def _remove(
+    context: TierContext, bucket: Requests, ownership: Ownership, folders: Folders
+) -> bool:
+    """Delete all that a topic has in the bucket, and return whether nothing was left."""
+    # Whoever attaches the topic reads its description last, and so learns of this deletion.
+    if not await _delete(bucket, ownership, folders, [*map(description_key, folders.all)]):
+        return False
+    # Nothing looks at a forgotten generation again, so a second listing must find it empty.
+    for folder in folders.all:
+        await _empty(bucket, ownership, folders, folder)
+    await bucket.check_listings(owner_key(context.metadata.image))
+    return all([await _empty(bucket, ownership, folders, each) for each in folders.all])
+
+
+async def _empty(bucket: Requests, ownership: Ownership, folders: Folders, folder: str) -> bool:
     """Delete what a listing shows, and return whether the folder had no records."""
     was_empty = True
     async for page in bucket.pages(folder):
-        if not await _delete(bucket, ownership, [key for key, _ in page]):
+        if not await _delete(bucket, ownership, folders, [key for key, _ in page]):
             return False
         was_empty = was_empty and not any(
             object_named(key.rpartition("/")[2], size) for key, size in page
@@ -101,11 +114,27 @@ async def _empty(bucket: Requests, ownership: Ownership, folder: str) -> bool:
     return was_empty
 
 
-async def _delete(bucket: Requests, ownership: Ownership, keys: Sequence[str]) -> bool:
-    """Delete one page. False if the cluster may not."""
-    if not await ownership.may_delete():
-        return False
+async def discard_beyond(bucket: Requests, folder: str, end_offset: int) -> None:
+    """Delete a partition's objects beyond its pointer, at an operator's word.
+
+    A later sweep would leave them beside new records with the same offsets for some time.
+    """
+    async for page in bucket.pages(folder):
+        named = ((key, object_named(key.rpartition("/")[2], size)) for key, size in page)
+        if keys := [key for key, it in named if it and it.end_offset > end_offset]:
+            await _delete_now(bucket, keys)
+
+
+async def _delete(
+    bucket: Requests, ownership: Ownership, folders: Folders, keys: Sequence[str]
+) -> bool:
+    """Delete one page of a topic. False if the cluster may not."""
+    if may := await ownership.may_delete(folders.own):
+        await _delete_now(bucket, keys)
+    return may
+
+
+async def _delete_now(bucket: Requests, keys: Sequence[str]) -> None:
     await bucket.delete(keys)
     folder = keys[0].rpartition("/")[0]
     _logger.info("%s deleted from the tier, in %s", counted(len(keys), "object"), folder)
-    return True

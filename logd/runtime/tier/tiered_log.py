@@ -33,8 +33,9 @@ from logd.runtime.records.partition import Partition
 from logd.runtime.records.tier_reads import ReadView, TierStats
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.tier.cache import cost_of
-from logd.runtime.tier.context import TierContext, owner_key, topic_folder, wrong_location
+from logd.runtime.tier.context import TierContext, owner_key, wrong_location
 from logd.runtime.tier.downloads import Downloads, Found, Loss
+from logd.runtime.tier.folders import folders_of
 from logd.storage import LogConfig, Moment, ReadResult
 from logd.storage.aborted import AbortedTransaction
 from logd.storage.retention import is_too_old
@@ -86,13 +87,9 @@ class TieredLog:
         self._news = Signal()
         self._moving = asyncio.Lock()
         self._is_restarting = False
-        folder = topic_folder(context.metadata.image, partition.id.topic_id, generation)
+        self.folders = folders_of(context.metadata.image, partition.id.topic_id, generation)
         self.downloads = Downloads(
-            context,
-            partition,
-            f"{folder}/{partition.id.partition}",
-            lambda: self.pointer,
-            self._notify,
+            context, partition, self.folders, lambda: self.pointer, self._notify
         )
 
     def _notify(self) -> None:
@@ -372,11 +369,9 @@ class TieredLog:
         )
         if not end or not (view.written_end_offset < end or differs):
             return True
-        _logger.warning(
-            "%s: the tier has records that this replica has lost; its log begins anew at offset %d",
-            partition.name,
-            end,
-        )
+        if view.written_end_offset or not self.folders.sources:
+            words = "the tier has records that this replica has lost; its log begins anew"
+            _logger.warning("%s: %s at offset %d", partition.name, words, end)
         self._is_restarting = True
         made = self._context.partitions.restart(partition, end)
         made.add_done_callback(partial(self._restarted, end))

@@ -118,6 +118,10 @@ class Uploader:
             await self._context.clock.sleep_ms(pause_ms)
         del self._running[work]
 
+    @property
+    def _is_owned(self) -> bool:
+        return self._ownership.may_change(self.log.folders.own)
+
     def _leads(self) -> bool:
         partition = self._partition
         is_open = partition.tier is self.log and not partition.log.closed
@@ -128,7 +132,7 @@ class Uploader:
     def _is_upload_due(self, base: int = 0) -> bool:
         """Whether an object should begin at `base`; 0: at the end of the tier."""
         partition, tier = self._partition, self._partition.config.tier
-        if not (self._leads() and tier and tier.uploads and self._ownership.is_owned):
+        if not (self._leads() and tier and tier.uploads and self._is_owned):
             return False
         view, stable_end = partition.view, partition.readable_end(True)
         base = base or self.log.pointer.end_offset or view.start_offset
@@ -221,7 +225,7 @@ class Uploader:
         is_asked, self.log.is_short_of_space = self.log.is_short_of_space, False
         now_ms = self._context.clock.monotonic_ms()
         # Another owner may delete the objects, and a wrong bucket lacks them.
-        if not (is_asked and self._ownership.is_owned and now_ms >= self._freed_ms):
+        if not (is_asked and self._is_owned and now_ms >= self._freed_ms):
             return False
         segments, limit = self._partition.view.segments, self._closed_end()
         ends = {each.base_offset for each in segments[1 : len(segments) // 2 + 1]}

@@ -54,7 +54,15 @@ from logd.metadata.records import (
     VoterImage,
     VotersChanged,
 )
-from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierPointer, TierRetired
+from logd.metadata.tier_records import (
+    TierAttached,
+    TierClaimed,
+    TierMoved,
+    TierOpened,
+    TierPointer,
+    TierRetired,
+    TierSource,
+)
 from logd.model.access import (
     Credential,
     Mechanism,
@@ -240,7 +248,10 @@ V22: list[MetadataRecord] = [
     TierMoved(TopicId(numbered(0x40)), 2, TierPointer(3, 9, 5, 2**62, 7, 1, 4, 8)),
     TierRetired(TopicId(numbered(0x40)), 2**40, 6, True),
 ]
-FROM_V7 = V7 + V9 + V10 + V14 + V16 + V17 + V18 + V19 + V20 + V21 + V22
+V24: list[MetadataRecord] = [
+    TierAttached(TopicId(numbered(0x40)), 1, (TierSource("a/b-7", (0, 2**40)),))
+]
+FROM_V7 = V7 + V9 + V10 + V14 + V16 + V17 + V18 + V19 + V20 + V21 + V22 + V24
 
 
 def named(record: MetadataRecord) -> str:
@@ -256,15 +267,15 @@ def read_golden(version: int) -> dict[str, str]:
 def test_there_is_a_line_for_each_kind() -> None:
     kinds = [kind.__name__ for kind in get_args(MetadataRecord)]
     assert sorted(map(named, FROM_V7)) == sorted(kinds)
-    golden = read_golden(22)
+    golden = read_golden(24)
     if os.environ.get("LOGD_REWRITE") == "1":
-        for record in V22:
+        for record in V24:
             golden.setdefault(named(record), encode_metadata_record(record).hex())
-        path = HERE / "golden_v22.txt"
+        path = HERE / "golden_v24.txt"
         path.write_text("".join(f"{kind} {text}\n" for kind, text in golden.items()))
     stored = [
         kind
-        for version in (7, 9, 10, 14, 16, 17, 18, 19, 20, 21, 22)
+        for version in (7, 9, 10, 14, 16, 17, 18, 19, 20, 21, 22, 24)
         for kind in read_golden(version)
     ]
     assert sorted(stored) == sorted(kinds)

@@ -30,6 +30,7 @@ UNRELEASED: dict[str, int | None] = {
     # Without them, 0.6.0 reads the headers of jobs by the cluster's level, as it always has.
     "LevelRaised.early_level": None,
     "LevelRaised.early_queues": None,
+    "MetadataRecord.tier_attached": 24,
 }
 
 

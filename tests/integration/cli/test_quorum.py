@@ -111,21 +111,21 @@ def test_cluster_info_is_what_the_controller_knows(logd: Shell) -> None:
 
 def test_cluster_level(cluster: Cluster, logd: Shell) -> None:
     def upgrade(number: int, address: str) -> None:
-        cluster.do(lambda: cluster.controller.register(number, address, rack="new", reads=24))
+        cluster.do(lambda: cluster.controller.register(number, address, rack="new", reads=25))
 
     logd.environ["LOGD_BOOTSTRAP"] = f"127.0.0.1:{cluster.nodes[0].port}"
     for number, node in enumerate(cluster.nodes, 1):
         upgrade(number, f"127.0.0.1:{node.port}")
     lines = logd.out("cluster", "level").decode().splitlines()
-    assert {"level\t23", "2\tvoter\tin service\t24", "3\tobserver\tfenced\t23"} <= set(lines)
-    refused = logd.run("cluster", "level", "--raise-to", "24")
-    assert refused.returncode != 0 and "at 23: node 3 reads" in said(refused)
+    assert {"level\t24", "2\tvoter\tin service\t25", "3\tobserver\tfenced\t24"} <= set(lines)
+    refused = logd.run("cluster", "level", "--raise-to", "25")
+    assert refused.returncode != 0 and "at 24: node 3 reads" in said(refused)
     upgrade(3, "127.0.0.1:9")
-    raised = logd.run("cluster", "level", "--raise-to", "24")
-    assert raised.returncode == 0 and "level is raised to 24 from 23" in said(raised)
+    raised = logd.run("cluster", "level", "--raise-to", "25")
+    assert raised.returncode == 0 and "level is raised to 25 from 24" in said(raised)
     lower = logd.run("cluster", "level", "--raise-to", "6")
-    assert lower.returncode == 0 and "already 24, and cannot be lowered" in said(lower)
-    assert document(logd, "cluster", "level", "--raise-to", "1")["level"] == 24
+    assert lower.returncode == 0 and "already 25, and cannot be lowered" in said(lower)
+    assert document(logd, "cluster", "level", "--raise-to", "1")["level"] == 25
 
 
 def test_cluster_nodes(cluster: Cluster, logd: Shell) -> None:

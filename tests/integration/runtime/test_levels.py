@@ -49,7 +49,7 @@ def test_above_the_floor_the_level_rises_only_on_request(nodes, monkeypatch) -> 
         await restart_each(cluster)
         with pytest.raises(LogdError, match=f"logd cluster level --raise-to {NEXT}"):
             await broker(cluster, nodes).submit(command)
-        assert await versions(cluster) == (FLOOR_LEVEL, [NEXT] * nodes)
+        assert await versions(cluster) == (METADATA_VERSION, [NEXT] * nodes)
         assert await cluster.admin(node=nodes).raise_level(NEXT) == NEXT
         await broker(cluster, nodes).submit(command)
         await cluster.restart()

@@ -43,9 +43,13 @@ def local_start(cluster, name="t", number=0, node=None):
     return partition_of(cluster, name, number, node).log.start_offset
 
 
+def is_records(key):
+    return not (key.endswith("/owner") or key.startswith("catalog/"))
+
+
 def objects(cluster):
     """The keys of the objects with records, oldest first."""
-    return sorted(key for key in cluster.bucket.objects if not key.endswith("/owner"))
+    return sorted(key for key in cluster.bucket.objects if is_records(key))
 
 
 def offsets_of(key):

@@ -13,6 +13,7 @@ from tests.integration.tier.rig import (
     TIERED,
     VALUES,
     fill,
+    is_records,
     local_start,
     objects,
     offsets_of,
@@ -89,7 +90,7 @@ def test_a_pointer_that_was_set_back_waits_for_a_late_listing():
         await write(cluster, "t", VALUES)
         await until(lambda: local_start(cluster) > 180)
         await asyncio.sleep(3)
-        hide(cluster.bucket, lambda key: "owner" not in key and offsets_of(key).stop > 150)
+        hide(cluster.bucket, lambda key: is_records(key) and offsets_of(key).stop > 150)
         await broker._metadata._propose([TierMoved(*partition.id, old)], 1_000)
         await asyncio.sleep(8)
         assert partition.tier.pointer.end_offset == old.end_offset
@@ -126,7 +127,9 @@ def test_a_deleted_topic_is_listed_and_deleted_page_by_page():
         bucket.requests.clear()
         await until(lambda: not image_of(cluster).tier.is_used)
         kinds = [kind for kind, _ in bucket.requests if kind in ("list", "delete")]
-        assert count > 4 and kinds[:6] == ["list", "delete"] * 3 and not objects(cluster)
+        assert (
+            count > 4 and kinds[:7] == ["delete", "list"] * 3 + ["delete"] and not objects(cluster)
+        )
 
     tiered(scenario)
 

@@ -14,6 +14,7 @@ from tests.integration.tier.rig import (
     TIERED,
     VALUES,
     fill,
+    is_records,
     local_start,
     objects,
     offsets_of,
@@ -42,7 +43,7 @@ def test_a_backup_has_the_tiered_records_and_a_restore_uploads_them_again(backup
         read = [
             offsets_of(key)
             for kind, key in cluster.bucket.requests
-            if kind == "get" and "owner" not in key
+            if kind == "get" and is_records(key)
         ]
         assert min(each.stop for each in read) >= 100, "the second backup only adds"
         async with new_cluster(3, config=NODES) as new:

@@ -17,6 +17,7 @@ from tests.integration.tier.rig import (
     TIERED,
     VALUES,
     fill,
+    is_records,
     local_start,
     objects,
     offsets_of,
@@ -162,7 +163,7 @@ def test_a_search_by_time_finds_the_first_record_in_three_requests():
         assert await kafka_offsets(cluster, 12_500) == [(0, 12)]
         [answer] = await kafka_fetch(session_at(cluster, 1), 12)
         assert records_in(answer)[0].offset == 12
-        assert len([key for _, key in cluster.bucket.requests if "owner" not in key]) == 2
+        assert len([key for _, key in cluster.bucket.requests if is_records(key)]) == 2
         assert await kafka_offsets(cluster, 70_000) == await kafka_offsets(cluster, -3) == [(0, 20)]
         await cluster.admin().delete_records("t", {0: 21})
         for wanted, offset in ((0, 21), (70_000, 69), (99_500, 99), (-3, 99), (600_000, -1)):

@@ -14,6 +14,7 @@ from logd_wire.errors import LogdError
 
 from logd.cli.exits import ExitCode
 from tests.integration.cli.conftest import Shell, clean_environ
+from tests.integration.tier.rig import is_records
 from tests.support import s3
 from tests.support.console import console_at, text_of
 from tests.support.nodes import RealNode
@@ -64,7 +65,7 @@ class Site:
         return json.loads(self.shell.run(*words, "-F", "json").stdout)
 
     def objects(self):
-        return sorted(each.key for each in self.store.list() if not each.key.endswith("owner"))
+        return sorted(each.key for each in self.store.list() if is_records(each.key))
 
 
 @pytest.fixture
@@ -90,7 +91,7 @@ def test_commands_clients_and_the_console_read_and_show_the_tier(site):
     site.node.start()
     assert shell.out("consume", "orders", "-o", "@-30d", "-e").splitlines() == VALUES[170:]
     assert kafka_values(site, 1) == VALUES
-    size = sum(each.size for each in site.store.list() if not each.key.endswith("owner"))
+    size = sum(each.size for each in site.store.list() if is_records(each.key))
     assert site.tier() == {
         "size_bytes": size,
         "end_offset": 200,
@@ -132,6 +133,29 @@ def test_verify_names_damaged_objects_and_a_deleted_topic_leaves_none(site, is_m
     wait_for("the objects are gone", lambda: not site.objects())
     site.shell.out("topic", "create", "plain")
     assert b"is not tiered" in site.shell.run("tier", "verify", "plain").stderr
+
+
+def test_the_commands_list_the_bucket_and_undo_a_deletion(server, tmp_path):
+    site = Site(server, tmp_path)
+    settings, shell = site.settings | {"LOGD__TIER__DELETE_DELAY_MS": "1d"}, site.shell
+    with RealNode(tmp_path / "kept", settings=settings) as site.node:
+        shell.environ["LOGD_BOOTSTRAP"] = site.node.address
+        site.fill()
+        shell.out("topic", "delete", "orders")
+        shell.out("topic", "create", "orders", "-cremote.storage.enable=true")
+        wait_for("both are described", lambda: len(site.json("tier", "list")) == 2)
+        rows = {
+            tuple(row.split("\t")[2:6]) for row in shell.out("tier", "list").decode().split("\n")
+        }
+        assert {("deleted", "1", "0", "200"), ("here", "1", "0", "0")} <= rows
+        assert b"--as NAME" in shell.run("tier", "attach", "orders").stderr
+        assert (
+            b"has no topic orders in" in shell.run("tier", "attach", "orders", "--from", "x").stderr
+        )
+        done = shell.run("tier", "attach", "orders", "--as", "back", "-F", "json")
+        assert json.loads(done.stdout)["partitions"][0]["end_offset"] == 200
+        assert b"from offset 200 of partition 0 on are missing" in done.stderr
+        assert shell.out("consume", "back", "-o", "@-30d", "-e").splitlines() == VALUES[170:]
 
 
 def test_turning_the_tier_off_says_how_many_records_go(site):

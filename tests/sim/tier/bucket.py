@@ -6,6 +6,7 @@ from contextvars import Context
 from logd_wire.errors import OffsetNotAvailableError
 
 from logd.testing.bucket import MemoryBucket
+from tests.sim.tier.checker import is_records
 
 #: Less than the delay of deletions, as a real request's lifetime is.
 LATE_S_MAX = 4.0
@@ -53,7 +54,7 @@ class FaultyBucket(MemoryBucket):
     async def delete(self, keys):
         def apply():
             for key in keys:
-                if self.objects.pop(key, None) is not None:
+                if self.objects.pop(key, None) is not None and is_records(key):
                     self.checker.deleted(key)
 
         await self._change("delete", keys[0], apply)

@@ -10,6 +10,14 @@ DELETE_DELAY_S = 6
 LOOK_S = 0.05
 
 
+def is_records(key):
+    return not (key.endswith("/owner") or key.startswith("catalog/"))
+
+
+def offsets_of(key):
+    return range(*map(int, key.rpartition("/")[2].split("-")[:2]))
+
+
 class Checker:
     """The history of one seed, and its verdicts."""
 

@@ -1,6 +1,7 @@
 """Run seeds of a tiered topic with a faulty bucket: `python -m tests.sim.tier.run --seeds 0:50`.
 
-Every fourth seed has one node, and every third has `retention.records`.
+Every fourth seed has one node, and every third has `retention.records`. In every fifth, from
+seed 2 on, a new cluster attaches the topic.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import logging
 import sys
 from collections import Counter
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 from unittest.mock import patch
 
@@ -24,14 +26,15 @@ from logd.testing import cluster as clusters
 from logd.testing.rng import SimRng
 from tests.sim.commands import Command
 from tests.sim.tier.bucket import FaultyBucket
-from tests.sim.tier.checker import DELETE_DELAY_S, PARTITIONS, TOPIC, Checker
+from tests.sim.tier.checker import DELETE_DELAY_S, PARTITIONS, TOPIC, Checker, is_records
+from tests.sim.tier.heir import Succession
 from tests.support.kafka import call_in, session_at
 
 FAULTS = ("fails", "late", "unknown", "slow", "away", "crash", "restart", "cut", "transfer", "trim")
 STATES = (
     *("put fails", "put late", "put unknown", "delete unknown"),
     *("deleted", "orphan deleted", "downloads", "out of range", "found by time"),
-    *("trimmed in the tier", "trimmed beyond the tier"),
+    *("trimmed in the tier", "trimmed beyond the tier", "attached", "attach repeated"),
 )
 NODES = {
     "tier.location": "s3://logd/tier",
@@ -64,6 +67,7 @@ class World:
         self.bucket.checker = checker
         checker.retention_records = -1 if seed % 3 else 150
         self.is_busy, self.names = True, itertools.count()
+        self.succession = Succession(self, seed, NODES) if seed % 5 == 2 else None
 
     async def run(self, faults):
         cluster, checker, rng = self.cluster, self.checker, self.rng
@@ -78,11 +82,17 @@ class World:
                 await asyncio.sleep(rng.uniform(0, 2))
                 checker.note(fault := rng.choice(faults))
                 await self._cause(fault)
-            self.bucket.fates, self.bucket.is_away, self.is_busy = [], False, False
-            await asyncio.gather(*tasks)
-            await self._check_end()
+            if self.succession:
+                await self.succession.run(partial(self._calm, tasks))
+            else:
+                await self._calm(tasks)
+                await self._check_end()
             watching.cancel()
         return checker
+
+    async def _calm(self, tasks):
+        self.bucket.fates, self.bucket.is_away, self.is_busy = [], False, False
+        await asyncio.gather(*tasks)
 
     # --- faults ------------------------------------------------------------------------------
 
@@ -277,7 +287,7 @@ class World:
             for broker in checker.brokers():
                 size = broker.partitions_by_id[checker.key(number)].view.size_bytes
                 checker.require(size < 12_000, "disk-not-freed", f"{number} has {size} bytes")
-        orphans = {key for key in self.bucket.objects if "owner" not in key} - checker.live()
+        orphans = {key for key in self.bucket.objects if is_records(key)} - checker.live()
         checker.require(not orphans, "orphan-stays", sorted(orphans)[:3])
         for broker in checker.brokers():
             problems = broker.tier.problems(with_names=True)

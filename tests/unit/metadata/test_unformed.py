@@ -44,6 +44,7 @@ from logd.metadata.restore import Restore, RestoreStep
 from logd.metadata.schemas import ConfigureSubject, DeleteSchemas, RegisterSchema, SetNormalize
 from logd.metadata.throttle_rates import SetThrottleRates
 from logd.metadata.tier import ClaimTier, MoveTier, RetireTier
+from logd.metadata.tier_attaching import AttachTier
 from logd.metadata.tier_records import TierClaimed, TierPointer, TierRetired
 from logd.model.access import Mode
 from logd.model.ids import LeaderEpoch, NodeId
@@ -96,6 +97,7 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         MoveTier(topic_id("t"), 0, 1, Member(NodeId(1), 1), LeaderEpoch(0), *[TierPointer()] * 2),
         ClaimTier(TierClaimed(), TierClaimed()),
         RetireTier(TierRetired(topic_id("t"), 1)),
+        AttachTier(CreateTopic(topic_id("t"), "t"), "s3://a", (), (), 0),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),
         topology.DeleteExchange("x", False, id_of("r")),

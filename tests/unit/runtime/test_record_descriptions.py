@@ -44,7 +44,15 @@ from logd.metadata.records import (
     VhostSet,
     VotersChanged,
 )
-from logd.metadata.tier_records import TierClaimed, TierMoved, TierOpened, TierPointer, TierRetired
+from logd.metadata.tier_records import (
+    TierAttached,
+    TierClaimed,
+    TierMoved,
+    TierOpened,
+    TierPointer,
+    TierRetired,
+    TierSource,
+)
 from logd.model.access import Mode, User
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, format_id
 from logd.model.originals import Original
@@ -168,6 +176,11 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
     (ThrottleRatesSet("3", (("a", "1"),)), "throttle-rates-set", "broker 3, a=1"),
     (TierClaimed("s3://a", ("t",), 3), "tier-claimed", "the tier is at s3://a, claimed by node 3"),
     (TierOpened(TopicId(bytes(16)), 5), "tier-opened", f"topic {0:032} is tiered, in generation 5"),
+    (
+        TierAttached(TopicId(bytes(16)), 1, (TierSource("a/b-5", (7,)),)),
+        "tier-attached",
+        f"topic {0:032} begins with the objects in a/b-5",
+    ),
     (
         TierMoved(TopicId(bytes(16)), 2, TierPointer(3, 9, 50)),
         "tier-moved",

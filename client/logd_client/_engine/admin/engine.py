@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from google.protobuf.message import Message
 from logd_proto.v1 import admin_pb2
 from logd_wire import deferred
-from logd_wire.errors import ErrorCode, LogdError, NotLeaderError, TopicExistsError
+from logd_wire.errors import ConfigError, ErrorCode, LogdError, NotLeaderError, TopicExistsError
 
 from logd_client._engine.admin.descriptions import (
     cluster_info,
@@ -38,6 +38,8 @@ from logd_client._errors import from_proto
 from logd_client._transport import methods
 from logd_client._transport.api import Transport
 from logd_client.values import (
+    BucketPartition,
+    BucketTopic,
     ClusterInfo,
     CompactedPartition,
     ConfigEntry,
@@ -326,10 +328,30 @@ class AdminEngine:
         offsets = range(answer.checked.start_offset, answer.checked.end_offset)
         return VerifiedObject(offsets, answer.size_bytes, tuple(answer.damage))
 
-    async def claim_tier(self) -> str:
+    async def claim_tier(self, discard: Iterable[str]) -> str:
         """Make the cluster the owner of its tier; returns the tier's location."""
-        answer = await self.calls.change_members(methods.CLAIM_TIER, admin_pb2.ClaimTierRequest())
-        return str(answer.location)
+        if isinstance(discard, str):
+            raise ConfigError(f"discard is {discard!r}", hint=f"discard=[{discard!r}]")
+        request = admin_pb2.ClaimTierRequest(discard=discard)
+        return str((await self.calls.change_members(methods.CLAIM_TIER, request)).location)
+
+    async def list_tier(self, name: str) -> list[BucketTopic]:
+        """The topics in the bucket."""
+        answer = await self.calls.read(methods.LIST_TIER, admin_pb2.ListTierRequest(name=name))
+        return list(map(_bucket_topic, answer.topics))
+
+    async def attach_tier(
+        self, folder: str, name: str, config: Mapping[str, ConfigValue], *, take_over: bool
+    ) -> BucketTopic:
+        """Make a topic of one in the bucket. One node has all the time, for long listings."""
+        request = admin_pb2.AttachTierRequest(
+            folder=folder,
+            name=name,
+            config=texts(config),
+            take_over=take_over,
+            topic_id=self.calls.new_id(),
+        )
+        return _bucket_topic((await self.calls.change_again(methods.ATTACH_TIER, request)).topic)
 
     async def compact_topic(
         self, name: str, partitions: Iterable[int], *, now: bool, wait: bool
@@ -552,3 +574,23 @@ def _parts_of(answers: Iterable[Any]) -> tuple[list[Any], list[BaseException]]:
 
 def _is_trimmed_later(error: BaseException) -> bool:
     return isinstance(error, LogdError) and error.code in _TRIMMED_LATER
+
+
+def _bucket_topic(topic: admin_pb2.BucketTopic) -> BucketTopic:
+    partitions = tuple(
+        BucketPartition(
+            number,
+            each.offsets.start_offset,
+            each.offsets.end_offset,
+            each.size_bytes,
+            each.oldest_ms,
+            each.newest_ms,
+            tuple(range(span.start_offset, span.end_offset) for span in each.missing),
+            range(each.left_out.start_offset, each.left_out.end_offset),
+        )
+        for number, each in enumerate(topic.partitions)
+    )
+    cluster_id, config = topic.folder.partition("/")[0], dict(sorted(topic.config.items()))
+    return BucketTopic(
+        topic.name, cluster_id, topic.folder, topic.state, topic.needs_take_over, config, partitions
+    )

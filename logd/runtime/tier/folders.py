@@ -1,0 +1,52 @@
+"""Where the objects of a tiered topic are. An attached topic has several folders."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Final, NamedTuple
+
+from logd_wire.batch import INT64_MAX
+
+from logd.metadata import ClusterImage
+from logd.metadata.tier_records import TierSource
+from logd.model.ids import TopicId
+from logd.runtime.ports import Disk
+from logd.runtime.tier.context import topic_folder
+from logd.runtime.tier.requests import Requests
+from logd.storage.tier_chain import Listing
+
+#: `CLUSTER/TOPICID-GENERATION`.
+FOLDER: Final = re.compile("[0-9a-f]{32}/[0-9a-f]{32}-[0-9]{1,19}")
+
+
+class Folders(NamedTuple):
+    """Uploads go to `own`, so two clusters never write into one folder."""
+
+    own: str
+    sources: tuple[TierSource, ...]
+
+    @property
+    def all(self) -> tuple[str, ...]:
+        return *(each.folder for each in self.sources), self.own
+
+    def holding(self, partition: int, end_offset: int) -> str:
+        """The folder of the partition's object that ends there."""
+        earlier = (it.folder for it in self.sources if end_offset <= it.end_of(partition))
+        return f"{next(earlier, self.own)}/{partition}"
+
+    async def list(self, partition: int, objects: Listing, bucket: Requests, disk: Disk) -> None:
+        """Add a partition's objects, without those that came to a source after it was taken."""
+        ends = *(each.end_of(partition) for each in self.sources), INT64_MAX
+        for folder, end_offset in zip(self.all, ends, strict=True):
+            async for page in bucket.pages(f"{folder}/{partition}"):
+                await disk.read(partial(objects.add, page, end_offset))
+
+
+def folders_of(image: ClusterImage, topic_id: TopicId, generation: int) -> Folders:
+    sources = image.tier.sources.get((topic_id, generation), ())
+    return Folders(topic_folder(image, topic_id, generation), sources)
+
+
+def cluster_of(folder: str) -> str:
+    return folder.partition("/")[0]
