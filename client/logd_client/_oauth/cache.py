@@ -87,8 +87,11 @@ class TokenCache:
         """
         if self.token is not None and self.token.text == refused:
             self._is_refused, self._due_s = True, -math.inf
-            if self.has_worked and self._failure is None:
-                await asyncio.sleep(max(0.0, self.until_due_s))
+            # uvloop's timers may fire early, and then no fetch would begin.
+            while self.has_worked and self._is_refused and not self._failure:
+                if (wait_s := self.until_due_s) <= 0:
+                    break
+                await asyncio.sleep(wait_s)
         if (await self.get()).text != refused:
             return True
         if has_expired and self.has_worked:

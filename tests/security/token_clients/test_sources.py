@@ -1,6 +1,7 @@
 """The options for tokens, and their sources, without a node."""
 
 import asyncio
+import math
 import time
 import traceback
 
@@ -8,7 +9,7 @@ import pytest
 from logd_client import Admin, AuthenticationError, ConfigError, NetworkError
 from logd_client._oauth.cache import TokenCache
 from logd_client._oauth.endpoint import TokenEndpoint
-from logd_client._oauth.token import token_in_file
+from logd_client._oauth.token import Token, token_in_file
 from logd_client._securing import security_of
 
 from tests.support.certificates import Authority
@@ -129,3 +130,12 @@ async def test_many_calls_share_few_fetches(issuer, is_down):
         results = await asyncio.gather(*(cache.get() for _ in range(20)), return_exceptions=True)
         assert {isinstance(each, NetworkError) for each in results} == {is_down}
     assert issuer.requests["/token"] <= 1 + 2 * (time.monotonic() - began)
+
+
+async def test_a_refused_token_is_replaced_although_a_timer_fires_early(monkeypatch):
+    texts, sleep = iter(("first", "second")), asyncio.sleep
+    cache = TokenCache(lambda: Token(next(texts), math.inf))
+    await cache.get()
+    cache.has_worked = True
+    monkeypatch.setattr(asyncio, "sleep", lambda seconds: sleep(seconds / 2))
+    assert await cache.replace("first", has_expired=False)
