@@ -12,7 +12,7 @@ server     the console as a process, on uvicorn
 
 sections  `overview`, `topics`, `groups`, `queues`, `exchanges`, `schemas`, `logins`
 requests  `page_request`, `paths`, `problems`, `streaming`
-sign-on   `sign_on`, `code_flow`
+sign-on   `sign_on`, `code_flow`, `issuer_documents`, `grant`
 forms     `places`, `typed`
 rates     `sampler`, `sampling`, `charts`
 

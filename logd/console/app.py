@@ -96,7 +96,7 @@ def _code_flow(sign_on: SignOn) -> CodeFlow:
         # Its libraries are optional.
         from logd.console.code_flow import CodeFlow
     except ImportError:
-        command = install_command("authlib>=1.10", "httpx2>=2.18")
+        command = install_command("authlib>=1.10", "httpx2>=2.18", "pyjwt>=2.15")
         raise ConfigError(
             "single sign-on needs logd's extra `oidc`", hint=f"run `{command}`"
         ) from None

@@ -195,5 +195,6 @@ async def test_a_withdrawn_key_does_not_count_for_what_waits(slowed):
     await slowed.read_ahead(client)
     await slowed.ports.rotate(keep_old=False)
     await slowed.lift()
-    assert await client.is_closed()
+    async with asyncio.timeout(20):
+        assert await client.is_closed()
     assert slowed.records == 1
