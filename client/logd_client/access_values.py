@@ -17,6 +17,11 @@ class Identity:
     #: When its token expires, in milliseconds since the Unix epoch; None for any other login.
     expires_ms: int | None = None
 
+    @property
+    def is_limited(self) -> bool:
+        """Whether rules decide what it may see and do, so that lists may leave something out."""
+        return self.mode == "enforced" and not self.super_user
+
 
 @dataclass(frozen=True, slots=True)
 class VhostPermission:

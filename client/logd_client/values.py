@@ -177,6 +177,18 @@ class ClusterInfo:
     controller_epoch: int = 0
     #: The metadata version that every node has to read; None: the answering release does not say.
     level: int | None = None
+    #: What the caller's lists of topics leave out; None: the answering release does not say.
+    hidden: HiddenPartitions | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class HiddenPartitions:
+    """How many partitions are in topics that the caller may not describe, and how they stand."""
+
+    total: int = 0
+    leaderless: int = 0
+    under_replicated: int = 0
+    under_min_isr: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from logd_wire.errors import ConfigError, LogdError
 from logd_wire.installing import install_command
 from logd_wire.redaction import without_login
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import PlainTextResponse, Response
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from logd.console import guard, paths
@@ -30,6 +30,7 @@ from logd.console.routes import ROUTES
 from logd.console.sessions import Sessions
 from logd.console.sign_on import SignOn
 from logd.console.streaming import POLL_HEADER, Update
+from logd.console.submissions import Done
 from logd.model.access import ANONYMOUS, USER_PREFIX
 
 if TYPE_CHECKING:
@@ -201,7 +202,10 @@ async def _answer(request: PageRequest) -> Response:
     except Exception:
         _log.exception("%s %s has failed", http.method, request.url(*request.segments))
         response = _error_page(request, Problem(500, "The console's log has the traceback."))
-    if request.cookie != http.cookies.get(request.cookie_name) and not request.is_cross_site:
+    sent = http.cookies.get(request.cookie_name)
+    if request.cookie != sent and not request.is_cross_site:
+        if sent:
+            request.note_new_cookie(sent)
         response.set_cookie(
             request.cookie_name,
             request.cookie,
@@ -232,10 +236,7 @@ async def _handle(request: PageRequest) -> Response:
         if request.site.read_only and request.segments not in (["login"], ["logout"]):
             raise Problem(403, "This console is read-only.", hint="Nothing was changed.")
     route = _route(request)
-    if changing:
-        request.form = await guard.read_form(request.http)
-        sent_cookie = request.cookie_name in request.http.cookies
-        guard.check_token(request.form.get("token", ""), request.cookie, sent_cookie=sent_cookie)
+    is_stale = changing and await _read_form(request)
     if request.session is not None and not request.wants_events:
         request.session.used_s = request.site.sessions.clock()
     if route.public:
@@ -244,11 +245,42 @@ async def _handle(request: PageRequest) -> Response:
         return request.events(_follow(request, route))
     if changing:
         await admit(request)
-        response = await route.handler(request)
-        if response.status_code == HTTPStatus.SEE_OTHER:
-            _audit(request)
-        return response
+        return request.offer_again() if is_stale else await _change(request, route)
     return await _page(request, route)
+
+
+async def _read_form(request: PageRequest) -> bool:
+    """Read and check a form. Returns whether its page is from before a login or logout."""
+    request.form = await guard.read_form(request.http)
+    token = request.form.get("token", "")
+    earlier = request.site.earlier_tokens.get(request.cookie, ())
+    if any(guard.is_token(token, each) for each in earlier):
+        return True
+    if not guard.is_token(token, request.token):
+        raise guard.without_token(request.http, request.cookie_name)
+    return False
+
+
+async def _change(request: PageRequest, route: Route) -> Response:
+    """Act on a form, unless its page has sent the same one before. A script sends no `once`."""
+
+    async def act() -> Done | Response:
+        response = await route.handler(request)
+        if response.status_code != HTTPStatus.SEE_OTHER:
+            return response
+        _audit(request)
+        return Done(response.headers["location"], request.take_flash())
+
+    if request.form.get("once"):
+        sent = ascii((request.cookie, request.here(), request.form.multi_items()))
+        result = await request.site.submissions.once(hashlib.sha256(sent.encode()).digest(), act)
+    else:
+        result = await act()
+    if not isinstance(result, Done):
+        return result
+    if result.flash is None:
+        return RedirectResponse(result.location, 303)
+    return request.done(result.flash[0], to=result.location, command=result.flash[1])
 
 
 def _audit(request: PageRequest) -> None:
@@ -322,8 +354,8 @@ def _to_login(request: PageRequest, problem: Problem) -> Response:
 def _is_export(request: PageRequest) -> bool:
     """Whether a program asks for records. It would save the page of the login as its result."""
     is_data = len(request.segments) > 2 and request.segments[-1] in ("download", "value", "tail")
-    is_browser = "text/html" in request.http.headers.get("accept", "")
-    return not is_browser and (is_data or bool(request.text("search")))
+    is_search = bool(request.text("search") or request.text("key"))
+    return (is_data or is_search) and not guard.is_browser(request.http)
 
 
 def _error_page(request: PageRequest, problem: Problem) -> Response:

@@ -10,6 +10,7 @@ from typing import Final
 from logd_wire.epoch import epoch_ms
 from markupsafe import Markup, escape
 
+from logd.reports.activity import Total
 from logd.reports.spellings import text as text  # noqa: PLC0414  (it is one of the filters)
 from logd.reports.times import format_bytes, format_duration, format_time
 
@@ -43,6 +44,17 @@ def rate(per_second: float | None) -> str:
     if per_second is None:
         return NOTHING
     return f"{per_second:,.{int(0 < abs(per_second) < 100)}f}/s"
+
+
+def total(summed: Total, unit: str = "") -> str:
+    """A number or a rate, with `≥` if it leaves something out."""
+    shown = rate(summed.value) if unit == "/s" else number(summed.value)
+    return shown if summed.is_whole or summed.value is None else f"≥ {shown}"
+
+
+def is_prose(words: str) -> bool:
+    """Whether a text begins with a plain word. A capital would falsify a command or a name."""
+    return bool(re.match(r"(?!logd\b)[A-Za-z]+,? ", words))
 
 
 def duration(ms: float | None, parts: int = 2) -> str:

@@ -88,19 +88,25 @@ def token_of(cookie: str) -> str:
     return hashlib.sha256(f"form {cookie}".encode()).hexdigest()
 
 
-def check_token(token: str, cookie: str, *, sent_cookie: bool) -> None:
-    """Refuse a form that was not made for this browser."""
-    if not hmac.compare_digest(token.encode(), token_of(cookie).encode()):
-        hint = (
-            "Load its page again. A script sends that page's cookie, and its field `token` in a "
-            "URL-encoded form."
+def is_token(sent: str, token: str) -> bool:
+    return hmac.compare_digest(sent.encode(), token.encode())
+
+
+def is_browser(request: Request) -> bool:
+    return "text/html" in request.headers.get("accept", "")
+
+
+def without_token(request: Request, cookie_name: str) -> Problem:
+    """The refusal of a form that was not made for this browser."""
+    hint = "Nothing was changed. Load its page again."
+    if not is_browser(request):
+        hint += " A script sends that page's cookie, and its field `token` in a URL-encoded form."
+    if cookie_name not in request.cookies:
+        hint += (
+            " No cookie has arrived: a proxy must pass cookies on, and if it serves the console"
+            " under a path, give that with `logd console --prefix PATH`."
         )
-        if not sent_cookie:
-            hint += (
-                " No cookie has arrived: a proxy must pass cookies on, and if it serves the console"
-                " under a path, give that with `logd console --prefix PATH`."
-            )
-        raise Problem(403, "This form has no valid token.", hint=hint)
+    return Problem(403, "This form has no valid token.", hint=hint)
 
 
 def parse_form(text: str) -> list[tuple[str, str]]:

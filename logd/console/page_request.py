@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import secrets
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, aclosing
@@ -26,6 +27,7 @@ from logd.console.problems import Problem, problem_of
 from logd.console.rendering import environment
 from logd.console.sessions import Sessions, new_cookie
 from logd.console.streaming import EVENTS, POLL_HEADER, Slots, Stream, Update, attachment
+from logd.console.submissions import Submissions
 from logd.console.typed import plain
 from logd.model.access import Resource, resource_text, rule_options
 from logd.reports.commands import with_options
@@ -35,7 +37,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 _COOKIE: Final = re.compile(r"[\w-]{43}", re.ASCII)
-_FLASHES_MAX: Final = 256
+_BROWSERS_MAX: Final = 256
+_EARLIER_TOKENS_MAX: Final = 8
 _FLASH_LENGTH_MAX: Final = 8_192
 
 
@@ -59,6 +62,9 @@ class Site:
     sign_ins: Slots = field(default_factory=lambda: Slots(32, "sign-ins"))
     #: By cookie: what the next page says was done, and the command that does the same.
     flashes: dict[str, tuple[str, str]] = field(default_factory=dict)
+    submissions: Submissions = field(default_factory=Submissions)
+    #: By cookie: the tokens that its browser had before its last logins and logouts.
+    earlier_tokens: dict[str, tuple[str, ...]] = field(default_factory=dict)
     #: By cookie: how many pages of searches are still arriving.
     searches: Counter[str] = field(default_factory=Counter)
     #: Held while dead letters are sent back, so that two requests do not send the same ones.
@@ -100,11 +106,18 @@ class PageRequest:
         self.cookie = sent if _COOKIE.fullmatch(sent) else new_cookie()
         self.session = site.sessions.find(self.cookie)
         self.clients = self.session.clients if self.session else site.sessions.anonymous
+        #: What forms send as `once`. The script gives those of live parts the id of their page.
+        self.page_id = "" if self.wants_events else secrets.token_urlsafe(12)
 
     @property
     def admin(self) -> Admin:
         """The admin client with the visitor's rights. It is shared: do not close it."""
         return self.clients.admin
+
+    @property
+    def is_limited(self) -> bool:
+        """Whether lists may leave out what the visitor is not allowed to see."""
+        return self.identity.is_limited
 
     @property
     def token(self) -> str:
@@ -208,7 +221,7 @@ class PageRequest:
         A handler calls it before a question, so that nobody agrees to what is then refused.
         """
         principal, kind = self.identity.principal, Resource(resource.upper())
-        if self.identity.mode != "enforced" or self.identity.super_user:
+        if not self.identity.is_limited:
             return
         try:
             decision = await self.admin.check_access(principal, operation, kind, name)
@@ -232,10 +245,32 @@ class PageRequest:
         """
         if self.form.get("confirm") == "yes":
             return None
-        fields = [each for each in self.form.multi_items() if each[0] not in ("token", "confirm")]
-        fields += carried.items()
+        fields = [*self._own_fields(), *carried.items(), ("confirm", "yes")]
         asked = {"question": question, "text": text, "line": command, "button": button}
-        return self.page("confirm.html", status=200, fields=urlencode(fields), **asked)
+        return self.page("confirm.html", fields=urlencode(fields), **asked)
+
+    def offer_again(self) -> Response:
+        """The page that asks whether a form from before a login or logout shall be sent now."""
+        return self.page(
+            "confirm.html",
+            fields=urlencode(self._own_fields()),
+            question=f"Send this form as {self.session.user if self.session else 'nobody'}?",
+            text="You have logged in or out since its page was loaded. Nothing was changed yet.",
+            line="",
+            button="Send",
+        )
+
+    def _own_fields(self) -> list[tuple[str, str]]:
+        items = self.form.multi_items()
+        return [each for each in items if each[0] not in ("token", "once", "confirmed")]
+
+    def note_new_cookie(self, before: str) -> None:
+        """Remember the token that the forms in this browser's other tabs still have."""
+        tokens = self.site.earlier_tokens
+        earlier = (guard.token_of(before), *tokens.pop(before, ()))
+        tokens[self.cookie] = earlier[:_EARLIER_TOKENS_MAX]
+        if len(tokens) > _BROWSERS_MAX:
+            del tokens[next(iter(tokens))]
 
     def done(self, message: str, *, to: str, command: str | None = None) -> Response:
         """Go to a page that says what was done."""
@@ -243,7 +278,7 @@ class PageRequest:
         # A command that is cut short would do something else.
         line = line if len(line) <= _FLASH_LENGTH_MAX else ""
         flashes[self.cookie] = (formats.clip(message, _FLASH_LENGTH_MAX), line)
-        if len(flashes) > _FLASHES_MAX:
+        if len(flashes) > _BROWSERS_MAX:
             del flashes[next(iter(flashes))]
         return RedirectResponse(to, 303)
 

@@ -48,16 +48,13 @@ _TITLES: Final = {
 class Problem(Exception):
     """A request that is answered with an error page. `hint` says what to do."""
 
-    def __init__(self, status: int, message: str, *, hint: str = "") -> None:
+    def __init__(self, status: int, message: str, *, hint: str = "", title: str = "") -> None:
         super().__init__(message)
         self.status = status
         self.message = message
         self.hint = hint
-
-    @property
-    def title(self) -> str:
-        """The heading of its page."""
-        return _TITLES.get(self.status, "The cluster has refused")
+        #: The heading of its page.
+        self.title = title or _TITLES.get(status, "The cluster has refused")
 
 
 def problem_of(error: errors.LogdError | Problem, *, reading: bool = False) -> Problem:

@@ -14,8 +14,8 @@ from markupsafe import Markup
 from logd.console import charts, formats, values
 from logd.reports.commands import command, command_on
 
-#: Those on the node or the console themselves have no cluster to reach.
-_COMMAND: Final = re.compile(r"`(logd (?!console|serve|dev)[^`]+)`")
+#: Hints name this console's own options.
+_COMMAND: Final = re.compile(r"`(logd (?!console)[^`]+)`")
 _MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 
@@ -47,10 +47,11 @@ def environment() -> jinja2.Environment:
         lstrip_blocks=True,
         auto_reload=False,
     )
-    for name in ("ago", "clip", "duration", "number", "rate", "size", "text", "time"):
+    for name in ("ago", "clip", "duration", "number", "rate", "size", "text", "time", "total"):
         made.filters[name] = getattr(formats, name)
     made.filters.update(shown=values.shown, raw=values.raw)
     made.filters["prose"] = _prose
+    made.tests["prose"] = formats.is_prose
     made.globals.update(command=command, command_on=command_on)
     made.globals.update(chart=charts.chart, sparkline=charts.sparkline)
     made.globals["static_version"] = _static_version()

@@ -23,7 +23,7 @@ from logd.reports.activity import Activity, Failure, QueueSample, is_queue
 from logd.reports.history import SPAN_MS, STEP_MS
 
 if TYPE_CHECKING:
-    from logd_client import QueueCounts, TopicInfo
+    from logd_client import TopicInfo
     from logd_client.aio import Admin
 
 _logger = logging.getLogger("logd.console")
@@ -42,6 +42,7 @@ _NODE_ANSWER_S: Final = 2.8
 _QUEUES_AT_ONCE: Final = 8
 _QUEUES_S_MAX: Final = 20.0
 _ERROR_CHARACTERS_MAX: Final = 200
+_FAILURES_READ: Final = 5
 
 
 class _Part:
@@ -199,9 +200,9 @@ class Sampler:
         self._seen.answers = {**answers, node_id: said}
 
     async def _topics(self) -> None:
-        who = await self._admin.whoami()
+        self._seen.is_limited = (await self._admin.whoami()).is_limited
         # Only the full list has min.insync.replicas, and shows whose settings the user may not see.
-        brief = (who.super_user or who.mode != "enforced") and not self._seen.troubled
+        brief = not (self._seen.is_limited or self._seen.troubled)
         topics = await self._admin.list_topics(include_internal=True, brief=brief)
         self._seen.take_topics(topics, self._wall_ms(), _steady_ms())
         listed = {
@@ -258,7 +259,9 @@ class Sampler:
         if key in self._skipped:
             return sample
         try:
-            sample = sample._replace(error=await self._newest_error(name, counts))
+            if failed := await queue.failed(_FAILURES_READ) if counts.failed else []:
+                error = (failed[0].error or failed[0].reason)[:_ERROR_CHARACTERS_MAX]
+                sample = sample._replace(error=error, reasons=frozenset(j.reason for j in failed))
             if counts.schedules:
                 ticks = {each.next: each for each in await queue.schedules() if each.next}
                 sample = sample._replace(next_schedule=ticks[min(ticks)] if ticks else None)
@@ -266,10 +269,6 @@ class Sampler:
             self._skipped[key] = _steady_s() + REFUSED_EVERY_S
             return QueueSample(topic, counts)
         return sample
-
-    async def _newest_error(self, name: str, counts: QueueCounts) -> str:
-        jobs = await self._admin.queue(name).failed(1) if counts.failed else []
-        return (jobs[0].error or jobs[0].reason)[:_ERROR_CHARACTERS_MAX] if jobs else ""
 
 
 def _queue_of(topic: TopicInfo) -> _Queue:

@@ -427,6 +427,15 @@ class Groups:
         group = self._groups.get(group_id)
         return () if group is None else dict(group.owners).items()
 
+    def has_had_members(self, group_id: str) -> bool:
+        """Whether consumers have joined it. They read whole topics, while others may not."""
+        return group_id in self._groups or group_id in self.classic.groups
+
+    def partition_count(self, topic_id: TopicId) -> int:
+        """0: there is no such topic."""
+        view = self._subscriptions.view_of(topic_id)
+        return 0 if view is None else view.partitions
+
     def stored_offset(self, group_id: str, partition: TopicPartitionId) -> int:
         """The committed offset; negative: there is none."""
         return self._offsets.offset(group_id, partition)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter
@@ -21,7 +22,7 @@ from logd.metadata import (
     ReplaceNode,
 )
 from logd.metadata.vacancies import default_replicas
-from logd.model.access import CLUSTER_NAME, Operation, Resource
+from logd.model.access import CLUSTER_NAME, Mode, Operation, Resource
 from logd.model.ids import (
     ID_BYTES,
     DirectoryId,
@@ -46,13 +47,14 @@ from logd.node.checks import (
 from logd.node.client_totals import Total
 from logd.node.connections import Connections
 from logd.node.metered_scheduler import MeteredScheduler, Usage
+from logd.node.partition_counts import count_partitions
 from logd.node.shared_use import shortages
 from logd.node.transaction_gauges import oldest_transaction_ms
 from logd.observe import Reason
 from logd.runtime.cluster.node_removal import submit_in_steps
 from logd.runtime.cluster.stall import Stall
 from logd.runtime.groups.coordinator import PARTITIONS as GROUP_PARTITIONS
-from logd.runtime.pacing import paced
+from logd.runtime.pacing import Pacer, paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
@@ -154,6 +156,15 @@ class ClusterService:
     def describe(self, caller: Caller) -> ClusterView:
         self._access.check_cluster(caller, Operation.DESCRIBE)
         return ClusterView.of(self._broker)
+
+    async def hidden_partitions(self, caller: Caller) -> Counter[str]:
+        """`count_partitions` for the topics that the caller may not describe. It names none."""
+        self._access.check_cluster(caller, Operation.DESCRIBE)
+        if self._access.mode is not Mode.ENFORCED:
+            return Counter()
+        topics = Pacer(self._clock).each(list(self._broker.image.topics.values()))
+        hidden = [each async for each in topics if not self._access.may_see(caller, each.name)]
+        return await paced(self._clock, count_partitions(hidden))
 
     async def condition(self, caller: Caller) -> NodeCondition:
         """The state of this node's disk, certificate, loop and connections."""

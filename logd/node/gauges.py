@@ -6,7 +6,6 @@ Taken on the event loop, with pauses: one pass over the partitions, at most
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
@@ -14,11 +13,12 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd.consensus.log_types import Role
-from logd.metadata import ClusterImage, MetadataSettings
+from logd.metadata import ClusterImage
 from logd.model.access import Mode
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.quotas import QuotaUse
 from logd.node.broker import Broker
+from logd.node.partition_counts import count_partitions
 from logd.node.shared_use import uses
 from logd.node.transaction_gauges import TransactionGauges, measure_transactions
 from logd.observe import NodeFacts, NodePhase, QuorumStatus
@@ -110,7 +110,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
     image, here = broker.image, partitions.all()
     metrics = broker.config.metrics
     detailed = metrics.partitions_max if metrics.per_partition else 0
-    short = yield from _short_of_replicas(image)
+    short = yield from count_partitions(image.topics.values())
     damaged, recovery = yield from _of_logs(here)
     details: list[PartitionGauges] = []
     for some in slices(here[:detailed], ITEMS_AT_ONCE):
@@ -171,23 +171,6 @@ def serving_facts(broker: Broker, disk: NodeFacts) -> NodeFacts:
 def _of_memory_queues(broker: Broker, shown: int) -> tuple[tuple[str, int], ...]:
     largest = broker.messages.memory_by_queue().most_common(shown)
     return (*largest, ("", broker.messages.memory.held - sum(size for _, size in largest)))
-
-
-def _short_of_replicas(image: ClusterImage) -> Pausing[Counter[str]]:
-    counts: Counter[str] = Counter()
-    min_isr = MetadataSettings().min_insync_replicas
-    states = ((topic, state) for topic in image.topics.values() for state in topic.partitions)
-    for some in slices(states, _COUNTED_AT_ONCE):
-        for topic, state in some:
-            is_led = state.leader_id != NO_NODE
-            counts["leaderless"] += not is_led
-            # After a recovery, a partition has one replica until all of its target are in sync.
-            is_recovered = state.loss_epoch and state.factor == 1 < len(state.target)
-            if len(state.isr) < state.factor or is_recovered:
-                counts["under_replicated"] += 1
-                counts["under_min_isr"] += is_led and len(state.isr) < min_isr(topic)
-        yield
-    return counts
 
 
 def _of_quorum(status: ConsensusStatus, own_id: NodeId) -> QuorumStatus:

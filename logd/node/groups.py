@@ -71,7 +71,7 @@ from logd.node.checks import (
     is_topic_name,
 )
 from logd.runtime.groups.coordinator import Admit
-from logd.runtime.groups.lag import Lag
+from logd.runtime.groups.lag import HIDDEN, Lag
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
 
@@ -386,21 +386,27 @@ class GroupService:
         )
 
     async def lag(self, caller: Caller, group_id: str) -> list[Lag]:
-        """How far the group is behind in each partition."""
+        """How far the group is behind in each partition. `HIDDEN` stands for all that the caller
+        may not see."""
         self._access.check_group(caller, Operation.DESCRIBE, group_id)
-        lags, may_see = await self._broker.groups.lag(group_id), self._access.may_see
-        return [
-            lag
-            async for lag in Pacer(self._clock).each(lags)
-            if may_see(caller, lag.position.partition.topic_id)
-        ]
+        lags = await self._broker.groups.lag(group_id)
+        return await self._visible_lags(caller, lags, Pacer(self._clock))
+
+    async def _visible_lags(self, caller: Caller, lags: Iterable[Lag], pacer: Pacer) -> list[Lag]:
+        shown, hides = [], False
+        async for lag in pacer.each(lags):
+            topic_id = lag.position.partition.topic_id
+            if self._access.may_see(caller, topic_id):
+                shown.append(lag)
+            elif topic_id in self._broker.image.topics:
+                hides = True
+        return [*shown, HIDDEN] if hides else shown
 
     async def lags(self, caller: Caller, group_ids: Iterable[str]) -> dict[str, list[Lag] | None]:
         """The lags of many groups; None: the caller may not describe it. Groups that are
         coordinated elsewhere, or exceed the partitions of one answer, are left out."""
         self._access.check_login(caller)
-        may, may_see = self._access.may, self._access.may_see
-        pacer = Pacer(self._clock)
+        may, pacer = self._access.may, Pacer(self._clock)
         allowed = {
             g: may(caller, Operation.DESCRIBE, Resource.GROUP, g)
             async for g in pacer.each(group_ids)
@@ -410,9 +416,7 @@ class GroupService:
         )
         shown: dict[str, list[Lag] | None] = {g: None for g in allowed if not allowed[g]}
         for group_id, lags in found.items():
-            shown[group_id] = [
-                x async for x in pacer.each(lags) if may_see(caller, x.position.partition.topic_id)
-            ]
+            shown[group_id] = await self._visible_lags(caller, lags, pacer)
         return shown
 
     async def delete_offsets(self, caller: Caller, group_id: str, topics: ByTopic) -> None:

@@ -339,7 +339,8 @@ _GROUPS: Final = (
     _gauge(
         "logd_group_lag_records",
         "Records after a group's committed offset, measured by its coordinator every ten seconds; "
-        "-1: no commit, or no reply from the partition's leader.",
+        "without a commit, all of the partition's records. -1: unknown, as when its leader does "
+        "not reply.",
         "group",
         "topic",
         "partition",
@@ -395,7 +396,8 @@ _QUEUES: Final = (
     ),
     _gauge(
         "logd_queue_oldest_waiting_seconds",
-        "Time since the oldest waiting job was added, measured every five seconds; 0: none waits.",
+        "Time since the oldest waiting job was added, measured every five seconds; 0: none waits. "
+        "After a change of leader or a restart, it goes by the job's own timestamp.",
         "queue",
     ),
     _gauge("logd_queue_schedules", "Schedules that are declared.", "queue"),

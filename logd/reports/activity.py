@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from logd.reports.diagnosis import problems_of
-from logd.reports.groups import total_lost
+from logd.reports.groups import is_uncommitted, longest_lag_ms, total_lag, total_lost
 from logd.reports.history import Ring, Series, Slopes
 from logd.reports.nodes import role_of, state_of
 from logd.reports.racks import ByNodes, partitions_by_nodes
@@ -58,8 +58,8 @@ class TopicFigures(NamedTuple):
 
 
 class GroupFigures(NamedTuple):
-    """A group, over the partitions in which it has committed. `rate` is what it commits and
-    `growth` what its lag gains, in records per second. None: not known."""
+    """A group. `rate` is what it commits and `growth` what its lag gains, in records per second.
+    None: not known."""
 
     name: str
     state: str
@@ -72,6 +72,8 @@ class GroupFigures(NamedTuple):
     lost: int = 0
     #: A share group's waiting dead letters, where it has not moved since the sample before.
     letters_stuck: int = 0
+    #: The partitions with records in which it has committed nothing.
+    uncommitted: int = 0
 
     @property
     def keeps_up(self) -> bool:
@@ -89,12 +91,14 @@ class GroupFigures(NamedTuple):
 
 
 class QueueSample(NamedTuple):
-    """A queue as it was read. `error` is that of its newest failed job."""
+    """A queue as it was read. `error` is that of its newest failed job, and `reasons` are those of
+    the newest few."""
 
     topic: str
     counts: QueueCounts | None
     error: str = ""
     next_schedule: Schedule | None = None
+    reasons: frozenset[str] = frozenset()
 
 
 class QueueFigures(NamedTuple):
@@ -108,19 +112,23 @@ class QueueFigures(NamedTuple):
     failed: float | None
     error: str = ""
     next_schedule: Schedule | None = None
+    reasons: frozenset[str] = frozenset()
 
 
 class NodeFigures(NamedTuple):
-    """A node. `state` is `DOWN` as soon as it does not answer, whatever the controller says."""
+    """A node. `state` is `DOWN` as soon as it does not answer, whatever the controller says.
+
+    What it holds is None while topics are hidden or not known.
+    """
 
     id: int
     address: str
     rack: str
     role: str
     state: str
-    leaders: int
-    replicas: int
-    size_bytes: int
+    leaders: int | None
+    replicas: int | None
+    size_bytes: int | None
     free_bytes: int | None
     free_bytes_min: int | None
     certificate_end_ms: int | None
@@ -138,6 +146,13 @@ class Failure(NamedTuple):
         return " ".join(self.error.message.split())
 
 
+class Total(NamedTuple):
+    """A sum. Unless it `is_whole`, it leaves out what is hidden or not known, and is never 0."""
+
+    value: float | None
+    is_whole: bool
+
+
 class Placement(NamedTuple):
     """By node: the partitions that it leads, its replicas, and their bytes at their leaders."""
 
@@ -153,6 +168,8 @@ class Activity:
     #: When each part was last sampled, since the epoch.
     sampled: dict[str, int] = field(default_factory=dict)
     cluster: ClusterInfo | None = None
+    #: Whether rules decide what the user sees.
+    is_limited: bool = False
     #: What each node that was asked says of itself; None: it does not answer.
     answers: Mapping[int, QuorumInfo | None] = field(default_factory=dict)
     topics: Mapping[str, TopicFigures] = field(default_factory=dict)
@@ -183,12 +200,27 @@ class Activity:
         return self.sampled.get("topics", 0)
 
     @property
+    def hides_topics(self) -> bool:
+        """Whether there may be topics and queues that the user does not see."""
+        hidden = self.cluster.hidden if self.cluster else None
+        return self.is_limited if hidden is None else hidden.total > 0
+
+    @property
     def is_whole(self) -> bool:
-        """Whether the last sample of each part was taken, or refused."""
-        return all(
-            self.failures[part].refused if part in self.failures else part in self.sampled
-            for part in PARTS
+        """Whether the last samples have covered everything."""
+        return (
+            all(map(self.knows, PARTS))
+            and not self.hides_topics
+            and all(each.counts for each in self.queues.values())
+            and all(each.lag is not None for each in self.groups.values())
         )
+
+    def total(self, part: str, values: Sequence[float | None]) -> Total:
+        """The sum of a figure over the topics, groups or queues."""
+        hides = self.is_limited and self.cluster is None if part == "groups" else self.hides_topics
+        is_whole = self.knows(part) and not hides and None not in values
+        known = sum(each or 0 for each in values)
+        return Total(known if known or is_whole else None, is_whole)
 
     @property
     def unreachable(self) -> str:
@@ -199,7 +231,7 @@ class Activity:
         return failure.message if failure and failure.unreachable else ""
 
     def nodes(self) -> list[NodeFigures]:
-        found = []
+        found, is_placed = [], "topics" in self.sampled and not self.hides_topics
         for member in self.cluster.members if self.cluster else ():
             said = self.answers.get(member.id)
             is_down = said is None and member.id in self.answers
@@ -210,9 +242,9 @@ class Activity:
                     member.rack,
                     role_of(member),
                     DOWN if is_down else state_of(member),
-                    self.placement.leaders[member.id],
-                    self.placement.replicas[member.id],
-                    self.placement.size_bytes[member.id],
+                    self.placement.leaders[member.id] if is_placed else None,
+                    self.placement.replicas[member.id] if is_placed else None,
+                    self.placement.size_bytes[member.id] if is_placed else None,
                     said.free_bytes if said else None,
                     said.free_bytes_min if said else None,
                     said.certificate_end_ms if said else None,
@@ -268,7 +300,7 @@ class Activity:
         at_ms: int,
         steady_ms: int,
     ) -> None:
-        found = {each.group_id: _group_sums(lags.get(each.group_id, ())) for each in groups}
+        found = {each.group_id: _group_sums(lags.get(each.group_id)) for each in groups}
         behind = {name: sums.lag for name, sums in found.items()}
         trend = self._slopes.setdefault("lag", Slopes(TREND_WINDOW_MS, counters=False))
         growth = trend.add(steady_ms, behind)
@@ -290,6 +322,7 @@ class Activity:
                 growth[name],
                 total_lost(lags.get(name, ())),
                 letters_stuck=stuck[name],
+                uncommitted=sum(map(is_uncommitted, lags.get(name, ()))),
             )
             for each in groups
         }
@@ -331,6 +364,7 @@ class Activity:
                 failed[name],
                 each.error,
                 each.next_schedule,
+                each.reasons,
             )
             for name, each in queues.items()
         }
@@ -390,6 +424,7 @@ def activity_document(seen: Activity) -> dict[str, Any]:
             }
             for each in seen.busiest_queues()
         ],
+        "complete": seen.is_whole,
         "missing": {part: failure.message for part, failure in seen.failures.items()},
     }
 
@@ -436,16 +471,11 @@ class _GroupSums(NamedTuple):
     topics: tuple[str, ...]
 
 
-def _group_sums(lags: Sequence[GroupLag]) -> _GroupSums:
-    # The offsets of a deleted topic have no name.
-    lags = [each for each in lags if each.partition.topic]
-    topics = tuple(dict.fromkeys(each.partition.topic for each in lags))
-    known = [each for each in lags if each.records is not None]
-    if not known or any(each.error for each in lags):
-        return _GroupSums(None, None, None, topics)
-    return _GroupSums(
-        sum(each.records or 0 for each in known),
-        max(each.lag_ms or 0 for each in known),
-        sum(each.committed or 0 for each in known),
-        topics,
-    )
+def _group_sums(lags: Sequence[GroupLag] | None) -> _GroupSums:
+    """`lags` is None for a group that the user may not describe."""
+    if lags is None:
+        return _GroupSums(None, None, None, ())
+    topics = tuple(filter(None, dict.fromkeys(each.partition.topic for each in lags)))
+    lag = total_lag(lags)
+    committed = None if lag is None else sum(each.committed or 0 for each in lags)
+    return _GroupSums(lag, longest_lag_ms(lags), committed, topics)

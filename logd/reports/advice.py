@@ -9,6 +9,7 @@ from logd_wire.words import printable
 
 from logd.model.names import MOVE_TAG
 from logd.model.restore_source import RESTORE_HINT, RESTORE_SOURCE
+from logd.reports.diagnosis import hidden_in_words
 from logd.reports.racks import partitions_by_nodes, risks
 
 if TYPE_CHECKING:
@@ -27,6 +28,9 @@ def advice(
             f" to an older release, run `logd cluster level --raise-to {reads}`"
         )
         yield "level_behind", words
+    if hidden := hidden_in_words(cluster):
+        words = "so damage and restores there go unnoticed; allow DESCRIBE on all topics"
+        yield "partitions_hidden", f"{hidden}, {words}"
     for topic in topics:
         if RESTORE_SOURCE.name in topic.config:
             yield "topic_restoring", f"{topic.shown_name} is half restored: {RESTORE_HINT}"

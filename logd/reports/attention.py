@@ -34,7 +34,7 @@ from logd.reports.health import (
     set_clock_in_words,
 )
 from logd.reports.no_quorum import no_quorum
-from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT, states_of
+from logd.reports.nodes import FENCED, IN_SERVICE, NOT_REGISTERED, SILENT
 from logd.reports.racks import risks
 from logd.reports.sickness import cure_of, disk_fault_in_words
 from logd.reports.times import format_duration, format_figure, format_time
@@ -120,6 +120,13 @@ def findings(seen: Activity, now_ms: int) -> list[Finding]:
     return sorted(found, key=lambda each: each.severity != CRITICAL)
 
 
+def without_findings(seen: Activity) -> str:
+    """What may be said when nothing is found."""
+    if seen.is_whole:
+        return "Nothing needs attention"
+    return "Nothing found in what you may see" if seen.is_limited else "Nothing found so far"
+
+
 def first_of_each_kind(found: Sequence[Finding], most: int) -> list[Finding]:
     """At most `most` of one kind, so that a thousand idle groups hide nothing else."""
     counts: Counter[str] = Counter()
@@ -155,13 +162,14 @@ def _of_node(seen: Activity, node: NodeFigures, now_ms: int) -> Iterator[Finding
         cause = f"It does not answer at {node.address}."
         if node.state == NOT_REGISTERED:
             cause = "It has not joined the cluster."
-        remedy = "Start it again"
+        remedy, start = "Start it again", command(*_SERVE)
         if len(seen.answers) > 1 and node.address.startswith("127."):
-            remedy += f", with `logd dev start {node.id}` or"
+            remedy += f" with `{start}`, or in a cluster of `logd dev up` with"
+            start = command("dev", "start", node.id)
         elif len(seen.answers) > 1:
             remedy += f", after `logd node replace {node.id}` if its disk is lost"
         title = f"{who} is down"
-        yield Finding("node_down", CRITICAL, title, cause, remedy, command(*_SERVE), name=name)
+        yield Finding("node_down", CRITICAL, title, cause, remedy, start, name=name)
     elif sick is not None:
         title, cause = f"{who} is evicted", _sentence(sickness_in_words(sick.evicted_for))
         remedy, watch = f"{_sentence(cure_of(sick))} Watch it", command("cluster", "health", "-w")
@@ -282,7 +290,7 @@ def _of_disk(seen: Activity, node: NodeFigures) -> Iterator[Finding]:
 def _way_to_room(seen: Activity, node: NodeFigures) -> tuple[str, str]:
     """The remedy and its command. Deleting records is advised only if it frees enough."""
     stored = [each for each in seen.topics.values() if not each.internal]
-    held = min(node.size_bytes, sum(each.size_bytes or 0 for each in stored))
+    held = min(seen.placement.size_bytes[node.id], sum(each.size_bytes or 0 for each in stored))
     kept = node.free_bytes_min or 0
     if held <= max(kept - (node.free_bytes or 0), kept // 4, MIB):
         remedy = (
@@ -309,7 +317,7 @@ def _of_cluster(seen: Activity) -> Iterator[Finding]:
         nodes = command("cluster", "nodes")
         yield Finding("no_controller", CRITICAL, title, _sentence(cause), remedy, nodes)
     users_first = sorted(seen.troubled, key=lambda topic: topic.internal)
-    for kind, words in partition_problems(users_first, states_of(cluster.members), named_max=3):
+    for kind, words in partition_problems(users_first, cluster, named_max=3):
         severity, title, shows = _OF_PARTITIONS[kind]
         remedy = _remedy_for_replicas(seen)
         if kind == "single_copy":
@@ -382,8 +390,11 @@ def _of_group(group: GroupFigures) -> Iterator[Finding]:
         return
     name, age = group.name, format_duration(group.lag_ms or 0)
     behind = f"It is {counted(group.lag, 'record')} behind, the oldest from {age} ago"
+    note = ""
+    if group.uncommitted:
+        note = f" It has committed nothing in {counted(group.uncommitted, 'partition')}."
     if not group.members:
-        title, cause = f"Group {name} is behind and has no members", f"{behind}."
+        title, cause = f"Group {name} is behind and has no members", f"{behind}.{note}"
         remedy = "Start its consumers; this shows what they read"
         mends = _about("group describe", name)
         yield Finding("group_idle", WARNING, title, cause, remedy, mends, "group", name)
@@ -391,7 +402,7 @@ def _of_group(group: GroupFigures) -> Iterator[Finding]:
         trend = f", and its lag grows by {format_figure(group.growth)}/s" if group.growth else ""
         if group.rate == 0:
             trend += ", while its members commit nothing"
-        title, cause = f"Group {name} falls behind", f"{behind}{trend}."
+        title, cause = f"Group {name} falls behind", f"{behind}{trend}.{note}"
         remedy = "Add consumers, or find the one that is stuck"
         mends = _about("group describe", name)
         yield Finding("group_behind", WARNING, title, cause, remedy, mends, "group", name)
@@ -418,12 +429,15 @@ def _of_queue(queue: QueueFigures) -> Iterator[Finding]:
             remedy = "Start a worker, or the AMQP consumer if it has one"
             yield finding("no_workers", f"Queue {name} has no workers", cause, remedy, run)
     if counts.failed:
+        remedy, verb = "Remove the cause, and retry them", "queue retry"
+        if "cancelled" in queue.reasons:
+            remedy, verb = "Cancelled jobs count as failed. See which they are", "queue failures"
         yield finding(
             "failed_jobs",
             f"Queue {name} has {counted(counts.failed, 'failed job')}",
             f"The newest error: {queue.error}" if queue.error else "They will not run again.",
-            "Remove the cause, and retry them",
-            _about("queue retry", name),
+            remedy,
+            _about(verb, name),
         )
 
 

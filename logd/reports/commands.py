@@ -10,6 +10,8 @@ from typing import Final
 #: One word of a shell's line, with its quotes.
 _WORD: Final = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\S)+""")
 _SEPARATORS: Final = ("|", "&&", ";")
+#: Commands that start nodes, and so have no cluster to reach.
+_LOCAL: Final = ("serve", "dev")
 #: Options come before these.
 _ENDINGS: Final = ("--", "<", ">", "#", *_SEPARATORS)
 
@@ -48,14 +50,18 @@ def with_options(line: str, options: Sequence[str]) -> str:
     """
     added = "".join(f" {quoted(each)}" for each in options)
     parts, copied, end = [], 0, 0
-    is_first, lacks = True, False
+    is_first, is_second, lacks = True, False, False
+
+    def names_it(start: int) -> bool:
+        return line[start:].lstrip().startswith(quoted(options[1]))
+
     for word in _WORD.finditer(line):
         if lacks and word[0] in _ENDINGS:
             parts += [line[copied:end], added]
             copied, lacks = end, False
         if is_first:
             lacks = word[0] == "logd"
-        elif word[0] == "-b" and line[word.end() :].lstrip().startswith(quoted(options[1])):
+        elif (is_second and word[0] in _LOCAL) or (word[0] == "-b" and names_it(word.end())):
             lacks = False
-        is_first, end = word[0] in _SEPARATORS, word.end()
+        is_first, is_second, end = word[0] in _SEPARATORS, is_first, word.end()
     return "".join([*parts, line[copied:], added * lacks])

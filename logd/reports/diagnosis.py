@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from logd_wire.words import counted
+
 from logd.reports.nodes import EVICTED, FENCED, IN_SERVICE, NOT_REGISTERED, SILENT
 
 if TYPE_CHECKING:
-    from logd_client import PartitionInfo, TopicInfo
+    from logd_client import ClusterInfo, PartitionInfo, TopicInfo
 
 #: What is said of a replica that is not in sync, by the state of its node.
 _WHY = {
@@ -23,6 +25,17 @@ _WHY = {
     SILENT: "is not heard of",
     IN_SERVICE: "is behind",
 }
+
+
+def hidden_count(cluster: ClusterInfo) -> int:
+    """How many partitions the node says that the user may not describe."""
+    return cluster.hidden.total if cluster.hidden else 0
+
+
+def hidden_in_words(cluster: ClusterInfo) -> str:
+    """Empty if nothing is hidden."""
+    count = hidden_count(cluster)
+    return f"your permissions hide {counted(count, 'partition')}" if count else ""
 
 
 def min_isr(info: TopicInfo) -> int:

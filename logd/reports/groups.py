@@ -40,7 +40,7 @@ def group_document(group: GroupDescription, lags: Sequence[GroupLag]) -> dict[st
         "assignor": group.assignor,
         "coordinator": group.coordinator,
         "lag": total_lag(lags),
-        "lag_ms": _most(each.lag_ms for each in lags),
+        "lag_ms": longest_lag_ms(lags),
         "lost": total_lost(lags),
         "dead_letters_waiting": group.dead_letters_waiting,
         "members": [_member(each) for each in group.members],
@@ -121,6 +121,15 @@ def total_lag(lags: Iterable[GroupLag]) -> int | None:
     return _sum(each.records for each in lags)
 
 
+def longest_lag_ms(lags: Iterable[GroupLag]) -> int | None:
+    return _most(each.lag_ms for each in lags)
+
+
+def is_uncommitted(lag: GroupLag) -> bool:
+    """Whether the partition has records, and the group no offset in it."""
+    return lag.committed is None and bool(lag.records)
+
+
 def total_lost(lags: Iterable[GroupLag]) -> int:
     return sum(each.lost for each in lags)
 
@@ -132,6 +141,8 @@ def lag_problem(lag: GroupLag) -> str | None:
             f"beyond the end, and may skip {skipped}: move it with `logd group seek`, "
             "unless the topic is mirrored"
         )
+    if is_uncommitted(lag):
+        return "nothing is committed, so all its records count"
     if lag.error or not lag.lost:
         return lag.error or None
     return f"lost {counted(lag.lost, 'unread record')} to retention or a trim"

@@ -20,6 +20,7 @@ from logd.reports.advice import advice
 from logd.reports.clients import CONNECTIONS_FULL
 from logd.reports.diagnosis import (
     grows_from_one,
+    hidden_count,
     is_under_min_isr,
     is_under_replicated,
     waits_for_repair,
@@ -85,7 +86,7 @@ def cluster_health(
             for node_id, said in sorted({**answering, cluster.node_id: own}.items())
             for name, message in said
         ),
-        *partition_problems(topics, states_of(cluster.members)),
+        *partition_problems(topics, cluster),
     ]
     if any(topic.name == RESTORE_TOPIC for topic in topics):
         problems.append(Problem("restoring", "`logd backup restore` runs, or has to be run again"))
@@ -96,7 +97,7 @@ def cluster_health(
         "nodes": len(cluster.nodes),
         "fenced": sum(member.fenced for member in cluster.members if member.incarnation_id),
         "voters": [member.id for member in cluster.members if member.voter],
-        "partitions": sum(len(topic.partitions) for topic in topics),
+        "partitions": sum(len(topic.partitions) for topic in topics) + hidden_count(cluster),
     }
     warnings = [each for each in problems if each.name == QUEUE_MEMORY_LOW]
     warnings += [each for each in problems if each.name in ADVICE]
@@ -240,9 +241,13 @@ def _of_quorum(cluster: ClusterInfo, answering: Mapping[int, Problems]) -> Itera
 
 
 def partition_problems(
-    topics: Sequence[TopicInfo], states: Mapping[int, str], named_max: int = _NAMED_MAX
+    topics: Sequence[TopicInfo], cluster: ClusterInfo, named_max: int = _NAMED_MAX
 ) -> Iterator[Problem]:
-    """One problem of each kind, which names the first `named_max` partitions that have it."""
+    """One problem of each kind, which names the first `named_max` partitions that have it.
+
+    It counts those that are hidden from the user too.
+    """
+    states = states_of(cluster.members)
     leaderless, broken, refusing, behind, damaged = [], [], [], [], []
     why: dict[int, str] = {}
     for topic in topics:
@@ -260,7 +265,7 @@ def partition_problems(
             if partition.damage:
                 damaged.append(name)
     single = [f"{t.name}-{p.partition}" for t in topics for p in t.partitions if grows_from_one(p)]
-    reasons = ", ".join(why[node_id] for node_id in sorted(why))
+    reasons = f" ({', '.join(why[node_id] for node_id in sorted(why))})" if why else ""
     for kind, words, names in (
         ("leaderless", "without a leader", leaderless),
         (
@@ -274,7 +279,7 @@ def partition_problems(
             "with fewer replicas in sync than min.insync.replicas, where acks=all is refused",
             refusing,
         ),
-        ("under_replicated", f"with a replica that is not in sync ({reasons})", behind),
+        ("under_replicated", f"with a replica that is not in sync{reasons}", behind),
         (
             "single_copy",
             "with one replica until all added ones are in sync (start the nodes that "
@@ -283,7 +288,19 @@ def partition_problems(
         ),
         ("damaged", "with damaged ranges (logd topic repair TOPIC says what is lost)", damaged),
     ):
-        if names:
-            more = f" and {len(names) - named_max} more" if len(names) > named_max else ""
-            count = counted(len(names), "partition")
-            yield Problem(kind, f"{count} {words}: {', '.join(names[:named_max])}{more}")
+        hidden = getattr(cluster.hidden, kind, 0)
+        if names or hidden:
+            count, which = (
+                counted(len(names) + hidden, "partition"),
+                _named(names, named_max, hidden),
+            )
+            yield Problem(kind, f"{count} {words}: {which}")
+
+
+def _named(names: Sequence[str], named_max: int, hidden: int) -> str:
+    parts = [", ".join(names[:named_max])] if names else []
+    if len(names) > named_max:
+        parts.append(f"{len(names) - named_max} more")
+    if hidden:
+        parts.append(f"{hidden} in topics that you may not describe")
+    return " and ".join(parts)

@@ -120,9 +120,10 @@ class TopicPreview:
 
         def unread(lag: GroupLag) -> int:
             topic, number = lag.partition
-            if topic != self.topic.name or lag.committed is None or lag.records == 0:
+            is_unplaced = lag.committed is None and lag.records is None
+            if topic != self.topic.name or is_unplaced or lag.records == 0:
                 return 0
-            return max(starts.get(number, 0) - max(lag.committed, lag.start_offset or 0), 0)
+            return max(starts.get(number, 0) - max(lag.committed or 0, lag.start_offset or 0), 0)
 
         counts = ((sum(map(unread, of_group)), group) for group, of_group in lags.items())
         words = [

@@ -42,6 +42,7 @@ class QuorumHandlers:
         self, _request: admin_pb2.DescribeClusterRequest, caller: Caller
     ) -> admin_pb2.DescribeClusterResponse:
         """Identity, nodes and controller, as this node knows them."""
+        hidden = await self._cluster.hidden_partitions(caller)
         view = self._cluster.describe(caller)
         identity, image, status = view.identity, view.image, view.quorum
         return admin_pb2.DescribeClusterResponse(
@@ -54,6 +55,7 @@ class QuorumHandlers:
             metadata_index=status.applied_index,
             controller_epoch=status.term,
             level=image.level,
+            hidden=admin_pb2.HiddenPartitions(**hidden),
         )
 
     async def describe_quorum(

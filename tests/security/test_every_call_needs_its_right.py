@@ -142,7 +142,7 @@ GRPC = {
     "Group/FetchOffsets": needs("DESCRIBE group g", **G, member_epoch=-1),
     "Group/ListGroups": needs(LOGIN),
     "Group/DescribeGroup": needs("DESCRIBE group g", **G),
-    "Group/GroupLag": needs("DESCRIBE group g", **G),
+    "Group/GroupLag": needs("DESCRIBE group g", "AUTHORIZATION_FAILED", **G),
     "Group/DeleteOffsets": needs(
         "DELETE group g, READ topic t", **G, topics=[{**T, "partitions": [0]}]
     ),
@@ -436,7 +436,6 @@ def test_a_forbidden_topic_looks_like_a_missing_one():
     rows |= {name: GRPC[name] for name in ("Log/GetMetadata all", "Group/FetchOffsets")}
     rows["Log/GetMetadata id"] = needs(LOGIN, topic_ids=[ID])
     rows["Admin/DescribeTopics all"] = needs(LOGIN, include_internal=True)
-    rows["Group/GroupLag"] = GRPC["Group/GroupLag"]
 
     async def answers(cluster):
         found = {}
@@ -455,6 +454,10 @@ def test_a_forbidden_topic_looks_like_a_missing_one():
         await rpc(cluster, ROOT, "Group/Heartbeat", **JOIN, subscription={"topics": ["t"]})
         await secure(cluster, "ALL group g", "ALL transactional_id x")
         forbidden = await answers(cluster)
+        # A lag says that it is not complete, and nothing about what it leaves out.
+        (lag,) = (await rpc(cluster, ANN, "Group/GroupLag", **G)).partitions
+        assert (lag.topic_id, lag.topic, lag.member_id) == (b"", "", "")
+        assert {lag.partition, lag.offset, lag.high_watermark, lag.records, lag.lag_ms} == {-1}
         await services_of(cluster).topics.delete(ROOT, "t")
         assert await answers(cluster) == forbidden
 

@@ -554,7 +554,7 @@ class DescribeClusterRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
-    __slots__ = ("cluster_id", "controller_id", "node_id", "version", "nodes", "members", "metadata_index", "controller_epoch", "level")
+    __slots__ = ("cluster_id", "controller_id", "node_id", "version", "nodes", "members", "metadata_index", "controller_epoch", "level", "hidden")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -564,6 +564,7 @@ class DescribeClusterResponse(_message.Message):
     METADATA_INDEX_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     LEVEL_FIELD_NUMBER: _ClassVar[int]
+    HIDDEN_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     controller_id: int
     node_id: int
@@ -573,7 +574,20 @@ class DescribeClusterResponse(_message.Message):
     metadata_index: int
     controller_epoch: int
     level: int
-    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., node_id: _Optional[int] = ..., version: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[_common_pb2.Node, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[NodeDescription, _Mapping]]] = ..., metadata_index: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., level: _Optional[int] = ...) -> None: ...
+    hidden: HiddenPartitions
+    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., node_id: _Optional[int] = ..., version: _Optional[str] = ..., nodes: _Optional[_Iterable[_Union[_common_pb2.Node, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[NodeDescription, _Mapping]]] = ..., metadata_index: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., level: _Optional[int] = ..., hidden: _Optional[_Union[HiddenPartitions, _Mapping]] = ...) -> None: ...
+
+class HiddenPartitions(_message.Message):
+    __slots__ = ("total", "leaderless", "under_replicated", "under_min_isr")
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    LEADERLESS_FIELD_NUMBER: _ClassVar[int]
+    UNDER_REPLICATED_FIELD_NUMBER: _ClassVar[int]
+    UNDER_MIN_ISR_FIELD_NUMBER: _ClassVar[int]
+    total: int
+    leaderless: int
+    under_replicated: int
+    under_min_isr: int
+    def __init__(self, total: _Optional[int] = ..., leaderless: _Optional[int] = ..., under_replicated: _Optional[int] = ..., under_min_isr: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
     __slots__ = ("id", "address", "peer_address", "rack", "fenced", "directory_id", "incarnation_id", "voter", "controller", "lag", "heard", "metadata_version", "kafka_address", "evicted_for")

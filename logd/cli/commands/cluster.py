@@ -197,6 +197,7 @@ def partitions(
     from logd.cli.actions.quorum_check import tell_no_quorum
     from logd.cli.connection.connect import open_admin, suggest_topic
     from logd.cli.views.partition_view import emit_partitions
+    from logd.reports.diagnosis import hidden_in_words
 
     invocation = invocation_of(ctx)
     with open_admin(invocation) as admin:
@@ -210,6 +211,8 @@ def partitions(
     emit_partitions(
         invocation, topics, cluster.members, under_replicated=under_replicated, moving=moving
     )
+    if not names and (hidden := hidden_in_words(cluster)):
+        invocation.say(f"logd: {hidden}; `logd cluster health` counts their problems")
     tell_no_quorum(invocation, cluster)
 
 
@@ -389,10 +392,11 @@ app.command("balance", cls=LocalCommand, help=BALANCE_HELP)(balance)
 
 HEALTH_HELP = """Check the cluster's health. The exit code is 0 if it is healthy, 10 if not.
 
-It checks the controller, every node and every partition. --local checks only that one node is
-ready, on its admin port. That needs no cluster or login, and suits a Docker health check. With
-DATA_DIR, it checks through the node's socket file that it is in service. With --up, it only checks
-that the node responds, on that socket or else at -b.
+It checks the controller, every node and every partition. Partitions that you may not describe are
+counted without their names. --local checks only that one node is ready, on its admin port. That
+needs no cluster or login, and suits a Docker health check. With DATA_DIR, it checks through the
+node's socket file that it is in service. With --up, it only checks that the node responds, on that
+socket or else at -b.
 
 \b
 Examples:

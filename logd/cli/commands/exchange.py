@@ -144,9 +144,10 @@ def route(ctx: typer.Context, name: Exchange, key: Key, headers: Headers = None)
     invocation, table = invocation_of(ctx), _object("--headers", headers)
     with open_admin(invocation) as admin:
         found = admin.route(name, key, headers=table)
+        visible = " that you may see" if not found.routed and admin.whoami().is_limited else ""
     _emit_route(invocation, found)
     if not found.routed:
-        invocation.say(f"no queue would get it; see `logd exchange show {name}`")
+        invocation.say(f"no queue{visible} would get it; see `logd exchange show {name}`")
 
 
 PUBLISH_HELP = """Publish one message, and wait until its queues have it.

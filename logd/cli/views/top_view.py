@@ -13,8 +13,8 @@ from logd_wire.words import counted, printable, shortened
 
 from logd.cli.terminal.output import padded, width_of
 from logd.model.units import rough_duration
-from logd.reports.activity import Activity, GroupFigures, QueueFigures, activity_document
-from logd.reports.attention import CRITICAL, Finding, finding_document, findings
+from logd.reports.activity import Activity, GroupFigures, QueueFigures, Total, activity_document
+from logd.reports.attention import CRITICAL, finding_document, findings, without_findings
 from logd.reports.times import format_bytes, format_figure
 
 #: Title, header and rows.
@@ -57,8 +57,7 @@ def frame(
     seen: Activity, *, size: os.terminal_size, number: int | None, colored: bool
 ) -> list[str]:
     """The lines of a screen of `size`."""
-    found = findings(seen, wall_ms())
-    lines = [(_heading(seen), _BOLD), *_attention(found, max(size.lines // 3, 2))]
+    lines = [(_heading(seen), _BOLD), *_attention(seen, max(size.lines // 3, 2))]
     if not seen.unreachable:
         lines += [(missing(part, each.message), _DIM) for part, each in seen.failures.items()][:1]
     shown = [each for each in _figures(seen, number or size.lines, plain=False) if each[2]]
@@ -82,18 +81,24 @@ def frame(
 
 
 def _heading(seen: Activity) -> str:
-    rate = sum(each.rate or 0 for each in seen.busiest_topics())
-    done = sum(each.done or 0 for each in seen.queues.values())
-    now = f"{format_figure(rate)} records/s  {format_figure(done)} jobs/s"
+    rate = seen.total("topics", [each.rate for each in seen.busiest_topics()])
+    done = seen.total("queues", [each.done for each in seen.queues.values()])
+    now = f"{_total(rate)} records/s  {_total(done)} jobs/s"
     if seen.unreachable:
         now = f"figures from {time.strftime('%H:%M:%S', time.localtime(seen.at_ms / 1000))}"
     return f"logd top  {time.strftime('%H:%M:%S')}  {now}  q quits"
 
 
-def _attention(found: Sequence[Finding], room: int) -> list[_Line]:
+def _total(total: Total) -> str:
+    if total.value is None:
+        return "-"
+    return f"{'' if total.is_whole else '>='}{format_figure(total.value)}"
+
+
+def _attention(seen: Activity, room: int) -> list[_Line]:
     """Each finding with its command, if `room` lines allow; then one line each."""
-    if not found:
-        return [("Nothing needs attention.", _GREEN)]
+    if not (found := findings(seen, wall_ms())):
+        return [(f"{without_findings(seen)}.", _GREEN if seen.is_whole else _DIM)]
     fitting = found if len(found) <= room else found[: room - 1]
     lines = []
     for each in fitting:

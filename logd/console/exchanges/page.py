@@ -141,6 +141,8 @@ async def publish(request: PageRequest) -> Response:
     options = _option("--headers", headers) + _option("--properties", properties)
     same = line("publish", name, key, body, options=options, group="exchange")
     reach = f" to {counted(route.queue_count, 'queue')}" if route.queue_count else ""
+    if request.is_limited:
+        reach = f" to at least {counted(route.queue_count or 1, 'queue')}"
     to = request.url("exchanges", exchange=name, key=key, headers=request.text("headers") or None)
     # An argument cannot hold a zero byte, and a lone dash stands for stdin.
     can_be_typed = "\0" not in key + body and body != "-"

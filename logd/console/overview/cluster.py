@@ -12,10 +12,10 @@ from logd_wire.words import counted
 
 from logd.console.sampling import activity
 from logd.console.web import PageRequest, Problem, Response
-from logd.reports.activity import Activity
+from logd.reports.activity import Activity, Total
 from logd.reports.attention import CERTIFICATE_MS_MIN, is_disk_low
-from logd.reports.diagnosis import problems_of
-from logd.reports.health import is_hanging
+from logd.reports.diagnosis import hidden_count, problems_of
+from logd.reports.health import is_hanging, partition_problems
 from logd.reports.nodes import states_of
 from logd.reports.partitions import moving_in_words
 from logd.reports.security import security_document
@@ -60,18 +60,23 @@ async def cluster(request: PageRequest) -> Response:
         "users": users,
         "rules": rules,
     }
-    now_ms = wall_ms()
+    now_ms, nodes, info = wall_ms(), seen.nodes(), seen.cluster
+    sizes = [each.size_bytes for each in nodes if each.size_bytes is not None]
     return request.page(
         "overview/cluster.html",
         seen=seen,
         counted=counted,
-        nodes=seen.nodes(),
+        nodes=nodes,
+        stored=sum(sizes) if sizes else None,
+        partitions=_partitions(seen),
+        hidden=hidden_count(info) if info else 0,
+        hidden_problems=list(partition_problems((), info)) if info else [],
         show=show,
         lists=lists,
         paged=request.paged(lists[show].rows) if show else None,
         first_rows=_FIRST_ROWS,
         security=secured.rows[0] if secured.rows else None,
-        states=states_of(seen.cluster.members) if seen.cluster else {},
+        states=states_of(info.members) if info else {},
         now_ms=now_ms,
         renew_before_ms=now_ms + CERTIFICATE_MS_MIN,
         is_disk_low=is_disk_low,
@@ -79,6 +84,13 @@ async def cluster(request: PageRequest) -> Response:
         problems_of=problems_of,
         moving_in_words=moving_in_words,
     )
+
+
+def _partitions(seen: Activity) -> Total:
+    visible = [each.partitions for each in seen.topics.values()]
+    if seen.cluster and seen.cluster.hidden and seen.knows("topics"):
+        return Total(sum(visible) + seen.cluster.hidden.total, is_whole=True)
+    return seen.total("topics", visible)
 
 
 def _troubled(seen: Activity) -> list[Any]:
@@ -89,7 +101,9 @@ def _troubled(seen: Activity) -> list[Any]:
 
 def _sampled(seen: Activity, part: str, rows: Sequence[Any]) -> _Listed:
     failure = seen.failures.get(part)
-    return _Listed((), failure.message, failure.refused) if failure else _Listed(rows)
+    if failure:
+        return _Listed((), failure.message, failure.refused)
+    return _Listed(rows) if part in seen.sampled else _Listed((), "no answer yet")
 
 
 async def _listed(call: Awaitable[Sequence[T]]) -> _Listed:

@@ -13,7 +13,7 @@ from logd.console.sampling import activity
 from logd.console.topics.dead_letter_watch import DeadLetterWatch
 from logd.console.web import PageRequest, Response
 from logd.reports.activity import Activity, QueueFigures, TopicFigures
-from logd.reports.attention import findings, first_of_each_kind
+from logd.reports.attention import findings, first_of_each_kind, without_findings
 from logd.reports.history import Series
 from logd.reports.nodes import IN_SERVICE
 
@@ -33,7 +33,7 @@ async def home(request: PageRequest) -> Response:
     paged = request.paged(found if is_whole else first_of_each_kind(found, _OF_A_KIND))
     nodes, topics = seen.nodes(), seen.busiest_topics()
     groups, queues = seen.groups_by_lag(), seen.busiest_queues()
-    counts = [each.counts for each in queues if each.counts]
+    counts = [each.counts for each in queues]
     response = request.page(
         "overview/home.html",
         status=503 if seen.unreachable else 200,
@@ -47,11 +47,12 @@ async def home(request: PageRequest) -> Response:
         topic_count=len(topics),
         groups=groups[:_ROWS],
         queues=queues[:_ROWS],
-        records_rate=_total([each.rate for each in topics]),
-        done_rate=_total([each.done for each in queues]),
-        lag=sum(each.lag or 0 for each in groups),
-        waiting=sum(each.waiting for each in counts),
-        failed=sum(each.failed for each in counts),
+        without_findings=without_findings(seen),
+        records_rate=seen.total("topics", [each.rate for each in topics]),
+        done_rate=seen.total("queues", [each.done for each in queues]),
+        lag=seen.total("groups", [each.lag for each in groups]),
+        waiting=seen.total("queues", [each.waiting if each else None for each in counts]),
+        failed=seen.total("queues", [each.failed if each else None for each in counts]),
         topics_chart=chart("Records per second", _lines(seen, "records", topics), "/s"),
         queues_chart=chart("Jobs done per second", _lines(seen, "done", queues), "/s"),
         sparkline=sparkline,
@@ -59,11 +60,6 @@ async def home(request: PageRequest) -> Response:
     if seen.unreachable:
         response.headers["refresh"] = response.headers["retry-after"] = "3"
     return response
-
-
-def _total(rates: Sequence[float | None]) -> float | None:
-    known = [each for each in rates if each is not None]
-    return sum(known) if known or not rates else None
 
 
 def _lines(

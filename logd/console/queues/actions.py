@@ -56,7 +56,9 @@ async def purge_key(request: PageRequest) -> Response:
 
 
 async def add(request: PageRequest) -> Response:
-    queue, task = NamedQueue(request), request.required("task")
+    queue, task = NamedQueue(request), request.required("task").strip()
+    if not task:
+        raise Problem(400, "The field `task` has only spaces.", hint="Give the name of a task.")
     try:
         arguments, exact = job_arguments(request.text("data").strip() or "{}")
     except ValueError as error:
@@ -139,6 +141,8 @@ async def cancel_flow(request: PageRequest) -> Response:
     queue = NamedQueue(request)
     job = await queue.job(request.path["id"])
     members, line = await job.flow(), queue.job_line("cancel", job, options=["--flow"])
+    if all(each.has_ended for each in members):
+        raise Problem(409, "Every job of this flow has ended.", hint="There is nothing to cancel.")
     for name in dict.fromkeys(each.queue for each in members if not each.has_ended):
         await request.require("DELETE", "topic", name)
     text = (

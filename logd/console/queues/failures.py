@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from typing import Final, Literal, cast, get_args
 
 from logd_client.queue_values import FailureMark, Failures
 from logd_wire.words import counted
+from starlette.responses import RedirectResponse
 
 from logd.console.queues.actions import change_jobs
 from logd.console.queues.links import NamedQueue, conditions
@@ -28,6 +28,7 @@ _COUNT_PATIENCE_S: Final = 0.1
 _CACHED_MAX: Final = 16
 _CACHED_S: Final = 30.0
 _DID: Final = {"retry": "Retried", "discard": "Discarded"}
+_EFFECTS: Final = {"retry": "They run again.", "discard": "Their data and errors are lost."}
 _By = Literal["pattern", "error", "type"]
 
 
@@ -67,7 +68,8 @@ async def all_groups(request: PageRequest) -> Response:
     await queue.counts()
     # An earlier result is only for one who may still read jobs.
     await queue.admin.page("failed", limit=1)
-    line = queue.line("failures", options=("--by", by))
+    where = conditions(request)
+    line, wanted = queue.where_line("failures", where, "--by", by), job_conditions(where)
     operations = request.clients.shared(Operations)
     found = next((each for each in operations.of(queue.name) if each.line == line), None)
 
@@ -78,7 +80,7 @@ async def all_groups(request: PageRequest) -> Response:
                 operation.task.cancel()
 
         operation.failures = await queue.admin.failures(
-            by=by, on_progress=advance, until=operation.until, task_of=task_of
+            by=by, where=wanted, on_progress=advance, until=operation.until, task_of=task_of
         )
 
     if found is None or found.state == "stopped" or _is_stale(request, found):
@@ -89,7 +91,9 @@ async def all_groups(request: PageRequest) -> Response:
     if found.error:
         raise found.error
     groups = request.paged(found.failures.groups if found.failures else (), 50)
-    return request.page("queues/failures.html", queue=queue, operation=found, groups=groups, by=by)
+    return request.page(
+        "queues/failures.html", queue=queue, operation=found, groups=groups, by=by, where=where
+    )
 
 
 def _is_stale(request: PageRequest, count: Operation) -> bool:
@@ -101,13 +105,16 @@ def _is_stale(request: PageRequest, count: Operation) -> bool:
 async def retry(request: PageRequest) -> Response:
     """Retry the jobs of `id`, those that meet `where`, or all that have failed.
 
-    `until` is the mark of the page that showed them. Later failures then stay.
+    `until` is the mark of the page that showed them. Later failures then stay. A button
+    beside which no exact number stands sends `ask`, and gets a question with one.
     """
     if ids := request.texts("id"):
         return await change_jobs(request, "retry", ids)
     queue, where = NamedQueue(request), conditions(request)
     total, wanted = (await queue.counts()).failed, job_conditions(where)
-    until = request.text("until") or None
+    line, until = queue.where_line("retry", where), request.text("until") or None
+    if request.text("ask") and (ask := await _ask(request, queue, "retry", where)):
+        return ask
 
     async def work(operation: Operation) -> None:
         def advance(retried: int, selected: int) -> None:
@@ -117,7 +124,6 @@ async def retry(request: PageRequest) -> Response:
         operation.selecting, operation.total = True, 0
         await queue.admin.retry_failed(where=wanted, on_progress=advance, until=until)
 
-    line = queue.where_line("retry", where)
     return await _run(request, queue, Operation(queue.name, "retry", line, total, until), work)
 
 
@@ -129,12 +135,8 @@ async def discard(request: PageRequest) -> Response:
     total, line = (await queue.counts()).failed, queue.where_line("discard", where)
     wanted = job_conditions(where)
     await queue.require("DELETE")
-    if request.form.get("confirm") != "yes":
-        await queue.require("READ")
-        mark = await queue.admin.failure_mark()
-        question, text = await _question(queue, where, mark)
-        if ask := request.confirm(question, text, command=line, button="Discard", until=mark.text):
-            return ask
+    if ask := await _ask(request, queue, "discard", where):
+        return ask
     until = request.text("until") or None
 
     async def work(operation: Operation) -> None:
@@ -149,24 +151,35 @@ async def discard(request: PageRequest) -> Response:
     return await _run(request, queue, Operation(queue.name, "discard", line, total, until), work)
 
 
-async def _question(queue: NamedQueue, where: list[str], mark: FailureMark) -> tuple[str, str]:
-    """The title and the text. A count that takes long is cut short, and says so."""
-    text = "Their data and errors are lost. Jobs that fail from now on stay."
-    if not where:
-        return f"Discard all {counted(mark.count, 'failed job')} of {queue.name}?", text
-    counts, found = [0], None
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(PATIENCE_S):
-            found = await queue.admin.failures(
-                where=job_conditions(where), until=mark.text, on_progress=counts.append
-            )
-    text = f"Every one of the {mark.count:,} that meets {' and '.join(where)} goes. {text}"
-    if found is None:
-        counting = f"At least {counts[-1]:,} do; there was no time to count all."
-        return f"Discard these failed jobs of {queue.name}?", f"{text} {counting}"
-    if newest := max(found.groups, key=lambda group: group.newest_ms, default=None):
-        text += f" The newest has the error: {newest.text}"
-    return f"Discard {counted(found.counted, 'failed job')} of {queue.name}?", text
+async def _ask(
+    request: PageRequest, queue: NamedQueue, verb: str, where: list[str]
+) -> Response | None:
+    """The question with the exact number of jobs, or None if the visitor has agreed.
+
+    A count that takes long moves to the page of all failures, whose buttons send it as `counted`.
+    """
+    if request.form.get("confirm") == "yes":
+        return None
+    await queue.require("READ")
+    text = f"{_EFFECTS[verb]} Jobs that fail from now on stay."
+    if where:
+        text = f"These are the jobs that meet {' and '.join(where)}. {text}"
+    count, until = request.integer("counted"), request.text("until")
+    if count is None or not until:
+        mark = await queue.admin.failure_mark()
+        count, until = mark.count, mark.text
+        if where:
+            counting = queue.admin.failures(where=job_conditions(where), until=until)
+            try:
+                found = await asyncio.wait_for(counting, PATIENCE_S)
+            except TimeoutError:
+                return RedirectResponse(queue.url("failures", where=where), 302)
+            count = found.counted
+            if newest := max(found.groups, key=lambda group: group.newest_ms, default=None):
+                text += f" The newest has the error: {newest.text}"
+    button, line = verb.capitalize(), queue.where_line(verb, where)
+    question = f"{button} {'' if where else 'all '}{counted(count, 'failed job')} of {queue.name}?"
+    return request.confirm(question, text, command=line, button=button, until=until)
 
 
 async def _run(

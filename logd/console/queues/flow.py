@@ -39,6 +39,13 @@ class Node:
     #: Known once it is read.
     position: str = ""
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether it and all below it are known to have ended."""
+        is_known = self.count in (self.done, len(self.children))
+        is_over = self.state in ("done", "failed", "gone")
+        return is_over and is_known and all(each.has_ended for each in self.children)
+
     def fill(self, job: JobInfo, shown: tuple[Child, ...]) -> None:
         self.state, self.name, self.error = job.state, job.name, job.error
         self.position = job.position

@@ -162,6 +162,12 @@ document.addEventListener("click", async (event) => {
   }
 });
 
+// The console acts once on the same form of the same page. Live parts arrive without its id.
+document.addEventListener("submit", (event) => {
+  const once = event.target.elements.once;
+  if (once) once.value = document.body.dataset.once;
+});
+
 // "/" goes to the search field, and "g" with a section's first letter to that section.
 let lastKey = "";
 document.addEventListener("keydown", (event) => {

@@ -31,6 +31,7 @@ async def topics_page(request: PageRequest) -> Response:
         names.sort(key=lambda name: getattr(seen.topics.get(name), figure, 0) or 0, reverse=True)
     paged = request.paged(names)
     readers = Counter(topic for group in seen.groups.values() for topic in group.topics)
+    no_readers = 0 if seen.knows("groups") and not request.is_limited else None
     rows = [
         {
             **summary_document(topic),
@@ -38,7 +39,7 @@ async def topics_page(request: PageRequest) -> Response:
             "is_restoring": RESTORE_SOURCE.name in topic.config,
             "is_queue": is_queue(topic.config),
             "rate": figures.rate if (figures := seen.topics.get(topic.name)) else None,
-            "groups": readers[topic.name] if seen.knows("groups") else None,
+            "groups": readers.get(topic.name, no_readers),
         }
         for topic in await _measured(request, paged.items)
     ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain
 from operator import attrgetter
@@ -12,6 +13,8 @@ from typing import Final
 from logd_client import Record
 
 from logd.console.topics.decoding import Framed, stored_of
+from logd.model.amqp_values import to_bytes
+from logd.reports import spellings
 from logd.reports.dead_letters import DeadLetter, dead_letter_of
 from logd.reports.messages import readable_headers
 from logd.reports.search import TextSearch
@@ -42,13 +45,27 @@ class Match:
 
 
 class Search:
-    """A text to find in the keys, values and headers of records, decoded and as stored."""
+    """A text to find in the keys, values and headers of records, decoded and as stored, and a key
+    that they must have exactly. Either may be empty."""
 
-    def __init__(self, text: str) -> None:
-        self._text = TextSearch(text)
+    def __init__(self, text: str, key: str = "") -> None:
+        self._text = TextSearch(text) if text else None
+        self._key = key
+        self._stored_keys = {to_bytes(key), key_shown_as(key)}
+
+    def _is_key(self, data: bytes | None) -> bool:
+        """As it is stored, decoded, or shown: in hexadecimal, or with escapes."""
+        if data is None:
+            return False
+        is_stored = data in self._stored_keys or stored_of(data) in self._stored_keys
+        return is_stored or ("\\" in self._key and spellings.text(data) == self._key)
 
     def matching(self, records: Sequence[RawRecord]) -> list[RawRecord]:
-        """The records that have the text."""
+        """The records that have the key and the text."""
+        if self._key:
+            records = [each for each in records if self._is_key(each.key)]
+        if self._text is None:
+            return list(records)
         may_be_in, is_in = self._text.may_be_in, self._text.is_in
         found: list[RawRecord] = []
         for first in range(0, len(records), _RECORDS_JOINED):
@@ -66,6 +83,8 @@ class Search:
 
     def locate(self, record: RawRecord) -> Match | None:
         """Where the text is in a record."""
+        if self._text is None:
+            return None
         fields = [("value", record.value), ("key", record.key)]
         fields += [(name, data.stored) for name, data in fields if isinstance(data, Framed)]
         fields += [("header", line) for line in _header_lines(readable_headers(record.headers))]
@@ -78,6 +97,14 @@ class Search:
                 marked = head(data[start:end], VALUE_BYTES)
                 return Match(field, before, marked, head(data[end:], _BYTES_AFTER_MATCH))
         return None
+
+
+def key_shown_as(text: str) -> bytes:
+    """The key that a list shows as `text`, which for a binary one is hexadecimal."""
+    with suppress(ValueError):
+        if _line(binary := bytes.fromhex(text), 3 * len(binary)) == text.lower():
+            return binary
+    return to_bytes(text)
 
 
 def _columns(records: Sequence[RawRecord]) -> Iterator[list[bytes | None]]:

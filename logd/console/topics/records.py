@@ -17,6 +17,7 @@ from logd.console.sampling import activity
 from logd.console.topics.matching import Excerpt
 from logd.console.topics.reading import Scan
 from logd.console.topics.redrive import sent_among
+from logd.console.topics.tail import TAIL_ROWS
 from logd.console.topics.view import PARTITIONS_MAX, Gaps, View, reader_of
 from logd.console.web import PageRequest, Response
 from logd.reports.topics import summary_document
@@ -51,11 +52,11 @@ async def topic_page(request: PageRequest) -> Response:
     if request.wants_events:
         # Only the figures follow the cluster. Records stay where the visitor reads them.
         return request.page("topics/about.html", **await _about(request, view))
-    is_tail = view.backward and bool(request.text("tail"))
+    is_tail = bool(request.text("tail"))
     with request.slot():
         found = await _first_look(request, view)
     scan, gaps = found.scan, view.gaps(found.ends, found.spans)
-    goes_on = bool(view.text and scan and not (scan.is_done or found.error or is_tail))
+    goes_on = bool(view.search and scan and not (scan.is_done or found.error or is_tail))
     goes_on &= request.site.searches[request.cookie] < SEARCHES_OF_A_BROWSER
     context = {
         **await _about(request, view),
@@ -64,6 +65,7 @@ async def topic_page(request: PageRequest) -> Response:
         "sent": await sent_among(request, view.topic, found.records),
         "subjects": await request.clients.shared(Registry).subjects_of(view.topic.name),
         "is_tail": is_tail,
+        "tail_rows": TAIL_ROWS,
         "ends": view.cursor(found.ends),
     }
     if scan is None or not goes_on:
@@ -79,7 +81,7 @@ async def _first_look(request: PageRequest, view: View) -> _Found:
             found.ends = await view.ends(reader)
             found.spans = await view.spans(reader, found.ends)
             found.scan = view.scan(view.behind(request.text("cursor"), found.spans))
-            await found.scan.run(reader, FIRST_LOOK_S if view.text else _BROWSE_S)
+            await found.scan.run(reader, FIRST_LOOK_S if view.search else _BROWSE_S)
     except AuthenticationError:
         raise
     except (AuthError, ReadError, TimeoutError) as error:

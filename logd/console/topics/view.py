@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import re
+from base64 import b64encode
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -13,9 +15,9 @@ from logd_wire.words import counted
 
 from logd.console.places import partition_numbers, partition_options, selection_of, spelled
 from logd.console.topics.decoding import Decoding
-from logd.console.topics.matching import Search
+from logd.console.topics.matching import Search, key_shown_as
 from logd.console.topics.reading import BUFFER_BYTES, Reader, Scan, Spans
-from logd.console.web import PageRequest, Problem, command_on
+from logd.console.web import PageRequest, Problem, command_on, quoted
 from logd.reports.places import START, Bound, BoundKind, Selection, place
 
 #: A cursor has a number for each partition, and must fit into a URL.
@@ -71,6 +73,8 @@ class View:
     offset: str
     selection: Selection
     text: str
+    #: Only records with exactly this key; empty: any.
+    key: str
     limit: int
     decoding: Decoding
 
@@ -82,7 +86,11 @@ class View:
         known = {each.partition: each for each in topic.partitions}
         chosen = [known[number] for number in numbers or sorted(known)]
         offset, text = spelled(request.text("offset")), request.text("search")
-        if len(text) > SEARCH_CHARACTERS_MAX:
+        key = request.text("key")
+        if request.text("tail"):
+            # A tail follows the end. Its page says so.
+            offset = ""
+        if max(len(text), len(key)) > SEARCH_CHARACTERS_MAX:
             raise Problem(
                 400,
                 "The text to find is too long",
@@ -91,7 +99,8 @@ class View:
         selection = selection_of(offset) if offset else Selection(START)
         limit = request.integer("limit", RECORDS_PER_PAGE, low=1, high=RECORDS_PER_PAGE_MAX)
         partitions = chosen[:partitions_max]
-        return cls(topic, numbers, partitions, offset, selection, text, limit, Decoding(request))
+        decoding = Decoding(request)
+        return cls(topic, numbers, partitions, offset, selection, text, key, limit, decoding)
 
     @property
     def backward(self) -> bool:
@@ -99,7 +108,7 @@ class View:
 
     @property
     def search(self) -> Search | None:
-        return Search(self.text) if self.text else None
+        return Search(self.text, self.key) if self.text or self.key else None
 
     @property
     def silent(self) -> list[int]:
@@ -179,7 +188,8 @@ class View:
         grep = ("--grep", f"(?i){_as_pattern(self.text)}") if self.text else ()
         decode = "--decode" if self.decoding.has_decoded else None
         options = (*partition_options(self.numbers), *where, *grep, decode, "-J")
-        return command_on(("consume",), self.topic.name, *options)
+        line = command_on(("consume",), self.topic.name, *options)
+        return f"{line} | jq -c {quoted(_key_filter(self.key))}" if self.key else line
 
     def _answering(self) -> list[TopicPartition]:
         name = self.topic.name
@@ -205,6 +215,14 @@ class View:
                     offset = last[each.partition]
                 offsets[each.partition] = min(max(offset, start), end)
         return offsets
+
+
+def _key_filter(text: str) -> str:
+    key = key_shown_as(text)
+    try:
+        return f"select(.key == {json.dumps(key.decode(), ensure_ascii=False)})"
+    except UnicodeDecodeError:
+        return f'select(.key_base64 == "{b64encode(key).decode()}")'
 
 
 def _as_pattern(text: str) -> str:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from itertools import count
+from typing import Final
 
-from logd_wire.errors import LogdError
+from logd_wire.errors import AuthError, LogdError
 
 from logd.groups import Groups
 from logd.groups.share_records import WindowKept
@@ -45,15 +46,27 @@ class Lag:
     lost: int = 0
 
 
+#: In the place of the partitions that a caller may not see, so that no sum looks complete.
+HIDDEN: Final = Lag(
+    Position(TopicPartitionId(TopicId(b""), -1), "", -1),
+    None,
+    -1,
+    -1,
+    AuthError("the group reads topics that you may not describe"),
+)
+
+
 def positions(groups: Groups, group_id: str) -> Pausing[list[Position]]:
-    """Every partition that has a committed offset or is assigned, by topic and number.
+    """Every partition that has a committed offset or is assigned, by topic and number. A group
+    that has had members also has the other partitions of those topics.
 
     The result is as of this call, whatever the machine decides during the pauses.
     """
     if group_id in groups.shares.groups:
         windows, unopened = groups.shares.windows(group_id), list(groups.shares.unopened(group_id))
         return _share_positions(windows, unopened, groups.assigned(group_id))
-    return _positions(groups.stored_offsets(group_id), groups.owners(group_id))
+    partition_count = groups.partition_count if groups.has_had_members(group_id) else lambda _: 0
+    return _positions(groups.stored_offsets(group_id), groups.owners(group_id), partition_count)
 
 
 def positions_of_many(
@@ -65,6 +78,7 @@ def positions_of_many(
 def _positions(
     stored: Iterable[tuple[TopicId, int, int]],
     owners: Iterable[tuple[TopicPartitionId, str]],
+    partition_count: Callable[[TopicId], int],
 ) -> Pausing[list[Position]]:
     #: Member id and offset, by topic and number. Numbers sort much faster than pairs.
     topics: defaultdict[TopicId, dict[int, tuple[str, int]]] = defaultdict(dict)
@@ -79,9 +93,10 @@ def _positions(
         yield from pause_if_due(done)
     found = []
     for topic_id in sorted(topics):
-        for number in sorted(topics[topic_id]):
+        known = topics[topic_id]
+        for number in sorted({*known, *range(partition_count(topic_id))}):
             at = TopicPartitionId(topic_id, number)
-            found.append(Position(at, *topics[topic_id][number]))
+            found.append(Position(at, *known.get(number, ("", -1))))
             yield from pause_if_due(done)
     return found
 
@@ -104,7 +119,7 @@ def _share_positions(
 
 def queries(found: Iterable[Position]) -> list[BoundsQuery]:
     """What is to be asked of the leaders."""
-    return [BoundsQuery(each.partition, each.offset) for each in found]
+    return [BoundsQuery(each.partition, max(each.offset, 0)) for each in found]
 
 
 def lags(found: Iterable[Position], answers: Iterable[BoundsAnswer], wall_ms: int) -> list[Lag]:
@@ -121,8 +136,7 @@ def _lag(position: Position, answer: BoundsAnswer, wall_ms: int) -> Lag:
         if position.offset < 0:
             return Lag(position, answer, 0, 0, None)
         position = replace(position, offset=answer.start_offset)
-    if position.offset < 0:
-        return Lag(position, answer, -1, -1, None)
+    # Without a commit, nothing is known to be finished.
     # What retention took is not to be finished any more; what is not committed yet is not there.
     records = max(answer.high_watermark - max(position.offset, answer.start_offset), 0)
     finished = finished_in(position.offset, position.runs) if position.runs else ()

@@ -88,16 +88,20 @@ class LagTable:
         return records, lag_ms, self._lost[row]
 
     def total(self, wall_ms: int) -> tuple[int, int, int]:
-        """As `row`, for all that is known: sums of records, and the longest time."""
+        """As `row`: the sums of records, and the longest time. See `at_least` for unknown rows."""
         if self._totals is None:
             unknown = self._records.count(-1)
-            records = sum(self._records) + unknown if unknown < len(self._records) else -1
+            records = at_least(sum(self._records) + unknown, is_whole=not unknown)
             rows = zip(self._records, self._appended_ms, strict=True)
             oldest_ms = min([ms for count, ms in rows if count > 0 and ms >= 0], default=-1)
             self._totals = records, oldest_ms, sum(self._lost)
         records, oldest_ms, lost = self._totals
-        lag_ms = 0 if oldest_ms < 0 and 0 in self._records else _age_ms(oldest_ms, wall_ms)
-        return records, lag_ms, lost
+        return records, _age_ms(oldest_ms, wall_ms) if records else 0, lost
+
+
+def at_least(known: int, *, is_whole: bool) -> int:
+    """A summary of what is known, so that alerts fire. It is 0 only if nothing is unknown."""
+    return known if known > 0 or is_whole else -1
 
 
 def _age_ms(appended_ms: int, wall_ms: int) -> int:

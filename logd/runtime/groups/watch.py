@@ -13,7 +13,7 @@ from logd.model.node_config import MetricsSection
 from logd.observe.meters import OTHERS
 from logd.runtime.groups.driver import GroupDriver
 from logd.runtime.groups.lag_round import LagRound, LagTables
-from logd.runtime.groups.lag_table import LagTable
+from logd.runtime.groups.lag_table import LagTable, at_least
 from logd.runtime.groups.losses import Losses
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing
 from logd.runtime.ports import Clock
@@ -160,6 +160,7 @@ class GroupWatch:
 
 
 def _summary(group_id: str, parts: Sequence[LagGauges]) -> LagGauges:
-    known = [each.records for each in parts if each.records >= 0]
-    lag_ms, lost = max(each.lag_ms for each in parts), sum(each.lost for each in parts)
-    return LagGauges(group_id, OTHERS, OTHERS, sum(known) if known else -1, lag_ms, lost)
+    counts, ages_ms = [each.records for each in parts], [each.lag_ms for each in parts]
+    records = at_least(sum(each for each in counts if each > 0), is_whole=-1 not in counts)
+    lag_ms = at_least(max(ages_ms), is_whole=-1 not in ages_ms)
+    return LagGauges(group_id, OTHERS, OTHERS, records, lag_ms, sum(each.lost for each in parts))

@@ -62,11 +62,12 @@ def site(chromium):
         yield running
 
 
-@pytest.fixture
-def secured_site(chromium, tmp_path):
+@pytest.fixture(scope="module")
+def secured_site(chromium, tmp_path_factory):
     """A node that asks for logins, and its console. `login` are its super user's options."""
     password = "the administrator's"
-    (tmp_path / "password").write_text(password)
-    with _site({"security.admin_password_file": tmp_path / "password"}) as running:
+    file = tmp_path_factory.mktemp("secured") / "password"
+    file.write_text(password)
+    with _site({"security.admin_password_file": file, "node.session_ms": "15s"}) as running:
         running.login = {"sasl_plain_username": "admin", "sasl_plain_password": password}
         yield running

@@ -2,43 +2,18 @@
 
 import asyncio
 import re
-from contextlib import aclosing
 
 import pytest
 from logd_client import Acl, Offset, TopicPartition, aio
 from playwright.async_api import expect
 
 from tests.integration.browser.hostile import BYTES, MARKUP
+from tests.integration.browser.steps import answer, button, create, link, log_in, produce
 from tests.support.nodes import free_port
 from tests.support.quorum import RealCluster
 from tools.served_console import console_of
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-
-
-async def create(site, topic, values, **login):
-    async with aio.Admin(site.address, **login) as admin:
-        await admin.create_topic(topic, partitions=1)
-    await produce(site, topic, values, **login)
-
-
-async def produce(site, topic, values, **login):
-    async with aio.Producer(site.address, **login) as producer:
-        await (await producer.send_many(topic, values))
-
-
-async def answer(queue, count, how):
-    async with aclosing(queue.take(count)) as messages:
-        for _ in range(count):
-            how(await anext(messages))
-
-
-def link(page, name):
-    return page.get_by_role("link", name=name, exact=True)
-
-
-def button(page, name):
-    return page.get_by_role("button", name=name, exact=True)
 
 
 async def test_a_record_is_found_by_its_text_with_the_keyboard(page, site):
@@ -64,8 +39,8 @@ async def test_a_record_is_found_by_its_text_with_the_keyboard(page, site):
 async def test_a_tail_shows_each_new_record_once_and_as_text(page, site):
     await create(site, "clicks", [b"before"])
     await page.goto(f"{site.url}/topics/clicks")
-    await link(page, "Tail").click()
-    await expect(link(page, "End tail")).to_be_visible()
+    await button(page, "Tail").click()
+    await expect(button(page, "End tail")).to_be_visible()
     values = page.locator("#records .record-value")
 
     await produce(site, "clicks", [b"first"])
@@ -143,12 +118,6 @@ async def test_a_flow_is_followed_to_its_failed_job_and_on_to_its_end(page, site
         await answer(prices, 1, lambda job: job.ack(25))
         await answer(invoices, 1, lambda job: job.ack("25 euros in all"))
         await expect(page.locator("main")).to_contain_text("25 euros in all")
-
-
-async def log_in(page, user, password):
-    await page.get_by_label("User").fill(user)
-    await page.get_by_label("Password").fill(password)
-    await button(page, "Log in").click()
 
 
 async def test_a_visitor_logs_in_and_is_refused_without_the_right(page, secured_site):

@@ -52,7 +52,7 @@ async def test_a_trim_removes_only_what_its_question_counted(console):
     assert "Removed 4 records" in text_of(done)
     assert numbers(done, 2) == [5, 4]
     await console.admin.add_partitions("t", 3)
-    again = await console.http.post("/topics/t/trim", data=hidden_fields(question))
+    again = await console.http.post("/topics/t/trim", data=hidden_fields(question) | {"once": ""})
     assert again.status_code == 409
 
 

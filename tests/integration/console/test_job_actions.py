@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 from logd_client import TopicPartition
 
-from logd.console.queues import search
+from logd.console.queues import failures, search
 from tests.integration.console.test_queues import actions, app, errors_left, fail, links
 from tests.support.console import console_at, press, tags_of, text_of
 from tests.support.logins import set_mode, set_user
@@ -21,6 +21,23 @@ async def fail_again(queue, job, error):
     async for _ in queue.events("start"):
         if not (await queue.counts()).leased:
             return
+
+
+async def test_a_slow_count_gets_a_page_whose_buttons_take_what_it_has_counted(
+    console, app, monkeypatch
+):
+    queue = app.queue("q")
+    await fail(queue, "old", "old", "other")
+    with monkeypatch.context() as patch:
+        patch.setattr(failures, "PATIENCE_S", 0)
+        patch.setattr(failures, "_COUNT_PATIENCE_S", 60)
+        counted = await console.post("/queues/q/discard?where=error~old")
+        assert "Discard all 2" in text_of(counted)
+        await fail(queue, "old")
+        question = await press(console, counted, "/discard")
+    assert "Discard 2 failed jobs of q?" in text_of(question)
+    assert "Discarded 2 jobs" in text_of(await press(console, question, "/discard"))
+    assert await errors_left(queue) == ["old", "other"]
 
 
 async def test_a_discard_leaves_what_fails_after_its_question(console, app):

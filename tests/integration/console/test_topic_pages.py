@@ -164,8 +164,8 @@ async def test_a_tail_that_is_not_read_keeps_no_backlog_and_ends_with_its_page(c
     async with console.events("/topics/t/tail", cursor="0") as events:
         event = await anext(events)
     shown = numbers(event["html"])
-    assert shown == list(range(4999, 4949, -1))
-    assert "skipped 4,950 offsets" in event["html"]
+    assert shown == list(range(4999, 4799, -1))
+    assert "skipped 4,800 offsets" in event["html"]
     assert console.app.site.slots.taken == 0
 
 

@@ -129,7 +129,7 @@ async def test_logd_sees_classic_members_offsets_and_lags(kafka, client):
     assert await committed(client) == [1, -2]
     assert [each.offset for each in await groups.fetch_offsets(ME, "g", None)] == [1]
     lags = [(each.position.member_id, each.records) for each in await groups.lag(ME, "g")]
-    assert lags == [(me["member_id"], 2), (me["member_id"], -1)]
+    assert lags == [(me["member_id"], 2), ("", 0), (me["member_id"], 0)]
     assert kafka.node.gauges().groups.members == (("g", 1),)
 
 

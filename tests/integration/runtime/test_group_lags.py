@@ -73,7 +73,9 @@ def test_a_user_gets_only_the_groups_and_topics_that_it_may_describe():
         assert len(await ann.list_groups()) == len(GROUPS)
         found = await ann.group_lags()
         assert {name: [each.partition.topic for each in found[name]] for name in found} == {
-            "g1": ["a"]
+            "g1": ["", "a"]
         }
+        assert [each.records for each in await ann.group_lag("g1")] == [None, 5]
+        assert "you may not describe" in found["g1"][0].error
 
     run(scenario)

@@ -476,7 +476,7 @@ def test_the_metrics_tell_the_lag_of_every_group_from_its_coordinator() -> None:
             "near": 1,
             "done": 0,
         }
-        assert lags["near", "1"].records == -1, "assigned, and nothing committed"
+        assert lags["near", "1"].records == 0, "nothing is committed, and nothing written"
         assert lags["done", "0"].lag_ms == 0
         assert 30_000 <= lags["behind", "0"].lag_ms - lags["near", "0"].lag_ms < 31_000
 

@@ -15,6 +15,7 @@ from logd_client.values import (
     ClusterInfo,
     CompactedPartition,
     ConfigEntry,
+    HiddenPartitions,
     MemberInfo,
     NodeInfo,
     PartitionCopy,
@@ -179,7 +180,12 @@ def cluster_info(answer: admin_pb2.DescribeClusterResponse) -> ClusterInfo:
         metadata_index=answer.metadata_index,
         controller_epoch=answer.controller_epoch,
         level=answer.level or None,
+        hidden=_hidden(answer.hidden) if answer.HasField("hidden") else None,
     )
+
+
+def _hidden(each: admin_pb2.HiddenPartitions) -> HiddenPartitions:
+    return HiddenPartitions(each.total, each.leaderless, each.under_replicated, each.under_min_isr)
 
 
 def _member(node: admin_pb2.NodeDescription) -> MemberInfo:
