@@ -45,11 +45,11 @@ def cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
 
 
 @pytest.fixture
-def low_cluster(old: Path, tmp_path: Path) -> Iterator[RealCluster]:
+def low_cluster(old: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[RealCluster]:
     """It runs the previous release, at the level of the one before."""
-    with ReleaseCluster(release(20), tmp_path) as made:
+    with ReleaseCluster(release(20), tmp_path, getattr(request, "param", 3)) as made:
         stop_and_start(made, old)
-        assert versions(made) == (20, FLOOR_LEVEL, FLOOR_LEVEL, FLOOR_LEVEL)
+        assert versions(made) == (20, *[FLOOR_LEVEL] * len(made.nodes))
         yield made
 
 
@@ -102,8 +102,10 @@ def test_the_first_upgraded_node_raises_a_lower_level(low_cluster, old, begins_a
         roll(low_cluster, order, old, load)
 
 
+# Of five nodes, two can stop without an election, which the upgraded node might win.
+@pytest.mark.parametrize("low_cluster", [5], indirect=True)
 def test_an_upgraded_node_waits_while_the_level_cannot_rise(low_cluster):
-    down, upgraded, _ = sorted(low_cluster.nodes, key=low_cluster.controller().__eq__)
+    down, upgraded, *_ = sorted(low_cluster.nodes, key=low_cluster.controller().__eq__)
     node = low_cluster.nodes[upgraded]
     assert (low_cluster.nodes[down].stop(), node.stop()) == (0, 0)
     node.installation = None

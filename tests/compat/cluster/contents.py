@@ -53,7 +53,7 @@ from logd_client import Admin, LogdError
 while True:
     with contextlib.suppress(LogdError), Admin(sys.argv[1]) as admin:
         members = admin.describe_cluster().members
-        if sum(each.voter and not each.fenced for each in members) == 3:
+        if sum(each.voter and not each.fenced for each in members) == int(sys.argv[2]):
             break
     time.sleep(0.2)
 """
@@ -79,10 +79,10 @@ def old_cli(python: Path, cluster: RealCluster, *words: str, stdin: str = "") ->
 
 
 class ReleaseCluster(RealCluster):
-    """Three nodes that begin as a release, whose own client waits for them while any runs it."""
+    """Nodes that begin as a release, whose own client waits for them while any runs it."""
 
-    def __init__(self, python: Path, folder: Path) -> None:
-        super().__init__(folder)
+    def __init__(self, python: Path, folder: Path, count: int = 3) -> None:
+        super().__init__(folder, count)
         self.install(python)
 
     def install(self, python: Path | None) -> None:
@@ -91,7 +91,7 @@ class ReleaseCluster(RealCluster):
 
     def wait_complete(self) -> None:
         if python := next(filter(None, (it.installation for it in self.nodes.values())), None):
-            run_release(python, "-c", _WAIT, self.bootstrap)
+            run_release(python, "-c", _WAIT, self.bootstrap, len(self.nodes))
         else:
             super().wait_complete()
 
