@@ -257,7 +257,8 @@ def _from_file(text: str) -> dict[str, _Given]:
     try:
         tree = tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise InvalidConfigError(f"file: it is not TOML: {error}") from None
+        hint = "write a value that has backslashes in single quotes" if "\\" in text else ""
+        raise InvalidConfigError(f"file: it is not TOML: {error}", hint=hint) from None
     return _from_names("file", _flatten(tree, ""))
 
 

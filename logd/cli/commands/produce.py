@@ -438,7 +438,8 @@ def _explained(error: BaseException, unit: str) -> BaseException:
 
     if isinstance(error, NotText):
         return InvalidRecordError(
-            str(error), hint="--raw stores the bytes of each line as they are"
+            str(error),
+            hint="unpack a compressed file first; --raw stores the bytes of each line",
         )
     if isinstance(error, BadLine):
         error.error.message = f"{unit} {error.number}: {error.error.message}"

@@ -269,6 +269,8 @@ def alter(
         raise UsageProblem("--replica-assignment needs -p N, the new number of partitions")
     if not settings and not delete_config and partitions is None:
         raise UsageProblem("nothing to change: give -c KEY=VALUE, --delete-config KEY or -p N")
+    if both := settings.keys() & set(delete_config or ()):
+        raise UsageProblem(f"{min(both)!r} is both set and deleted")
     with open_admin(invocation) as admin:
         try:
             announce_deletions(

@@ -18,6 +18,7 @@ from logd.cli.options import Command, Group
         ("topic list -X linger.ms=1 -X linger_ms=2", "contradicts another flag"),
         ("topic delete t -y -b a:1 -X bootstrap.servers=b:1", "contradicts another flag"),
         ("topic create t -c retention.ms=1 -c retention.ms=2", "is given twice"),
+        ("topic alter t -c retention.ms=1 --delete-config retention.ms", "both set and deleted"),
         ("profile set p acks=1 acks=all", "is given twice"),
         ("-q topic list -v", "--quiet and --verbose exclude"),
         ("consume t -J -F table", "--json prints JSON"),

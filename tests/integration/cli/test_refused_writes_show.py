@@ -40,26 +40,38 @@ async def test_a_full_disk_is_unhealthy_and_logged(tmp_path, caplog):
         await until(lambda: "disk_full: the disk is nearly full" in caplog.text)
 
 
-async def test_commands_that_run_out_of_time_name_the_full_disk(tmp_path):
-    async def complaint(*words):
-        command = (sys.executable, "-m", "logd", "-b", address, "--timeout", "1h", "-vv", *words)
-        child = await asyncio.create_subprocess_exec(
-            *command, stdin=-1, stderr=-1, env=environment()
-        )
-        child.stdin.write(b"tea\n")
-        child.stdin.close()
-        await child.stderr.readuntil(b"the node refuses records")
-        child.send_signal(signal.SIGALRM)
-        _, said = await child.communicate()
-        return child.returncode, said.decode().partition("logd: not done within")[2]
+async def complaint(address, *words):
+    """What a command says whose --timeout ends after a refusal."""
+    command = (sys.executable, "-m", "logd", "-b", address, "--timeout", "1h", "-vv", *words)
+    child = await asyncio.create_subprocess_exec(*command, stdin=-1, stderr=-1, env=environment())
+    child.stdin.write(b"tea\n")
+    child.stdin.close()
+    await child.stderr.readuntil(b"the node refuses records")
+    child.send_signal(signal.SIGALRM)
+    _, said = await child.communicate()
+    return child.returncode, said.decode().partition("logd: not done within")[2]
 
+
+async def test_a_command_that_runs_out_of_time_names_the_full_queue(tmp_path):
+    async with node_at(tmp_path, {}, enforced=False) as node:
+        address = node.config.listeners.advertised
+        async with aio.Admin(address) as admin:
+            await admin.create_topic("q", config={"queue": "true", "queue.max_length": "1"})
+        async with aio.App(address) as app:
+            await app.queue("q").add("task", {})
+        code, said = await complaint(address, "queue", "add", "q", "task")
+    assert code == 124
+    assert "the queue has room for 0" in said.splitlines()[0]
+
+
+async def test_commands_that_run_out_of_time_name_the_full_disk(tmp_path):
     async with node_at(tmp_path, {"disk.free_bytes_min": str(2**60 + 1)}, enforced=False) as node:
         address = node.config.listeners.advertised
         async with aio.Admin(address) as admin:
             await admin.create_topic("t")
             await admin.create_topic("q", config={"queue": "true"})
         for code, said in await asyncio.gather(
-            complaint("produce", "t"), complaint("queue", "add", "q", "task")
+            complaint(address, "produce", "t"), complaint(address, "queue", "add", "q", "task")
         ):
             assert code == 124
             assert "the disk is nearly full" in said.splitlines()[0]

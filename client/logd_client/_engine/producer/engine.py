@@ -19,6 +19,7 @@ from logd_wire.errors import (
     ConfigError,
     LogdError,
     NotEnoughReplicasError,
+    OverloadedError,
     StorageFullError,
     TimeoutError,
     UnknownTopicError,
@@ -231,7 +232,7 @@ class ProducerEngine:
             return
         news = self.cluster.apply_hint(batch.topic, batch.topic_id, batch.partition, answer)
         self.sender.on_failure(batch, answer, now_ms, sent=sent)
-        if isinstance(answer, StorageFullError | NotEnoughReplicasError):
+        if isinstance(answer, StorageFullError | NotEnoughReplicasError | OverloadedError):
             self._retry_log.note("the node refuses records for %s: %s", batch.topic, answer)
         if news:
             self.sender.on_metadata([batch.topic])
