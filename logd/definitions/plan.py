@@ -11,6 +11,7 @@ from typing import Final, Literal, NamedTuple
 from logd_wire.errors import LogdError
 
 from logd.definitions.document import Entry
+from logd.model.policies import Policy
 
 Action = Literal["create", "update"]
 
@@ -30,6 +31,8 @@ class Plan:
 
     def __init__(self) -> None:
         self.changes: list[Change] = []
+        #: Those among the changes that may delete messages, since their virtual host has queues.
+        self.limiting: list[Policy] = []
         #: By section.
         self.unchanged: Counter[str] = Counter()
         #: Each entry that is not carried over in full, with the reason.

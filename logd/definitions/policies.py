@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
-from logd_client import Admin
+from logd_client import Admin, DeletionPreview
 from logd_wire.errors import InvalidRequestError
 
 from logd.definitions.document import Document, Entry
@@ -44,7 +44,7 @@ def plan_policies(admin: Admin, image: ClusterImage, document: Document, plan: P
     """Each queue and exchange gets the policy of the same name as in RabbitMQ."""
     entries, held = document.unique("policies", "vhost", "name"), image.topology.policies
     ranks = [(it.vhost, (-it.priority, it.name)) for each in held.values() for it in each.values()]
-    count = len(ranks)
+    count, with_queues = len(ranks), {split_name(name)[0] for name in image.topology.queues}
     last = dict(sorted(ranks + [(each.vhost, _rank(each)) for each in entries]))
     for entry in entries:
         plan.omit_other_fields(entry, _FIELDS)
@@ -69,6 +69,24 @@ def plan_policies(admin: Admin, image: ClusterImage, document: Document, plan: P
             count += current is None
             check_room(entry, count, POLICIES_MAX)
             plan.add(entry, "update" if current else "create", partial(_set, admin, policy))
+            if entry.vhost in with_queues:
+                plan.limiting.append(policy)
+
+
+def preview_policies(plan: Plan, admin: Admin) -> list[DeletionPreview]:
+    """What each of the plan's policies would delete from the queues that exist."""
+    return [
+        found
+        for it in plan.limiting
+        for found in admin.preview_policy_change(
+            it.name,
+            it.pattern,
+            it.definition,
+            vhost=it.vhost,
+            priority=it.priority,
+            apply_to=it.apply_to,
+        )
+    ]
 
 
 def _set(admin: Admin, policy: Policy) -> None:

@@ -61,7 +61,10 @@ class Guard:
 
     async def metrics_refusal(self, request: Request) -> Response | None:
         if self._on_loopback:
-            return None
+            is_local = re.fullmatch(_LOCAL_HOST, request.host)
+            if is_local or self._watch.config.security.insecure:
+                return None
+            return text_response(403, f"{FOREIGN_HOST}; have a proxy send Host: localhost")
         if (services := self._watch.services) is None:
             starting = text_response(503, "the node is starting, and cannot check logins yet")
             return starting if self._enforces else None

@@ -35,14 +35,16 @@ async def allow_describe(node, principal):
     await node.services.security.change_acls(LOCAL, [rule])
 
 
-async def test_on_loopback_mode_enforced_refuses_a_foreign_host(tmp_path):
+async def test_on_loopback_metrics_refuse_a_foreign_host(tmp_path):
     async with node_at(tmp_path) as node:
         for host in ("localhost", "LOCALHOST:1", "127.0.0.1:1", "[::1]:1"):
             assert await status(node, "/metrics", Host=host) == 200
         for host in ("page.example", "localhost.example", "127.0.0.1.example:1"):
             assert await status(node, "/metrics", Host=host) == 403
         await set_mode(node, "report")
-        assert await status(node, "/metrics", Host="proxy.example") == 200
+        assert await status(node, "/metrics", Host="page.example") == 403
+        assert await status(node, "/metrics", Host="host.docker.internal") == 200
+        assert await status(node, "/livez", Host="proxy.example") == 200
 
 
 async def test_beyond_loopback_metrics_need_a_right_and_probes_do_not(tmp_path):

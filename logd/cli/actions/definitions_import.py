@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from logd_wire.text import NotText, read_text
 from logd_wire.words import counted, printable
 
+from logd.cli.actions.retention_change import announce_policy
 from logd.cli.connection.connect import open_admin
 from logd.cli.exits import ExitCode, UsageProblem, complain
 from logd.cli.input.arguments import file_or_stdin
@@ -21,6 +23,7 @@ from logd.definitions.expiry import expiry_warning
 from logd.definitions.importing import keep_originals, plan_import
 from logd.definitions.originals import passes_strict
 from logd.definitions.plan import Plan
+from logd.definitions.policies import preview_policies
 
 
 def import_file(
@@ -45,6 +48,9 @@ def import_file(
         notes: list[str] = []
         is_refused = strict and not passes_strict(document, plan)
         is_applied = not (dry_run or is_refused)
+        if plan.limiting and not is_refused:
+            preview = partial(preview_policies, plan)
+            announce_policy(invocation, f"Import {path}?", preview, dry_run=dry_run)
         if is_applied:
             with _progress(invocation) as line:
                 plan.apply(line.write)

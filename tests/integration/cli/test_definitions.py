@@ -120,6 +120,18 @@ def test_an_application_finds_its_login_routes_policy_and_queue_type(served, she
     assert imported(shell, exported(shell, "--vhost", host))["changes"] == []
 
 
+def test_an_import_says_what_its_policies_would_drop(served, shell, host):
+    imported(shell, shop(host))
+    with connected(served, host) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for body in b"1", b"2":
+            channel.basic_publish("", "bücher:neu", body)
+        shorter = {"policies": [policy(host, "short", {"max-length": 1})]}
+        assert "drop 1 waiting message" in run_import(shell, shorter, "--dry-run").stderr.decode()
+        assert channel.basic_get("bücher:neu")[2] == b"1"
+
+
 def test_a_policy_with_reject_publish_dlx_drops_no_confirmed_message(served, shell, host):
     full = policy(host, "full", {"max-length": 1, "overflow": "reject-publish-dlx"})
     assert "not dead-lettered" in json.dumps(imported(shell, shop(host) | {"policies": [full]}))

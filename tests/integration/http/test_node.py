@@ -60,7 +60,7 @@ async def ask(address: str, path: str, *, method: str = "GET", accept: str = "")
     host, _, port = address.rpartition(":")
     client = Client(*await asyncio.open_connection(host, int(port)))
     try:
-        request = f"{method} {path} HTTP/1.1\r\nHost: x\r\nAccept: {accept}\r\n\r\n"
+        request = f"{method} {path} HTTP/1.1\r\nHost: [::1]\r\nAccept: {accept}\r\n\r\n"
         await client.send(request.encode())
         return await client.answer(to_head=method == "HEAD")
     finally:
