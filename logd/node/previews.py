@@ -95,16 +95,16 @@ class PreviewService:
         dispatcher = (await self._broker.queues.driver_of(partition)).dispatcher()
         return with_removed_jobs(found, dispatcher.queue, after.queue, dispatcher.clock.wall_ms())
 
-    async def of_policy(self, caller: Caller, asked: Policy, *, deletes: bool) -> list[Deletions]:
+    async def of_policy(self, caller: Caller, policy: Policy, *, deletes: bool) -> list[Deletions]:
         """One for each queue whose limits change. Those of other nodes are `unknown`."""
-        self._policies.check_may_change(caller, asked.vhost)
+        self._policies.check_may_change(caller, policy.vhost)
         before = self._broker.image.topology
         draft = TopologyDraft(before)
         if not deletes:
-            fields = asked.pattern, asked.definition, asked.priority, asked.apply_to
-            draft.apply(PolicySet(checked_policy(asked.vhost, asked.name, *fields)))
-        elif asked.name in before.policies.get(asked.vhost, ()):
-            draft.apply(PolicyDeleted(asked.vhost, asked.name))
+            fields = policy.pattern, policy.definition, policy.priority, policy.apply_to
+            draft.apply(PolicySet(checked_policy(policy.vhost, policy.name, *fields)))
+        elif policy.name in before.policies.get(policy.vhost, ()):
+            draft.apply(PolicyDeleted(policy.vhost, policy.name))
         after, found = draft.freeze(), []
         async for queue_id in Pacer(self._clock).each(list(after.queues_touched_since(before))):
             queue = after.queues_by_id[queue_id]

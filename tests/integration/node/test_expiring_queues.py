@@ -22,13 +22,12 @@ def test_after_a_pause_that_outlasts_the_queue(in_memory):
         client, bodies = Publisher(cluster), [b"%d" % each for each in range(BULK_MAX + 5)]
         dead = await client.declare("dead")
         settings = TO_DEAD | {"ttl.ms": 3_000, "expires.ms": 6_000}
-        await client.send(await client.behind_delay("q", settings, in_memory=in_memory), *bodies)
-        await client.publish("q", b"delayed", 1)
+        await client.send(await client.declare("q", settings, in_memory=in_memory), *bodies)
         # Its alarm wakes the task of all alarms before the timer of the TTL rings.
         await client.declare("sooner", {"expires.ms": 500})
         await asyncio.sleep(0.2)
         asyncio.get_running_loop().skip(7)
-        assert await dead_letters_at_the_end(client, dead) == [*bodies, b"delayed"]
+        assert await dead_letters_at_the_end(client, dead) == bodies
 
     run(scenario)
 

@@ -67,6 +67,8 @@ DETAILS = {
     "partition_wait",
     "wait_until_open",
     "throttle",
+    "tally",
+    "create_delay_queue",
 }
 #: These authorize each batch, message and subscription, as the test above and
 #: tests/integration/amqp/test_connections.py show.
@@ -93,6 +95,7 @@ ARGUMENTS = {
     "assignment": (),
     "config": {},
     "policy": checked_policy("/", "p", "t", {"max-length": 1}),
+    "count_ms": 0,
 }
 
 
