@@ -25,6 +25,8 @@ def pytest_itemcollected(item):
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     """Runs after `-m`, so that a name which selects nothing is an error and no green run."""
+    # A worker runs whole files, and this one would go on alone for minutes after all others.
+    items.sort(key=lambda item: not item.nodeid.startswith("tests/sim/test_seeds.py"))
     if not (names := config.getoption("only").split()):
         return
     if unknown := [name for name in names if not any(_has(item, name) for item in items)]:

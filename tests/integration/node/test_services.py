@@ -96,6 +96,7 @@ ARGUMENTS = {
     "config": {},
     "policy": checked_policy("/", "p", "t", {"max-length": 1}),
     "count_ms": 0,
+    "partitions": (),
 }
 
 

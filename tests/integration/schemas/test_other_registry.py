@@ -65,7 +65,9 @@ def test_an_import_loses_nothing_in_silence(source):
         assert not done.lacks_default_rules
 
 
-@pytest.mark.parametrize("argument", ["password", "ca_file"])
-def test_an_argument_without_effect_is_named(argument, caplog):
-    SchemaRegistry("http://127.0.0.1", **{argument: "x"})
-    assert argument in caplog.text
+@pytest.mark.parametrize(
+    ("argument", "said"), [("password", "no username"), ("ca_file", "CA file")]
+)
+def test_an_argument_without_effect_is_refused(argument, said):
+    with pytest.raises(ConfigError, match=said):
+        SchemaRegistry("http://127.0.0.1", **{argument: "x"})

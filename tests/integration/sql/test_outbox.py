@@ -57,7 +57,9 @@ def test_a_commit_delivers_the_record_and_a_rollback_does_not(db, address, topic
         with pytest.raises(RecordTooLargeError):
             outbox.add(tx, topic, key=bytes(70_000))
     assert outbox.pending() == 2
-    drain(db, outbox, address, transactional_id=topic, value_serializer=json_serializer)
+    with pytest.raises(ConfigError, match="would not use the producer's value_serializer"):
+        drain(db, outbox, address, transactional_id=topic, value_serializer=json_serializer)
+    drain(db, outbox, address, transactional_id=topic)
     assert [(each.key, each.value, each.headers) for each in records(address, topic)] == [
         (b"7", b'{"order":7}', (("a", b"\0\xff"), ("b", None), ("logd-id", given.encode()))),
         (b"\0", None, (("logd-id", b"own"),)),

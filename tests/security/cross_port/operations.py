@@ -77,6 +77,7 @@ KEEPING = {
     "grpc AlterTopic grow": _grpc("alter_topic", partitions=2),
     "grpc AlterTopic reset": _grpc("alter_topic", delete_config=["queue", "queue.name"]),
     **{f"grpc AlterTopic {k}={v}": _grpc("alter_topic", set_config={k: v}) for k, v in _PAIRS},
+    "grpc PreviewTopicChange": _grpc("preview_topic_change", set_config={"retention.ms": "1"}),
     "grpc RepairPartition": _grpc("repair_partition", 0),
     "grpc VerifyTier": _grpc("verify_tier", 0),
     "grpc CompactTopic": _grpc("compact_topic", now=True),
