@@ -45,6 +45,7 @@ def test_the_guide_moves_a_shop_through_kills(operator, east, west):
     assert move.check()
 
 
+@pytest.mark.long
 def test_a_standby_takes_over_and_hands_back(operator, east, west):
     east.create(ORDERS, 1)
     east.write(ORDERS, [b"a", b"b"])

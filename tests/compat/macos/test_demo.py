@@ -23,6 +23,7 @@ def run(tmp_path, *command):
     return done.stdout
 
 
+@pytest.mark.long
 def test_the_demo(tmp_path):
     assert "Everything was as it must be" in run(tmp_path, sys.executable, "-m", "tools.demo")
 

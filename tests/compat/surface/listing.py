@@ -112,7 +112,7 @@ def _class(name: str, cls: type) -> Entries:
     for member in members:
         if inspect.isroutine(method := getattr(cls, member, None)) and callable(method):
             is_static = isinstance(inspect.getattr_static(cls, member), classmethod | staticmethod)
-            awaited = ["async"] * inspect.iscoroutinefunction(method)
+            awaited = ["async"] * inspect.iscoroutinefunction(inspect.unwrap(method))
             yield f"call {name}.{member}", [*awaited, *_parameters(method, is_method=not is_static)]
 
 

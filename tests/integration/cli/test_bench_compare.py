@@ -12,7 +12,6 @@ from bench.compare import checkout, rig
 from bench.compare.workloads import QUIET, WORKLOADS
 from bench.interpreters import ROOT, own
 from tests.support.needs import need_linux
-from tests.support.samples import long_case
 from tools.processes import ServerError
 
 #: Makes 2 000 more calls for each `send_and_wait`.
@@ -40,9 +39,8 @@ def compare(folder, *words):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "workloads", [["lone"], long_case([*WORKLOADS, QUIET])], ids=["one", "all"]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("workloads", [["lone"], [*WORKLOADS, QUIET]], ids=["one", "all"])
 def test_the_base_runs_its_own_cached_code(tmp_path, workloads):
     need_linux("the CPU clocks of other processes")
     base = checkout.build(checkout.resolve("HEAD"), tmp_path / "builds")

@@ -125,19 +125,20 @@ async def test_a_client_that_does_not_read_is_read_no_further(kafka):
     connection = connection_of(kafka, client)
     connection.stream.transport._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
     client.writer.transport.pause_reading()
-    sent = 0
-    while connection.phase is not ConnectionPhase.SENDING:
+    sent, is_stuck = 0, False
+    # The kernel may pass more to the client at any time, and the node then rightly reads on.
+    while not is_stuck:
+        was_sending, taken = connection.phase is ConnectionPhase.SENDING, client.inlet.taken
+        written = connection.session.share.traffic[1]
         for _ in range(50):
             client.send("Produce", 9, **fields)
         sent += 50
         await other.call("Produce", 9, **ONE)
         assert sent < 10 * OWED_MAX
-    taken = client.inlet.taken
-    client.send("Produce", 9, **fields)
-    await other.call("Produce", 9, **ONE)
+        is_stuck = was_sending and connection.session.share.traffic[1] == written
     assert client.inlet.taken == taken
     client.writer.transport.resume_reading()
-    for offset in range(3, sent + 4):
+    for offset in range(3, sent + 3):
         assert produced(await client.receive()) == [(0, offset)]
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from logd.storage.files import join, read_all
 from logd.testing import run
+from tests.support.samples import long_case
 
 SECRET = b"the-secret"
 #: The defaults of retention.check.interval.ms and file.delete.delay.ms, and two looks for files.
@@ -33,7 +34,7 @@ async def values(cluster):
     return [each.value async for each in consumer.read_to_end()]
 
 
-@pytest.mark.parametrize("config", [{}, {"cleanup.policy": "compact"}])
+@pytest.mark.parametrize("config", [{}, long_case({"cleanup.policy": "compact"})])
 def test_a_trim_inside_a_batch_of_the_active_segment_reaches_every_disk(config):
     async def scenario(cluster):
         admin, producer = cluster.admin(), cluster.producer()

@@ -10,6 +10,7 @@ from logd_wire.errors import OutcomeUnknownError
 
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
+from tests.support.samples import long_case
 
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
@@ -255,7 +256,7 @@ def test_ten_years_wrong_delete_nothing_early(jump_ms: int, restart: str) -> Non
     run(scenario, config=CHECKS, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("jump_ms", [10 * YEAR_MS, -10 * YEAR_MS])
+@pytest.mark.parametrize("jump_ms", [10 * YEAR_MS, long_case(-10 * YEAR_MS)])
 def test_a_clock_that_stays_wrong_is_believed_after_a_day(jump_ms: int) -> None:
     async def scenario(cluster: MemoryCluster) -> None:
         await cluster.create_topic("t", config={"segment.ms": "1h", "retention.ms": "48h"})

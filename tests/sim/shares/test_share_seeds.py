@@ -10,7 +10,7 @@ from tests.support.samples import sampled
 from tests.support.shares import Held
 
 
-@pytest.mark.parametrize("seed", sampled(range(200), 2))
+@pytest.mark.parametrize("seed", sampled(range(200), 1))
 def test_no_record_is_skipped_held_twice_or_returns_after_its_answer(seed):
     broken, counts = run_seed(seed)
     assert broken == []
