@@ -100,7 +100,7 @@ class Succession:
 
     async def _read(self, attached, added):
         checker, number, end = self.checker, attached.partition, attached.end_offset
-        async with self.new.consumer(auto_offset_reset="earliest") as consumer:
+        async with self.new.strict_consumer(auto_offset_reset="earliest") as consumer:
             consumer.assign([TopicPartition(TOPIC, number)])
             got = {each.offset: each.value async for each in consumer.read_to_end()}
         checker.require(min(added) == end, "attached-offsets", f"{min(added)} follows {end}")
