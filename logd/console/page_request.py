@@ -247,7 +247,7 @@ class PageRequest:
             return None
         fields = [*self._own_fields(), *carried.items(), ("confirm", "yes")]
         asked = {"question": question, "text": text, "line": command, "button": button}
-        return self.page("confirm.html", fields=urlencode(fields), **asked)
+        return self.page("confirm.html", status=200, fields=urlencode(fields), **asked)
 
     def offer_again(self) -> Response:
         """The page that asks whether a form from before a login or logout shall be sent now."""

@@ -42,7 +42,7 @@ class Submissions:
 
         A form that has failed can be sent again, but only after its error was there to be seen.
         """
-        found = self._all[key] = self._all.pop(key, None) or _Submission()
+        found = self._all[key] = self._all.pop(key, _Submission())
         if len(self._all) > _KEPT_MAX:
             del self._all[next(iter(self._all))]
         overlaps = found.lock.locked()
