@@ -143,6 +143,8 @@ def test_a_cluster_that_still_runs_deletes_none_of_it_and_goes_on_with_its_other
             await attach(new)
             # The old cluster has not noticed yet, and uploads other records at the next offsets.
             await upload(old, [b"late".ljust(200)] * 150)
+            [listed] = await new.admin().list_tier("t")
+            assert listed.partitions[0].end_offset == 100
             await upload(new, VALUES[:50])
             before = objects(old)
             await old.admin().delete_records("t", {0: 100})
