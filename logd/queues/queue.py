@@ -18,6 +18,7 @@ from itertools import chain, islice
 from typing import Final, TypeVar
 
 from logd.model.clocks import CONFIRM_MS, certain_ms
+from logd.model.delay_queues import DELAY_SUFFIX
 from logd.model.queue_config import QueueConfig
 from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
@@ -401,6 +402,9 @@ class Queue(Decisions):
         found = tuple(each for each in sorted(offsets) if self.state.state_of(each) in states)
         if found:
             self._do(steps.Revived(wall_ms, found, self._states_of(found)))
+        if found and self.config.name.endswith(DELAY_SUFFIX):
+            # A revived job has no ttl. Nobody consumes here, so it would hold up all behind it.
+            self._fail([JobFailure(each, "expired", "it is due") for each in found], wall_ms)
         return len(found)
 
     def retry(self, offsets: Iterable[int], states: Collection[JobState], wall_ms: int) -> int:

@@ -137,6 +137,11 @@ def trim_topic(
             after = dict(admin.delete_records(name, targets))
         else:
             after = {number: max(targets[number], started[number]) for number in targets}
+            if info.config.get("queue") == "true":
+                invocation.say(
+                    f"{name} is a queue: a trim is refused if its state or a job that is "
+                    "unfinished or kept needs these records, which a dry run cannot tell"
+                )
     rows = [[number, started[number], after[number]] for number in sorted(after)]
     emit(
         invocation,

@@ -399,6 +399,9 @@ def _send(
             failure = _explained(error, parser.unit)
         sender.finish(0 if isinstance(failure, TimeLimitPassed) else _LAST_WAIT_SECONDS)
         progress.clear()
+        deletes_a_key = parser.recipe.empty_is_null and parser.recipe.key is not None
+        if failure is None and deletes_a_key and not sender.accepted:
+            failure = UsageProblem("the input is empty, so the key stays; put `echo |` before this")
         if failure is None or (sender.accepted and not sender.is_transactional):
             parser.warn_of_missing_keys()
             summarize(invocation, sender, time.monotonic() - started)

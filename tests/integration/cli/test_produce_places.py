@@ -106,3 +106,8 @@ def test_a_dead_letter_returns_to_the_partition_in_which_it_failed(node, topic, 
     put(node, dead, ("ann", away("ann", 2)), headers=origin)
     node.out("produce", topic, "-J", stdin=node.out("consume", dead, "-e", "-J"))
     assert stored(node, topic) == [("ann", away("ann"))]
+
+
+def test_an_empty_input_does_not_pass_for_the_deletion_of_a_key(node, topic):
+    done = node.run("produce", topic, "-k", "ann", "-Z")
+    assert (done.returncode, b"the key stays" in done.stderr) == (2, True)

@@ -116,6 +116,16 @@ def test_a_delayed_message_follows_the_bindings_of_the_time_when_it_is_due():
         unrouted = cluster.admin().queue(delay_queue(client).name)
         assert (await unrouted.counts()).failed == 1
 
+        for is_bound in (False, True):
+            if is_bound:
+                await client.behind_delay("left")
+            await unrouted.retry_failed()
+            assert not await client.publish("new", b"later", 1)
+            await asyncio.sleep(2)
+            assert await client.drain(queues[1]) == [b"later"]
+            assert (await unrouted.counts()).failed == (not is_bound)
+        assert await client.drain(left) == [b"left"]
+
     run(scenario)
 
 
