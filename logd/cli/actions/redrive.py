@@ -34,7 +34,8 @@ def redrive(invocation: Invocation, name: str, groups: Sequence[str]) -> None:
                 _read(admin, consumer, topic.name, letters)
                 if (tally := letters.tally()).homeless:
                     confirm(invocation, f"Skip {tally.skipping}?")
-                _send(admin, producer, groups, letters)
+                # A topic without letters was named by mistake, and must not lag in these groups.
+                _send(admin, producer, groups if tally.outcome or total.outcome else (), letters)
                 total.add(tally)
         finally:
             if total.outcome:

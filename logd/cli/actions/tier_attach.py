@@ -44,7 +44,10 @@ def attach_topic(
     check_topic_name(new_name)
     with open_admin(invocation) as admin:
         chosen = _chosen(admin.list_tier(name), name, source)
-        if any(each.name == new_name for each in admin.list_topics(brief=True, partitions=False)):
+        is_attached = chosen.state == "here" and not chosen.needs_take_over
+        if not is_attached and any(
+            each.name == new_name for each in admin.list_topics(brief=True, partitions=False)
+        ):
             raise TopicExistsError(
                 f"topic {new_name} already exists",
                 hint="attach the bucket's under another name, with --as NAME",

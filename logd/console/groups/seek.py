@@ -129,7 +129,13 @@ async def _plan(request: PageRequest) -> Plan:
     if not moves:
         hint = "The group has committed nothing there. Choose a topic, and an offset or a time."
         raise Problem(400, "There is nothing to move", hint=hint)
-    notes = database_note(group, changes), letters_note(changes, lags.values())
+    left = chosen.difference(each.partition for each in planned)
+    unmoved = f"This leaves out {counted(len(left), 'partition')} without a commit; choose a topic."
+    notes = (
+        database_note(group, changes),
+        letters_note(changes, lags.values()),
+        unmoved * bool(left),
+    )
     if changes != planned or request.text("partition").strip():
         return Plan(group, to, moves, _command_with_offsets(group, moves), notes)
     options = ("--to", to, *(("--topic", topic) if topic else ()), "-y")

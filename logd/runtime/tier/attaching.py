@@ -87,6 +87,8 @@ class Attacher:
 
     async def topics(self, is_wanted: Callable[[str], bool]) -> list[BucketTopic]:
         """Those with a wanted name. One whose description cannot be read has an empty name."""
+        # A listing of a bucket that hangs would outlast the call, and its caller blame the node.
+        await self._bucket.probe(description_key("none"))
         catalog, found = await read_catalog(self._bucket), []
         await wait_for_metadata(self._context.metadata)
         states = _states(self._context.metadata.image)

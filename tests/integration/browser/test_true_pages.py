@@ -51,6 +51,8 @@ async def test_a_group_that_never_commits_one_partition_is_behind(page, site):
         await expect(row).not_to_contain_text("caught up")
         await link(page, "stuck").click()
         await expect(page.locator("#partitions")).to_contain_text("nothing is committed")
+    await page.goto(f"{site.url}/groups/stuck/seek?to=end")
+    await expect(page.locator("main")).to_contain_text("leaves out 1 partition without a commit")
     await page.goto(site.url)
     await expect(page.locator("#attention")).to_contain_text(
         re.compile("500 records behind.*committed nothing in 1 partition")

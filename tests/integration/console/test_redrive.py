@@ -100,6 +100,13 @@ async def test_a_letter_that_was_sent_alone_is_not_sent_with_the_others(console,
     assert await stored(console.address, "orders") == [(1, b"d"), (2, b"a")]
 
 
+async def test_an_ordinary_topic_gets_no_commit(console, logd):
+    await console.admin.create_topic("plain", partitions=1)
+    await logd("produce plain", console.address, b"tea\n")
+    assert b"no dead letters" in (await logd("topic redrive plain", console.address)).stderr
+    assert not await console.admin.group_offsets("redrive")
+
+
 async def test_the_command_commits_no_letter_that_was_refused(console, logd):
     await shop(console)
     await give_up(console.address, ("refunds", 0, random.Random(1).randbytes(5_000)))

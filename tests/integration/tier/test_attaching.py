@@ -295,6 +295,15 @@ def test_a_damaged_description_is_shown_and_refused(harm):
     tiered(scenario)
 
 
+def test_a_listing_names_the_bucket_that_hangs():
+    async def scenario(cluster):
+        cluster.bucket.latency_s = 3_600
+        with pytest.raises(LogdError, match="the bucket does not answer"):
+            await cluster.admin().list_tier()
+
+    tiered(scenario)
+
+
 def test_a_listing_has_only_the_topics_and_settings_that_the_caller_may_see():
     async def scenario(cluster):
         for name in ("shown", "hidden"):

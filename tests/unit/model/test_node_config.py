@@ -245,7 +245,7 @@ def test_every_alias_can_be_used() -> None:
 def test_every_setting_can_be_given_by_file_environment_and_flag() -> None:
     for name, setting in SETTINGS_BY_NAME.items():
         for given_sources, source in (
-            ({"file_text": f'"{name}" = "{setting.default}"'}, "file"),
+            ({"file_text": f"\"{name}\" = '{setting.default}'"}, "file"),
             ({"environ": {environment_name(name): setting.default}}, "environment"),
             ({"flags": {name: setting.default}}, "flag"),
         ):

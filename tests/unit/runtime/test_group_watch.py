@@ -32,6 +32,9 @@ class ManyGroups:
         self.looked_at.append(group_id)
         return []
 
+    def has_had_members(self, _group_id: str) -> bool:
+        return False
+
     def offsets_version(self, _group_id: str) -> None:
         return None
 
