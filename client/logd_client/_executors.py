@@ -14,7 +14,7 @@ from concurrent import futures
 from functools import partial
 from typing import Any, Final
 
-from logd_client._core.sends import SENDS, Sends
+from logd_client._core.sends import SENDS, UNOWNED, Sends
 from logd_client.incidental import _exempt_logging
 
 _users: Final[Counter[asyncio.AbstractEventLoop]] = Counter()
@@ -57,7 +57,7 @@ def with_sends(executor: object, function: Callable[..., Any]) -> Callable[..., 
     """What to give `executor`, so that `function` sends for the current handler."""
     sends = SENDS.get()
     # A loop in debug mode refuses a coroutine function, which it must therefore get to see.
-    if sends is None or not _shares_memory(executor) or inspect.iscoroutinefunction(function):
+    if sends is UNOWNED or not _shares_memory(executor) or inspect.iscoroutinefunction(function):
         return function
     return partial(_call, sends, function)
 
@@ -74,7 +74,7 @@ def _run_in_executor(method: Callable[..., Any], executor: Any, func: Any, *argu
     return method(executor, with_sends(executor, func), *arguments)
 
 
-def _call(sends: Sends, function: Callable[..., Any], *arguments: Any) -> Any:
+def _call(sends: Sends | None, function: Callable[..., Any], *arguments: Any) -> Any:
     token = SENDS.set(sends)
     try:
         return function(*arguments)

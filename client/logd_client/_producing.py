@@ -18,16 +18,17 @@ from logd_client._config import Acks, CompressionName, cluster_config, producer_
 from logd_client._core.ports import OwnedLock
 from logd_client._core.producer.accumulator import queue_for
 from logd_client._core.producer.batch import TopicQueues
-from logd_client._core.sends import BulkSend, current_sends, handlers_sends, note_send
+from logd_client._core.sends import UNOWNED, BulkSend, current_sends, handlers_sends, note_send
 from logd_client._delivery import place_of
 from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import Loan, LoneRecord
 from logd_client._io_thread import check_uninterrupted
 from logd_client._loan import new_loan
+from logd_client._plain_loop.unowned import claim_failures
 from logd_client._process_end import FlushLimit
 from logd_client._runtime import END_SECONDS, CallSoon, Environment, Lifecycle
 from logd_client._securing import SecurityOptions
-from logd_client._user_functions import check_function, check_result
+from logd_client._user_functions import check_function, check_result, takes_arguments
 from logd_client.serializers import plain_bytes, returned_bytes, serializer_failed, wire_headers
 from logd_client.values import (
     HeadersLike,
@@ -128,6 +129,8 @@ class BaseProducer:
         if engine is not None and (is_last or sends is None):
             with self._appender.lock:
                 error = engine.losses.unseen.take()
+            if error is not None and current_sends() is UNOWNED:
+                claim_failures(engine.accumulator)
         elif sends is not None and sends.progress is not None:
             error = sends.failures().get(sends.progress.resolved_offset)
         if error is not None:
@@ -353,8 +356,13 @@ class Appender:
         callback: object = None,
     ) -> R:
         """Append a record that the intake has declined, or raise what is wrong with it."""
-        if callback is not None and is_lazy(callback):
-            check_function("on_delivery", callback, can_await=False)
+        if callback is not None:
+            if is_lazy(callback):
+                check_function("on_delivery", callback, can_await=False)
+            if not takes_arguments(callback, 2):
+                raise ConfigError(
+                    "on_delivery must take two arguments", hint="def on_delivery(error, metadata)"
+                )
         if value is not None and type(value) is not bytes:
             value = plain_bytes("value", value)
         if key is not None and type(key) is not bytes:

@@ -14,7 +14,7 @@ import dis
 import functools
 import inspect
 from collections.abc import Callable
-from types import AsyncGeneratorType, CoroutineType, GeneratorType
+from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType, MethodType
 from typing import Any, TypeVar
 
 from logd_wire.errors import ConfigError
@@ -78,6 +78,18 @@ def check_function(name: str, function: object, *, can_await: bool) -> None:
             f"{name} is an `async def`, and nothing here can await it, so its body would never "
             f"run. {_USE_DEF}"
         )
+
+
+def takes_arguments(function: object, count: int) -> bool:
+    """False for a function or method that cannot take so many. `inspect` is too slow for a send."""
+    if type(function) is MethodType:
+        function, count = function.__func__, count + 1
+    if type(function) is not FunctionType:
+        return True
+    code = function.__code__
+    if count < code.co_argcount - len(function.__defaults__ or ()):
+        return False
+    return count <= code.co_argcount or bool(code.co_flags & inspect.CO_VARARGS)
 
 
 def check_result(name: str, result: object) -> None:

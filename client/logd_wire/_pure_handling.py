@@ -58,8 +58,12 @@ def send_noter(
     """
 
     def note_send(receipt: Any, callback: object, /) -> None:
-        if (sends := current.get(None)) is not None and (progress := sends.progress) is not None:
-            which = receipt._index if callback is None else None
+        try:
+            sends = current.get()
+        except LookupError:
+            return
+        if sends is not None and (progress := sends.progress) is not None:
+            which = receipt._index if callback is None else ~receipt._index
             sends.notes.extend((receipt._batch, which, progress.resolved_offset))
 
     return note_send

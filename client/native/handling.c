@@ -214,8 +214,7 @@ static int note_in(PyObject *const *bound, PyObject *sends, receipt *sent, PyObj
         PyObject *notes = mark == NULL ? NULL : read_slot(sends, bound[NOTES_SLOT]);
         failed = notes == NULL || (!PyList_Check(notes) && !PyErr_BadArgument());
         if (!failed) {
-            PyObject *which =
-                callback == Py_None ? PyLong_FromLongLong(sent->index) : Py_NewRef(Py_None);
+            PyObject *which = PyLong_FromLongLong(callback == Py_None ? sent->index : ~sent->index);
             PyObject *note[] = {Py_NewRef(sent->batch), which, Py_NewRef(mark)};
             failed = speed_append_all(notes, note, 3) < 0;
         }
@@ -230,8 +229,10 @@ static PyObject *note_send(PyObject *self, PyObject *const *args, Py_ssize_t nar
 {
     PyObject *sends, **bound = ((PyTupleObject *)self)->ob_item;
     if (!has_arguments("note_send", nargs, 2, 2)
-        || PyContextVar_Get(bound[CURRENT], Py_None, &sends) < 0)
+        || PyContextVar_Get(bound[CURRENT], NULL, &sends) < 0)
         return NULL;
+    if (sends == NULL)
+        Py_RETURN_NONE;
     int failed = 0;
     if (sends != Py_None) {
         receipt *sent = (receipt *)args[0];

@@ -18,7 +18,7 @@ from logd_client._core.claim import Claim
 from logd_client._core.producer.unseen import see
 
 if TYPE_CHECKING:
-    from logd_client._core.producer.batch import ProducerBatch
+    from logd_client._core.producer.batch import Batching, ProducerBatch
 
 #: A call forgets its stored sends once its notes have so many items.
 _PRUNE_ITEMS_MIN: Final = 3 * 2048
@@ -50,8 +50,8 @@ class Progress:
 
 _NO_PROGRESS: Final = Progress()
 
-#: Records of a producer's batch: an index, those of a `send_many`, or None for one with a callback.
-Which = int | BulkSend | None
+#: Records of a producer's batch: an index, `~index` with a callback, or those of a `send_many`.
+Which = int | BulkSend
 #: The handler's `resolved_offset` at the time of a send, which tells whose send it is.
 Mark = int | None
 
@@ -102,6 +102,29 @@ class Sends:
         finally:
             _PRUNING.append(None)
 
+    def take(self) -> Sends:
+        """The sends so far, as an ended call. They stay here too if another thread is pruning."""
+        try:
+            _PRUNING.pop()
+        except IndexError:
+            return _ended(self.notes.copy())
+        try:
+            notes = self.notes.copy()
+            del self.notes[: len(notes)]
+        finally:
+            _PRUNING.append(None)
+        return _ended(notes)
+
+    def only_pending(self) -> Sends:
+        """Those that lack their outcome, as an ended call."""
+        return _ended([item for note in self._each() if not _is_told(note[0]) for item in note])
+
+    def claim_failures(self, producer: Batching) -> None:
+        """The program handles what has failed of this producer's."""
+        for batch, which, _ in self._each():
+            if batch.queue.topic.accumulator is producer and batch.done and _failure(batch, which):
+                batch.claims[_key_of(which)] = Claim.AWAITED
+
     def close(self) -> None:
         """The call has ended."""
         self.progress = None
@@ -116,10 +139,10 @@ class Sends:
     def pending(self) -> list[ProducerBatch]:
         """The batches whose outcomes are still needed."""
         if len(notes := self.notes[:4]) == 3 and not notes[0].claims:
-            return [] if notes[0].done else notes[:1]
+            return [] if _is_told(notes[0]) else notes[:1]
         found = []
         for batch in self._batches():
-            if not batch.done:
+            if not batch.done or batch.is_telling:
                 if batch.claims:
                     return list(dict.fromkeys(each for each, _ in self.pending_marks()))
                 found.append(batch)
@@ -139,7 +162,7 @@ class Sends:
     def pending_marks(self) -> Iterator[tuple[ProducerBatch, Mark]]:
         """Each send whose outcome is still needed."""
         for batch, which, mark in self._each():
-            if not batch.done and _claim_on(batch, which) is not Claim.ABANDONED:
+            if not _is_told(batch) and _claim_on(batch, which) is not Claim.ABANDONED:
                 yield batch, mark
 
     def failures(self) -> dict[Mark, LogdError]:
@@ -177,7 +200,7 @@ class Sends:
         """Ask the producers not to deliver these, except where the program wants the result."""
         bulks: dict[int, BulkSend] = {}
         for batch, which, mark in self._each():
-            if which is None or batch.done or _claim_on(batch, which) or not is_repeated(mark):
+            if batch.done or _claim_on(batch, which) or not is_repeated(mark):
                 continue
             if isinstance(which, int):
                 batch.withdraw(which)
@@ -195,7 +218,7 @@ class Sends:
 def when_done(batches: list[ProducerBatch], callback: Callable[[], object]) -> None:
     """Call back once all have their outcome: at once, or on the I/O thread. It empties the list."""
     while batches:
-        if not (batch := batches.pop()).done:
+        if not (batch := batches.pop()).done or batch.is_telling:
             lock = batch.queue.topic.accumulator.lock
             batch.add_done_callback(lambda _: when_done(batches, callback), lock)
             return
@@ -206,35 +229,50 @@ def is_stored(batch: ProducerBatch) -> bool:
     return batch.done and batch.error is None and batch.outcomes is None
 
 
+def _is_told(batch: ProducerBatch) -> bool:
+    return batch.done and not batch.is_telling
+
+
+def _ended(notes: list[Any]) -> Sends:
+    sends = Sends()
+    sends.notes = notes
+    sends.close()
+    return sends
+
+
+def _key_of(which: Which) -> object:
+    return max(which, ~which) if isinstance(which, int) else which._key
+
+
 def _see(batch: ProducerBatch, which: Which) -> None:
-    if which is None or is_stored(batch):
+    if is_stored(batch):
         return
     if isinstance(which, int):
-        see(batch, [which])
+        see(batch, [max(which, ~which)])
     else:
         which._see(batch)
 
 
 def _claim_on(batch: ProducerBatch, which: Which) -> Claim | None:
-    if which is None:
+    if isinstance(which, int) and which < 0 and ~which not in batch.untold:
         return Claim.AWAITED
-    return batch.claims.get(which if isinstance(which, int) else which._key)
+    return batch.claims.get(_key_of(which))
 
 
 def _failure(batch: ProducerBatch, which: Which) -> LogdError | None:
-    if which is None or is_stored(batch) or _claim_on(batch, which):
+    if is_stored(batch) or _claim_on(batch, which):
         return None
     if batch.outcomes is None:
         return batch.error
     if isinstance(which, int):
-        outcomes = [batch.outcomes[which]]
+        outcomes = [batch.outcomes[max(which, ~which)]]
     else:
         outcomes = [batch.outcomes[index] for each, index, _ in which._records() if each is batch]
     return next((each for each in outcomes if isinstance(each, LogdError)), None)
 
 
 class LoopSends(Sends):
-    """What stands in the context of a plain loop, which is no handler."""
+    """What stands in a context that is no handler's, such as that of a plain loop."""
 
     __slots__ = ()
 
@@ -247,6 +285,11 @@ def handlers_sends() -> Sends | None:
     )
 
 
-SENDS: Final[ContextVar[Sends | None]] = ContextVar("logd_sends", default=None)
+#: The sends of no handler, job or record. It is closed unless a plain loop commits automatically.
+UNOWNED: Final = LoopSends()
+UNOWNED.close()
+
+#: None: the sends are incidental.
+SENDS: Final[ContextVar[Sends | None]] = ContextVar("logd_sends", default=UNOWNED)
 current_sends: Final = SENDS.get
 note_send: Final = send_noter(SENDS, Sends, Progress)

@@ -14,7 +14,16 @@ from logd_wire import Outlet
 
 from logd_client._core.consumer.partition_reader import PartitionReader
 from logd_client._core.consumer.unstored import BatchSends
-from logd_client._core.sends import SENDS, LoopSends, Progress, Sends, handlers_sends, when_done
+from logd_client._core.sends import (
+    SENDS,
+    UNOWNED,
+    LoopSends,
+    Progress,
+    Sends,
+    handlers_sends,
+    when_done,
+)
+from logd_client._plain_loop.unowned import UnownedHold
 from logd_client.incidental import _exempt_logging
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -27,6 +36,7 @@ class Loop(Protocol):
 
     is_closed: bool
     storing: dict[Turn, None]
+    unowned: UnownedHold
 
     def join(self, turn: Turn, caller: Caller, marked: PartitionReader | None) -> bool: ...
 
@@ -95,7 +105,11 @@ class Caller(LoopSends):
                 del self.outlets[loop]
             elif loop.join(turn, self, None if handlers else marked):
                 progress = marked or _UNMARKED
-        self.notes, self.progress = turn.sends.notes, None if handlers else progress
+        notes = turn.sends.notes
+        if progress is None and any(loop.unowned.is_open for loop in self.outlets):
+            # Tasks that it has started for earlier records may still send.
+            notes, progress = UNOWNED.notes, _UNMARKED
+        self.notes, self.progress = notes, None if handlers else progress
         last.end()
 
     def drop_marks(self) -> None:

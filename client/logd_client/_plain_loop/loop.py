@@ -22,6 +22,7 @@ from logd_client._executors import tracking_sends
 from logd_client._plain_loop.callers import Caller, Turn, known_caller
 from logd_client._plain_loop.collected import Collected
 from logd_client._plain_loop.transaction_inputs import Block, TransactionInputs
+from logd_client._plain_loop.unowned import UnownedHold
 
 if TYPE_CHECKING:
     from logd_client._core.producer.batch import ProducerBatch
@@ -40,6 +41,9 @@ class PlainLoop:
         self._reading.sends_wait_s = min(SENDS_WAIT_SECONDS, group.rebalance_timeout_ms / 4000)
         self._new_caller = new_caller
         self.inputs = TransactionInputs(engine.reading, engine.fetcher)
+        self.unowned = self._reading.unowned = UnownedHold(
+            lambda: list(self._state.readers.values()), engine.clock.monotonic_ms, self._interrupt
+        )
         #: Who has records of each partition, and the first offset that its last turn has got.
         self._holders: dict[PartitionReader, tuple[Caller, int]] = {}
         #: The turns that have ended, and whose sends are not all stored.
@@ -68,7 +72,7 @@ class PlainLoop:
 
     @property
     def has_failure(self) -> bool:
-        return bool(self._failed)
+        return bool(self._failed) or self.unowned.is_overdue
 
     def begin_read(self, only: Only) -> None:
         caller = known_caller() or self._new_caller()
@@ -102,6 +106,8 @@ class PlainLoop:
     def end_read(self, found: Records, *, one_by_one: bool) -> None:
         caller = known_caller()
         assert caller is not None
+        if found and self._is_automatic and not (self.unowned.is_open or self.is_closed):
+            self.unowned.open()
         holders, in_hand, marked = self._holders, self._state.in_hand, None
         others = [holders.pop(each)[0] for each in list(holders) if each not in in_hand]
         for tp, records in found.items():
@@ -110,12 +116,14 @@ class PlainLoop:
                     others.append(holders[reader][0])
                 holders[reader], marked = (caller, records[0].offset), reader
                 self.inputs.note_read(reader, records[0].offset)
+                self.unowned.note_read(reader, records[0].offset)
         for other in others:
             if other is not caller:
                 other.next_turn()
         caller.next_turn(marked if one_by_one else None)
 
     def on_batch(self, reader: PartitionReader, first: int) -> None:
+        self.unowned.close()
         self.inputs.note_read(reader, first)
 
     def on_seek(self) -> None:
@@ -150,14 +158,23 @@ class PlainLoop:
             return
         with self._state.lock:
             self._failed.append(turn)
-            self._fetcher.shut_outlet()
-            self._state.notify()
+            self._interrupt()
+
+    def _interrupt(self) -> None:
+        self._fetcher.shut_outlet()
+        self._state.notify()
 
     def settle(self) -> None:
         """Go back for aborted transactions and failed sends. Raises the error of such a send."""
         self.inputs.repeat_aborted()
         if self._failed:
             self._repeat_failed(self._failed.copy())
+        if self.unowned.is_overdue and (error := self.unowned.repeat_failed(self._go_back)):
+            raise error.with_traceback(None)
+
+    def _go_back(self, reader: PartitionReader, offset: int) -> None:
+        if self._reading.return_to(reader, offset) and reader in self._holders:
+            self._holders[reader][0].drop_marks()
 
     def sends_before_commit(self) -> list[ProducerBatch]:
         """The batches that a commit by the application has to wait for."""
@@ -218,6 +235,7 @@ class PlainLoop:
         """No later send is the output of a record."""
         self.is_closed = True
         self._tracking.close()
+        self.unowned.close()
         for holder in {holder for holder, _ in list(self._holders.values())} | {known_caller()}:
             if holder is not None and self in holder.outlets:
                 holder.next_turn()

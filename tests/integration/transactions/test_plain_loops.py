@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import logging
 
 import pytest
@@ -130,7 +131,8 @@ async def test_other_sends_do_not_fail_the_loop(cluster, how):
 
     async def serve():
         while await unrelated.get():
-            await refused()
+            with incidental_sends():
+                await refused()
 
     class Sender(logging.Handler):
         def emit(self, _record):
@@ -154,6 +156,104 @@ async def test_other_sends_do_not_fail_the_loop(cluster, how):
     assert await committed(cluster) == 10
     with contextlib.nullcontext() if how == "callback" else pytest.raises(InvalidRecordError):
         await service.producer.close()
+
+
+def elsewhere(work):
+    """As in a thread of a pool, which has none of the loop's context."""
+    return asyncio.create_task(work, context=contextvars.Context())
+
+
+@pytest.mark.parametrize("way", ["iteration", "getmany"])
+@in_memory
+async def test_commits_wait_for_the_output_of_a_pool(cluster, way):
+    service = await Forwarder(cluster, way).prepare()
+    service.cut_output()
+    async for record in records_of(service.consumer, way):
+        await elsewhere(service.send(record))
+    await asyncio.sleep(2)
+    assert not await committed(cluster)
+    service.mend_output()
+    await service.consumer.close()
+    assert (await service.stored(), await committed(cluster)) == (TEN, 10)
+
+
+@pytest.mark.parametrize("sender", ["pool", "late task", "raising callback"])
+@pytest.mark.parametrize("closes_first", ["producer", "consumer"])
+@in_memory
+async def test_closing_commits_no_record_whose_send_failed_unseen(cluster, sender, closes_first):
+    async def late(record):
+        await has_read.wait()
+        await service.send(record)
+
+    def throw(error, _metadata):
+        if error:
+            raise error
+
+    service, has_read = await Forwarder(cluster, "to_end").prepare(), asyncio.Event()
+    service.refusals[6] = 1
+    clients = [service.producer, service.consumer]
+    outer, inner = clients if closes_first == "consumer" else reversed(clients)
+    with pytest.raises(InvalidRecordError, match="delivery of 1 record"):
+        async with outer, inner, asyncio.TaskGroup() as tasks:
+            async for record in service.consumer.read_to_end():
+                if sender == "pool":
+                    await elsewhere(service.send(record))
+                elif sender == "late task":
+                    tasks.create_task(late(record))
+                else:
+                    await service.send(record, on_delivery=throw)
+            has_read.set()
+    assert (await committed(cluster) or 0) <= 6
+
+
+@in_memory
+async def test_a_read_raises_the_failure_of_a_pool_and_its_record_comes_again(cluster):
+    async def read():
+        while record := await service.consumer.getone(timeout=15):
+            await elsewhere(service.send(record))
+            await asyncio.sleep(0.3)
+
+    service = await Forwarder(cluster, "getone").prepare()
+    service.refusals[6] = 1
+    with pytest.raises(InvalidRecordError):
+        await read()
+    # Record 5 was finished so shortly before that send that it may be its input.
+    assert await committed(cluster) in (5, 6)
+    async with service.producer, service.consumer:
+        await read()
+    assert (set(await service.stored()), await committed(cluster)) == (set(TEN), 10)
+
+
+@pytest.mark.parametrize("how", ["result", "flush", "callback"])
+@in_memory
+async def test_a_sender_that_sees_its_failure_does_not_disturb_the_loop(cluster, how):
+    async def serve():
+        callback = (lambda *_: None) if how == "callback" else None
+        sent = await service.producer.send("out", "no key", on_delivery=callback)
+        await asyncio.sleep(1)
+        with contextlib.suppress(InvalidRecordError):
+            await (sent if how == "result" else service.producer.flush())
+
+    service = await Forwarder(cluster, "getone").prepare()
+    while record := await service.consumer.getone(timeout=15):
+        await service.send(record)
+        await elsewhere(serve())
+    assert (service.calls, await committed(cluster)) == (TEN, 10)
+
+
+@in_memory
+async def test_a_sender_that_never_rests_does_not_starve_commits(cluster):
+    async def serve():
+        while True:
+            await service.producer.send("out", "1", key="web")
+            await asyncio.sleep(0.002)
+
+    service = await Forwarder(cluster, "getone").prepare(sending={"linger_ms": 50})
+    serving = elsewhere(serve())
+    while await service.consumer.getone(timeout=1):
+        await asyncio.sleep(0.02)
+    assert await committed(cluster) == 10
+    serving.cancel()
 
 
 @in_memory

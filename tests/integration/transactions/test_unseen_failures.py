@@ -61,6 +61,27 @@ async def test_what_a_caller_has_got_is_not_raised_again(cluster, how):
             )
 
 
+@pytest.mark.parametrize("rows", [ROWS, ROWS[::5]])
+@in_memory
+async def test_a_callback_that_raises_has_seen_nothing(cluster, rows):
+    producer = await producer_of(cluster)
+    for each in rows:
+        await producer.send("out", each.value, key=each.key, on_delivery=lambda *_: 1 / 0)
+    await producer.send("out", "seen", on_delivery=lambda *_: None)
+    with pytest.raises(InvalidRecordError, match="delivery of 4 records"):
+        await producer.flush()
+    await producer.close()
+
+
+@in_memory
+async def test_a_callback_needs_two_parameters(cluster):
+    async with await producer_of(cluster) as producer:
+        for callback in (lambda _: None, lambda _a, _b, _c: None):
+            with pytest.raises(ConfigError, match="two arguments"):
+                await producer.send("out", "v", key="k", on_delivery=callback)
+        await producer.send("out", "v", key="k", on_delivery=lambda _a, _b, _c=0: None)
+
+
 @in_memory
 async def test_a_wait_that_was_cancelled_has_seen_nothing(cluster):
     service = await Forwarder(cluster, "records").prepare(sending={"delivery_timeout_ms": 2_000})
@@ -153,6 +174,14 @@ def test_a_loop_commits_up_to_its_failed_send(address):
         for record in consumer.read_to_end():
             producer.send("out", record.value, key=record.key)
     assert offset_of(address, "loop") == 4
+
+
+def test_a_loop_does_not_commit_the_failed_send_of_its_pool(address):
+    producer, consumer = Producer(address), member_of(address, "pool")
+    with pytest.raises(InvalidRecordError), producer, consumer, ThreadPoolExecutor(2) as pool:
+        for record in consumer.read_to_end():
+            pool.submit(producer.send, "out", record.value, key=record.key).result()
+    assert offset_of(address, "pool") <= 4
 
 
 @pytest.mark.parametrize("way", ["getone", "getmany", "iteration", "shared iterator"])

@@ -88,6 +88,6 @@ def test_sends_are_noted_only_during_a_call(codec: Any, kind: Any) -> None:
     sends.close()
     note(codec.Receipt(batch, 3, 0), None)
     current.reset(token)
-    assert sends.notes == [batch, 1, 7, batch, None, 7]
+    assert sends.notes == [batch, 1, 7, batch, ~2, 7]
     sends.notes.clear()
     assert sys.getrefcount(batch) == references

@@ -11,7 +11,7 @@ from __future__ import annotations
 import copy
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 from logd_wire import Lease
 from logd_wire.batch import INT64_MAX
@@ -23,6 +23,7 @@ from logd_client._core.consumer.finished_set import Scope
 from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.consumer.stall_watch import AtHand
+from logd_client._core.producer.batch import ProducerBatch
 from logd_client.values import Record, TopicPartition
 
 
@@ -43,6 +44,14 @@ class LastOffsets(dict[TopicPartition, int]):
         self.readers = {reader.tp: reader for reader in offsets}
 
 
+class Unowned(Protocol):
+    """What holds a plain loop's automatic commits behind the sends that belong to no record."""
+
+    def review(self) -> list[ProducerBatch]: ...
+
+    def stored_until(self, reader: PartitionReader) -> int | None: ...
+
+
 class GroupReading:
     """A member's account of the records in hand, those finished, and the pending callbacks.
 
@@ -53,6 +62,7 @@ class GroupReading:
         self._fetcher = fetcher
         self._state = fetcher.state
         self._lock = fetcher.lock
+        self.unowned: Unowned | None = None
         #: Why a partition was lost last.
         self._lost: dict[TopicPartition, str] = {}
         #: When the member last gained a partition.
@@ -275,6 +285,8 @@ class GroupReading:
         with self._lock:
             if self._by_transactions:
                 return {}
+            if self.unowned is not None and not is_asked:
+                self.unowned.review()
             readers = self._state.readers
             return {
                 reader.tp: offset
@@ -287,6 +299,9 @@ class GroupReading:
         if (offset := self.pinned.get(reader, reader.finished)) is None:
             return None
         offset = min(offset, self.held_back.get(reader, offset))
+        if self.unowned is not None and not is_asked:
+            until = self.unowned.stored_until(reader)
+            offset = offset if until is None else min(offset, until)
         # A call that still runs may yet send, unless a commit has passed it already.
         running_from = math.inf if is_asked else _committed_until(reader)
         return _stored_until(reader, reader.unstored.seek_cap(offset, running_from))
@@ -309,6 +324,11 @@ class GroupReading:
 
     def is_beyond_committed(self, tp: TopicPartition, offset: int) -> bool:
         return any(offset > _committed_until(reader) for reader in self.assigned([tp]))
+
+    def unowned_sends(self) -> list[ProducerBatch]:
+        """The batches of no record that an automatic commit of what is finished waits for."""
+        with self._lock:
+            return [] if self.unowned is None else self.unowned.review()
 
     def with_unstored(self, partitions: Iterable[TopicPartition] | None) -> list[PartitionReader]:
         with self._lock:

@@ -361,6 +361,8 @@ class Accumulator:
     def finish(self, batch: ProducerBatch) -> None:
         """`batch` has its outcome: release its memory and tell who waits. Takes the lock."""
         with self.lock:
+            has_failures = batch.error is not None or batch.outcomes is not None
+            batch.is_telling = has_failures and bool(batch.calls)
             batch.done = True
             callbacks, batch.callbacks = batch.callbacks, []
             self.budget.charge(-batch.charged_bytes)
@@ -370,7 +372,12 @@ class Accumulator:
                 self.space_waiters.clear()
         batch.builder = None
         batch.encoded = None
-        if batch.calls:
+        if batch.is_telling:
+            _tell_each(batch)
+            with self.lock:
+                batch.is_telling = False
+                callbacks, batch.callbacks = callbacks + batch.callbacks, []
+        elif batch.calls:
             _tell(batch)
         for callback in callbacks:
             callback(batch)
@@ -402,21 +409,30 @@ def _check_size(topic: TopicQueues, key: bytes | None, value: bytes, headers: He
 
 
 def _tell(batch: ProducerBatch) -> None:
-    """Call the `on_delivery` of its records."""
+    """Call the `on_delivery` of its records, which are all stored."""
     # The list is flat, with three items for each run of records that share a timestamp and a
     # callback: the index of the first record, the timestamp, and the callback.
     calls, batch.calls = batch.calls, []
-    if batch.outcomes is None:
-        if batch.append_time_ms >= 0:
-            calls[1::3] = [batch.append_time_ms] * (len(calls) // 3)
-        call_back(calls, batch.count, batch.outcome(), _log_problem)
-        return
+    if batch.append_time_ms >= 0:
+        calls[1::3] = [batch.append_time_ms] * (len(calls) // 3)
+    call_back(calls, batch.count, batch.outcome(), _log_problem)
+
+
+def _tell_each(batch: ProducerBatch) -> None:
+    """As `_tell`, where records have failed. It notes those of them whose callback raises."""
+
+    def on_problem(problem: object) -> None:
+        if _log_problem(problem) and isinstance(outcome, Exception):
+            untold.add(index)
+
+    untold: set[int] = set()
+    calls, batch.calls, batch.untold = batch.calls, [], untold
     ends = [*calls[3::3], batch.count]
     for first, stamp, callback, end in zip(calls[::3], calls[1::3], calls[2::3], ends, strict=True):
         for index in range(first, end):
             outcome = batch.outcome(index, stamp)
             time_ms = stamp if isinstance(outcome, Exception) else outcome.timestamp_ms
-            call_back([0, time_ms, callback], 1, outcome, _log_problem)
+            call_back([0, time_ms, callback], 1, outcome, on_problem)
 
 
 def _cost(builder: BatchBuilder | None) -> int:
@@ -425,8 +441,8 @@ def _cost(builder: BatchBuilder | None) -> int:
     return builder.size_estimate + builder.count * RECORD_OVERHEAD_BYTES
 
 
-def _log_problem(problem: object) -> None:
-    """Log what a callback has raised, or the coroutine or generator that it has returned."""
+def _log_problem(problem: object) -> bool:
+    """Log what a callback has raised, or has returned without running it. False: it is neither."""
     try:
         check_result("on_delivery", problem)
     except Exception as error:
@@ -434,6 +450,7 @@ def _log_problem(problem: object) -> None:
     # Even SystemExit is only logged: it would end the I/O thread, and with it every client.
     if isinstance(problem, BaseException):
         logger.error("an on_delivery callback failed", exc_info=problem)
+    return isinstance(problem, BaseException)
 
 
 def queue_for(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from logd_wire import CODEC, BatchBuilder, Budget, Calls, Compression, Headers, Intake, Receipt
@@ -82,6 +82,7 @@ class ProducerBatch:
         "error",
         "indices",
         "is_atomic",
+        "is_telling",
         "last_error",
         "leader_epoch",
         "maybe_appended",
@@ -97,6 +98,7 @@ class ProducerBatch:
         "tallies",
         "topic",
         "topic_id",
+        "untold",
         "waiter",
         "whole",
         "withdrawn",
@@ -142,6 +144,10 @@ class ProducerBatch:
         self.claims: dict[object, Claim] = {}
         #: By index: where an unseen failure is counted, or None for a record that is seen.
         self.tallies: dict[int, Tally | None] | None = None
+        #: It is done and has failed records, whose callbacks may still raise.
+        self.is_telling = False
+        #: The indices of the failed records whose callback has raised, and so has seen nothing.
+        self.untold: Collection[int] = ()
         # dividing
         #: Its records are stored together or not at all, so it is never divided.
         self.is_atomic = False
@@ -216,7 +222,7 @@ class ProducerBatch:
     def add_done_callback(self, callback: DoneCallback, lock: Lock) -> None:
         """Call `callback` once, when the batch is done: now, or later on the I/O thread."""
         with lock:
-            if not self.done:
+            if not self.done or self.is_telling:
                 self.callbacks.append(callback)
                 return
         callback(self)

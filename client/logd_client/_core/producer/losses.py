@@ -100,16 +100,25 @@ class LossLog:
         """These records of `batch` have failed."""
         while batch.whole is not None:
             batch, indices = batch.whole, [batch.indices[index] for index in indices]
-        indices = _without_callbacks(batch, indices)
+        failed, indices = indices, _without_callbacks(batch, indices)
+        lock = batch.queue.topic.accumulator.lock
+        if len(indices) < len(failed):
+            batch.add_done_callback(
+                lambda _: self._count(batch, [it for it in failed if it in batch.untold], error),
+                lock,
+            )
         awaited = batch.is_atomic or (batch.count == 1 and batch.waiter is not None)
         if indices and not awaited:
             self._untold += len(indices)
             self._error = error
+        self._count(batch, indices, error)
+        self.tell_if_due()
+
+    def _count(self, batch: ProducerBatch, indices: list[int], error: LogdError) -> None:
         # The group's next member makes a withdrawn record again.
         withdrawn = batch.withdrawn_indices()
         with batch.queue.topic.accumulator.lock:
             self.unseen.add(batch, (each for each in indices if each not in withdrawn), error)
-        self.tell_if_due()
 
     def tell_if_due(self) -> None:
         if self._untold and self._monotonic_ms() >= self._quiet_until_ms:

@@ -81,6 +81,7 @@ class AutoCommit:
             # What is finished should not depend on the process outliving this wait.
             self.soon()
             await self._offsets.wait_for_sends(wanted)
+        await self._offsets.wait_for_unowned_sends(wanted)
         await self._offsets.until_done(_LAST_COMMIT_TIMEOUT_MS, wanted)
         try:
             await self._offsets.commit(

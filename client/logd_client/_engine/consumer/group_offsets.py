@@ -20,11 +20,13 @@ from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.group_reading import ChosenOffsets, FinishedPrefixes, GroupReading
 from logd_client._core.consumer.merged_commits import MergedCommits
 from logd_client._core.refusals import is_refusal
+from logd_client._core.sends import when_done
 from logd_client._engine.cluster import Cluster
 from logd_client._engine.consumer.held_commits import HeldCommit, HeldCommits, part_of
 from logd_client._engine.consumer.send_waits import PATIENCE_MS, REVIEW_MS, SendWait, wait_for_sends
 from logd_client._engine.coordinator import Coordinator, by_topic
 from logd_client._engine.ports import Clock
+from logd_client._engine.tasks import wait_until_set
 from logd_client._errors import from_proto
 from logd_client._transport.methods import COMMIT_OFFSETS, FETCH_OFFSETS
 from logd_client.values import TopicPartition
@@ -290,6 +292,14 @@ class GroupOffsets:
         """Until those made so far have their outcomes, or are given up. False: the time ran out."""
         waits = [SendWait(self._reading, each) for each in self._reading.with_unstored(partitions)]
         return await wait_for_sends(waits, self._clock, self._clock.monotonic_ms() + timeout_ms)
+
+    async def wait_for_unowned_sends(self, partitions: Iterable[TopicPartition] | None) -> None:
+        """As `wait_for_sends`, for those that belong to no record."""
+        reading, answered = self._reading, asyncio.Event()
+        when_done(reading.unowned_sends(), answered.set)
+        if not answered.is_set():
+            times_s = map(reading.time_for_sends_s, reading.assigned(partitions or ()))
+            await wait_until_set(answered, min([reading.sends_wait_s, *times_s]) * 1000)
 
     async def until_done(
         self, timeout_ms: float, partitions: Collection[TopicPartition] | None = None
