@@ -120,7 +120,7 @@ sim: $(DEV) ## the simulation alone, SEEDS=0:100 (or the one that failed)
 bench: $(DEV) ## logd beside its peers or BASE=COMMIT, as one table, in about an hour; takes ONLY=
 	$(BIN)/python -m bench $(if $(BASE),--base "$(BASE)") $(if $(ONLY),--only $(ONLY))
 
-bench-compare: $(DEV) ## the working tree's CPU time beside that of BASE=COMMIT, in minutes
+bench-compare: $(DEV) ## the working tree's CPU time beside that of BASE=COMMIT, in a quarter of an hour
 	@test -n "$(BASE)" || { echo "name a commit: make bench-compare BASE=HEAD"; exit 2; }
 	tools/in_memory.sh $(BIN)/python -m bench.compare "$(BASE)" $(if $(ONLY),--only $(ONLY))
 

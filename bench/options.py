@@ -11,6 +11,7 @@ from pathlib import Path
 
 from bench import install
 from bench.compare import checkout
+from logd.platform.system import IS_LINUX
 
 Say = Callable[[str], None]
 
@@ -42,7 +43,7 @@ def parser_of(
 def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
     """If a `base` is named, `checkout` is the folder of its build."""
     arguments = parser.parse_args()
-    if sys.platform != "linux":
+    if not IS_LINUX:
         parser.error(f"a benchmark needs Linux; this is {sys.platform}")
     if arguments.data_dir and not arguments.data_dir.is_dir():
         parser.error(f"--data-dir: {arguments.data_dir} is not a folder")
