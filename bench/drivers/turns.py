@@ -266,9 +266,11 @@ def _send_each(crowd: Crowd, count: int) -> None:
 
 def producers(task: Task, stack: ExitStack) -> Turn:
     crowd, draw = stack.enter_context(closing(Crowd())), random.Random(0)
-    places = places_of(task.address.split(","), task.topic)
+    places = [it for it in places_of(task.address.split(","), task.topic) if it.partitions]
     for place in islice(cycle(places), _PRODUCERS):
-        some = place._replace(partitions=draw.sample(place.partitions, _PARTITIONS_OF_ONE))
+        # A node that was slow at the start may lead only a few.
+        count = min(_PARTITIONS_OF_ONE, len(place.partitions))
+        some = place._replace(partitions=draw.sample(place.partitions, count))
         KafkaWriter(crowd, some, _VALUES, idempotent=True)
         crowd.poll(0)
     crowd.connect()
