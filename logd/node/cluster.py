@@ -159,9 +159,10 @@ class ClusterService:
 
     async def hidden_partitions(self, caller: Caller) -> Counter[str]:
         """`count_partitions` for the topics that the caller may not describe. It names none."""
-        self._access.check_cluster(caller, Operation.DESCRIBE)
         if self._access.mode is not Mode.ENFORCED:
+            # Before the check, which would count a second denial of one call in mode `report`.
             return Counter()
+        self._access.check_cluster(caller, Operation.DESCRIBE)
         topics = Pacer(self._clock).each(list(self._broker.image.topics.values()))
         hidden = [each async for each in topics if not self._access.may_see(caller, each.name)]
         return await paced(self._clock, count_partitions(hidden))
