@@ -41,6 +41,7 @@ def contents(folder):
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.long
 def test_a_survivor_is_recovered_only_on_purpose(shell, serve, tmp_path):
     def recover(node, *options):
         return shell.run("node", "recover", "--data-dir", str(tmp_path / str(node)), *options)
