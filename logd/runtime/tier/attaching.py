@@ -29,7 +29,7 @@ from logd.model.restore_source import RESTORE_SOURCE
 from logd.model.topic_config import MIN_ISR
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.tier.catalog import read_catalog, read_description, write_description
-from logd.runtime.tier.context import TierContext, topic_folder
+from logd.runtime.tier.context import TierContext, owner_key, topic_folder
 from logd.runtime.tier.descriptions import Description, description_key, kept_defaults
 from logd.runtime.tier.folders import FOLDER, Folders, cluster_of
 from logd.runtime.tier.owner_object import hand_over
@@ -88,7 +88,7 @@ class Attacher:
     async def topics(self, is_wanted: Callable[[str], bool]) -> list[BucketTopic]:
         """Those with a wanted name. One whose description cannot be read has an empty name."""
         # A listing of a bucket that hangs would outlast the call, and its caller blame the node.
-        await self._bucket.probe(description_key("none"))
+        await self._bucket.probe(owner_key(self._context.metadata.image))
         catalog, found = await read_catalog(self._bucket), []
         await wait_for_metadata(self._context.metadata)
         states = _states(self._context.metadata.image)
