@@ -163,8 +163,9 @@ static PyObject *tails_release(tails *self, PyObject *Py_UNUSED(none))
 
 static PyObject *tails_evict_all(tails *self, PyObject *Py_UNUSED(none))
 {
-    for (PyObject **list = &self->ready; list <= &self->delayed && !PyErr_Occurred(); list++) {
-        PyObject *all = take_all(*list);
+    PyObject *const lists[] = {self->ready, self->delayed};
+    for (size_t list = 0; list < Py_ARRAY_LENGTH(lists) && !PyErr_Occurred(); list++) {
+        PyObject *all = take_all(lists[list]);
         for (Py_ssize_t i = 0; all != NULL && i < PyList_GET_SIZE(all); i++) {
             tail *it = (tail *)PyList_GET_ITEM(all, i);
             it->is_listed = 0;
@@ -194,17 +195,16 @@ static PyObject *tails_new(PyTypeObject *type, PyObject *args, PyObject *named)
     self->track = Py_NewRef(track);
     self->memory_bytes_max = memory_bytes_max;
     self->records_max = records_max;
-    for (PyObject **each = &self->ready; each <= &self->calls; each++)
-        *each = PyList_New(0);
-    if (PyErr_Occurred())
+    if (!(self->ready = PyList_New(0)) || !(self->delayed = PyList_New(0))
+        || !(self->kept = PyList_New(0)) || !(self->resting = PyList_New(0))
+        || !(self->calls = PyList_New(0)))
         Py_CLEAR(self);
     return (PyObject *)self;
 }
 
 static int tails_traverse(tails *self, visitproc visit, void *arg)
 {
-    for (PyObject **each = &self->on_ready; each <= &self->calls; each++)
-        Py_VISIT(*each);
+    TAILS_OBJECTS(VISIT_MEMBER)
     for (Py_ssize_t i = 0; i < unsynced_count(self); i++) {
         Py_VISIT(((unsynced *)self->unsynced.at)[i].tail);
         Py_VISIT(((unsynced *)self->unsynced.at)[i].source);
@@ -226,8 +226,7 @@ static void tails_free(tails *self)
     PyObject_GC_UnTrack(self);
     tails_clear(self);
     release(&self->entries);
-    for (PyObject **each = &self->on_ready; each <= &self->calls; each++)
-        Py_XDECREF(*each);
+    TAILS_OBJECTS(DROP_MEMBER)
     Py_TYPE(self)->tp_free(self);
 }
 

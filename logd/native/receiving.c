@@ -167,8 +167,10 @@ static PyObject *receiver_new(PyTypeObject *type, PyObject *args, PyObject *name
     if (self == NULL)
         return NULL;
     self->all = (tails *)Py_NewRef(all);
-    for (size_t i = 0; i < Py_ARRAY_LENGTH(given); i++)
-        (&self->position_type)[i] = Py_NewRef(given[i]);
+    self->position_type = Py_NewRef(given[0]);
+    self->positions = Py_NewRef(given[1]);
+    self->node_epoch = Py_NewRef(given[2]);
+    self->on_positions = Py_NewRef(given[3]);
     if ((self->by_key = PyDict_New()) == NULL)
         Py_CLEAR(self);
     return (PyObject *)self;
@@ -176,18 +178,14 @@ static PyObject *receiver_new(PyTypeObject *type, PyObject *args, PyObject *name
 
 static int receiver_traverse(receiver *self, visitproc visit, void *arg)
 {
-    Py_VISIT(self->all);
-    for (PyObject **each = &self->position_type; each <= &self->by_key; each++)
-        Py_VISIT(*each);
+    RECEIVER_OBJECTS(VISIT_MEMBER)
     return 0;
 }
 
 static void receiver_free(receiver *self)
 {
     PyObject_GC_UnTrack(self);
-    for (PyObject **each = &self->position_type; each <= &self->by_key; each++)
-        Py_XDECREF(*each);
-    Py_DECREF(self->all);
+    RECEIVER_OBJECTS(DROP_MEMBER)
     Py_TYPE(self)->tp_free(self);
 }
 

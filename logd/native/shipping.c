@@ -240,8 +240,9 @@ static PyObject *shipper_new(PyTypeObject *type, PyObject *args, PyObject *named
     if (self == NULL)
         return NULL;
     self->all = (tails *)Py_NewRef(all);
-    for (size_t i = 0; i < Py_ARRAY_LENGTH(given); i++)
-        (&self->chunk_type)[i] = Py_NewRef(given[i]);
+    self->chunk_type = Py_NewRef(given[0]);
+    self->on_due = Py_NewRef(given[1]);
+    self->on_news = Py_NewRef(given[2]);
     if (!(self->by_key = PyDict_New()) || !(self->due = PyList_New(0))
         || !(self->news = PyList_New(0)))
         Py_CLEAR(self);
@@ -250,18 +251,14 @@ static PyObject *shipper_new(PyTypeObject *type, PyObject *args, PyObject *named
 
 static int shipper_traverse(shipper *self, visitproc visit, void *arg)
 {
-    Py_VISIT(self->all);
-    for (PyObject **each = &self->chunk_type; each <= &self->news; each++)
-        Py_VISIT(*each);
+    SHIPPER_OBJECTS(VISIT_MEMBER)
     return 0;
 }
 
 static void shipper_free(shipper *self)
 {
     PyObject_GC_UnTrack(self);
-    for (PyObject **each = &self->chunk_type; each <= &self->news; each++)
-        Py_XDECREF(*each);
-    Py_DECREF(self->all);
+    SHIPPER_OBJECTS(DROP_MEMBER)
     Py_TYPE(self)->tp_free(self);
 }
 

@@ -125,8 +125,7 @@ static PyObject *tail_has_role(tail *self, void *role)
 
 static int tail_traverse(tail *self, visitproc visit, void *arg)
 {
-    for (PyObject **each = (PyObject **)&self->all; each <= (PyObject **)&self->receiver; each++)
-        Py_VISIT(*each);
+    TAIL_OBJECTS(VISIT_MEMBER)
     EACH_FOLLOWER(each, self)
         Py_VISIT(each->shipper);
     return 0;
@@ -141,8 +140,7 @@ static void tail_free(tail *self)
     release(&self->followers);
     release(&self->bytes);
     release(&self->marks);
-    for (PyObject **each = (PyObject **)&self->all; each <= (PyObject **)&self->receiver; each++)
-        Py_XDECREF(*each);
+    TAIL_OBJECTS(DROP_MEMBER)
     Py_TYPE(self)->tp_free(self);
 }
 

@@ -46,7 +46,6 @@ typedef struct {
     int64_t next_offset;
 } unsynced;
 
-/* The collector visits the objects from first to last. */
 typedef struct {
     PyObject_HEAD
     PyObject *on_ready, *on_delayed, *on_evict, *track;
@@ -65,8 +64,11 @@ typedef struct {
     uint32_t trims;
     char is_committing;
 } tails;
+#define TAILS_OBJECTS(DO) \
+    DO(on_ready) DO(on_delayed) DO(on_evict) DO(track) DO(ready) DO(delayed) DO(kept) DO(resting) \
+    DO(calls)
 
-/* A leader's end of one follower's stream. The collector visits the objects from first to last. */
+/* A leader's end of one follower's stream. */
 typedef struct {
     PyObject_HEAD
     tails *all;
@@ -74,8 +76,10 @@ typedef struct {
     /* The shipped tails by their keys; lists of those with records to send, and with news. */
     PyObject *by_key, *due, *news;
 } shipper;
+#define SHIPPER_OBJECTS(DO) \
+    DO(chunk_type) DO(on_due) DO(on_news) DO(by_key) DO(due) DO(news) DO(all)
 
-/* A follower's end of that stream. The collector visits the objects from first to last. */
+/* A follower's end of that stream. */
 typedef struct {
     PyObject_HEAD
     tails *all;
@@ -83,6 +87,8 @@ typedef struct {
     /* What `node_epoch` has returned for the positions that wait. */
     int64_t read_node_epoch;
 } receiver;
+#define RECEIVER_OBJECTS(DO) \
+    DO(position_type) DO(positions) DO(node_epoch) DO(on_positions) DO(by_key) DO(all)
 
 /* A follower in sync of a shipped partition. */
 typedef struct {
@@ -100,7 +106,6 @@ enum { NO_ROLE, LEADER, FOLLOWER };
 
 struct tail {
     PyObject_HEAD
-    /* The collector visits the objects from `all` to `receiver`. */
     tails *all;
     PyObject *owner, *key, *traffic;
     /* The gathered batches that no commit has taken, or a follower's chunk. */
@@ -136,6 +141,9 @@ struct tail {
     buffer followers;
     uint8_t key_bytes[KEY_BYTES];
 };
+#define TAIL_OBJECTS(DO) \
+    DO(all) DO(owner) DO(key) DO(traffic) DO(open) DO(chunk) DO(log) DO(end_segment) \
+    DO(producers) DO(open_transactions) DO(segment) DO(waiting) DO(reply) DO(receiver)
 
 /* The cursors of one connection or stream. */
 typedef struct {
