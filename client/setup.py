@@ -53,7 +53,7 @@ def build(native: str, others: dict[str, str] | None = None) -> None:
     """Run setuptools for the project in the working directory.
 
     `native` is the folder of the codec's C sources. `others` has further extensions with their
-    folders. They may include any file of the codec.
+    folders. They may include the codec's headers.
     """
     shared = list(Path(native).glob("*.[ch]"))
     extensions = [

@@ -15,6 +15,7 @@ tests=(
     tests/sim/journal/test_{background_ledger,lazy_segments,producer_cache,recent_batches,round_writes}.py
     tests/unit/client/test_record_fields.py
     tests/unit/kafka/test_produce_codec.py
+    tests/unit/native
     tests/unit/rpc/test_replica_codec.py
     tests/unit/storage/test_runs.py
     tests/unit/wire

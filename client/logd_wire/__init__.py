@@ -23,10 +23,6 @@ exact_json      JSON whose numbers keep their digits
 http2           the HTTP/2 of both ends
 joined          protobuf messages around batches, without further copies
 flat            compiled shortcuts for flat protobuf messages
-produced        compiled steps of a node for a small request; `runs` has those for many batches
-producer_table  the producers that a node's log has in memory
-wide            the inner loop of the node's `WideSet`: `pure_wide`, or its compiled twin
-sockets         reads and writes of a node's sockets
 text            files and pipes as text
 backoff         how long to wait before trying again
 pem             certificates and keys as people save them
@@ -62,7 +58,6 @@ from logd_wire.records import Buffer, Headers, RecordView, WireRecord
 
 # To a type checker, the pure codec is what there is: the other one is held to it.
 if TYPE_CHECKING or CODEC == "pure":
-    from logd_wire._pure_chain import pass_visible, verify_chain
     from logd_wire._pure_decode import (
         decode_batch,
         decode_records,
@@ -75,7 +70,6 @@ if TYPE_CHECKING or CODEC == "pure":
     from logd_wire._pure_filter import filter_batch
     from logd_wire._pure_handling import Walk, send_noter
     from logd_wire._pure_intake import Budget, Intake, RecordFields
-    from logd_wire._pure_keymap import KeyMap
     from logd_wire._pure_outlet import (
         Lease,
         Outlet,
@@ -91,7 +85,6 @@ else:
         BatchBuilder,
         Budget,
         Intake,
-        KeyMap,
         Lease,
         Outlet,
         Place,
@@ -112,10 +105,8 @@ else:
         locate,
         murmur2,
         partition_for_key,
-        pass_visible,
         send_noter,
         shortcut,
-        verify_chain,
     )
 
 __all__ = [
@@ -128,7 +119,6 @@ __all__ = [
     "Compression",
     "Headers",
     "Intake",
-    "KeyMap",
     "Lease",
     "Outlet",
     "Place",
@@ -155,13 +145,11 @@ __all__ = [
     "murmur2",
     "note_call",
     "partition_for_key",
-    "pass_visible",
     "read_header",
     "send_noter",
     "shortcut",
     "stamp",
     "stamped_parts",
     "verify_batch",
-    "verify_chain",
     "verify_produced_batch",
 ]

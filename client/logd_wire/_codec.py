@@ -15,7 +15,7 @@ CODEC_VARIABLE: Final = "LOGD_CODEC"
 
 
 #: What an extension of today has and one of before has not.
-_NEWEST_NAME: Final = "producer_functions"
+_NEWEST_NAME: Final = "fields_as_members"
 
 
 def _chosen(wanted: str) -> str:

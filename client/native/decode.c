@@ -136,32 +136,10 @@ int speed_is_sound(const speed_state *state, const batch *checked)
     return at == checked->limit;
 }
 
-/* Parses and checks the fixed part, as read_header in logd_wire/batch.py does. */
 static int read_fixed(const speed_state *state, const uint8_t *at, int64_t available, batch *found)
 {
-    if (available < FIXED_BYTES)
-        return 0;
-    batch_fields *fields = &found->fields;
-    fields->base_offset = (int64_t)get_be(at, 8);
-    found->size = (int64_t)(int32_t)get_be(at + 8, 4) + LENGTH_PREFIX_BYTES;
-    fields->leader_epoch = (int32_t)get_be(at + 12, 4);
-    fields->attributes = (int16_t)get_be(at + 21, 2);
-    fields->last_offset_delta = (int32_t)get_be(at + 23, 4);
-    fields->base_timestamp = (int64_t)get_be(at + 27, 8);
-    fields->max_timestamp = (int64_t)get_be(at + 35, 8);
-    fields->producer_id = (int64_t)get_be(at + 43, 8);
-    fields->producer_epoch = (int16_t)get_be(at + 51, 2);
-    fields->base_sequence = (int32_t)get_be(at + 53, 4);
-    fields->records_count = (int32_t)get_be(at + 57, 4);
-    return at[16] == MAGIC && found->size >= FIXED_BYTES && found->size <= state->batch_bytes_max
-           && found->size <= available && fields->base_offset >= 0
-           && fields->last_offset_delta >= 0 && fields->last_offset_delta < state->records_max
-           && fields->base_offset < INT64_MAX - fields->last_offset_delta
-           && fields->records_count >= 0
-           && fields->records_count <= fields->last_offset_delta + 1
-           && (fields->attributes & CODEC_MASK) <= CODEC_LAST && fields->leader_epoch >= -1
-           && fields->producer_id >= -1 && fields->producer_epoch >= -1
-           && fields->base_sequence >= -1;
+    return read_fixed_part(at, available, state->batch_bytes_max, state->records_max,
+                           &found->fields, &found->size);
 }
 
 /* Puts the record area into `found`: the decompressed one, or that of `bytes` itself. */
@@ -248,7 +226,7 @@ static int check_crc(speed_state *state, PyObject *bytes, int64_t position, cons
 {
     const uint8_t *at = (const uint8_t *)PyBytes_AS_STRING(bytes) + position;
     uint32_t crc;
-    if (speed_crc(state, at + CRC_POSITION, (size_t)found->size - CRC_POSITION, &crc) < 0)
+    if (speed_crc(state->crc32c, at + CRC_POSITION, (size_t)found->size - CRC_POSITION, &crc) < 0)
         return -1;
     return crc == (uint32_t)get_be(at + CRC_FIELD_POSITION, 4);
 }
@@ -437,13 +415,6 @@ typedef struct {
     enum part order[5];
     int cyclic; /* an item of `before` or `after` may lead back to the tuple */
 } maker;
-
-int speed_is_plain_tuple(PyObject *type)
-{
-    PyTypeObject *it = (PyTypeObject *)type;
-    return PyType_Check(type) && PyType_IsSubtype(it, &PyTuple_Type)
-           && it->tp_basicsize == PyTuple_Type.tp_basicsize && it->tp_dictoffset == 0;
-}
 
 static maker wire_records(const speed_state *state)
 {

@@ -79,30 +79,6 @@ PyObject *speed_headers_tuple(const speed_state *state, const record *found, PyO
 PyObject *speed_shared_headers(const speed_state *state, const record *found, previous *last);
 void speed_forget_previous(previous *last);
 
-/* From Python 3.14 on a tuple caches its hash: one that is filled by hand has none yet. */
-static inline void forget_hash(PyTupleObject *tuple)
-{
-#if PY_VERSION_HEX >= 0x030E0000
-    tuple->ob_hash = -1;
-#else
-    (void)tuple;
-#endif
-}
-
-/* A tuple of a plain class that the collector does not know. The caller sets every item. */
-static inline PyTupleObject *untracked_tuple(PyTypeObject *type, Py_ssize_t size)
-{
-    /* A class with members pads its short rows: see members.c. */
-    int is_padded = size < ROW_MEMBERS && type->tp_alloc != PyType_GenericAlloc;
-    PyTupleObject *made = is_padded ? (PyTupleObject *)type->tp_alloc(type, size)
-                                    : PyObject_GC_NewVar(PyTupleObject, type, size);
-    if (made != NULL && is_padded)
-        PyObject_GC_UnTrack(made);
-    if (made != NULL)
-        forget_hash(made);
-    return made;
-}
-
 /* None for NULL. */
 PyObject *speed_nullable_bytes(const uint8_t *bytes, int64_t size);
 

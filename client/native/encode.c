@@ -271,25 +271,6 @@ static PyObject *placed(speed_state *state, PyObject *record, PyObject *base_off
 
 /* ---- the fixed part -------------------------------------------------------------------------- */
 
-int speed_crc(speed_state *state, const uint8_t *bytes, size_t size, uint32_t *crc)
-{
-    PyObject *view = PyMemoryView_FromMemory((char *)bytes, (Py_ssize_t)size, PyBUF_READ);
-    if (view == NULL)
-        return -1;
-    /* The last argument keeps the interpreter's lock. A batch is summed in microseconds, and a busy
-     * thread of the application would hold on to the lock for 5 ms. */
-    PyObject *found = PyObject_CallFunction(state->crc32c, "Oii", view, 0, 0);
-    Py_DECREF(view);
-    if (found == NULL)
-        return -1;
-    unsigned long value = PyLong_AsUnsignedLongMask(found);
-    Py_DECREF(found);
-    if (PyErr_Occurred())
-        return -1;
-    *crc = (uint32_t)value;
-    return 0;
-}
-
 /* The general way, with any objects for attributes, producer and epoch. */
 static PyObject *finish_any(speed_state *state, const batch_fields *fields, PyObject *leader_epoch,
                             PyObject *attributes, PyObject *const *producer, const uint8_t *area,
@@ -332,7 +313,7 @@ static PyObject *finish_plain(speed_state *state, const batch_fields *fields, Py
     put_be(to + 53, (uint64_t)fields->base_sequence, 4);
     put_be(to + 57, (uint64_t)fields->records_count, 4);
     uint32_t crc;
-    if (speed_crc(state, to + CRC_POSITION, FIXED_BYTES - CRC_POSITION + size, &crc) < 0) {
+    if (speed_crc(state->crc32c, to + CRC_POSITION, FIXED_BYTES - CRC_POSITION + size, &crc) < 0) {
         Py_DECREF(batch);
         return NULL;
     }

@@ -3,8 +3,26 @@ from typing import Any, final
 
 from logd_wire import Buffer
 
+from logd.native.chain import pass_visible as pass_visible
+from logd.native.chain import verify_chain as verify_chain
+from logd.native.key_map import KeyMap as KeyMap
+from logd.native.produced import produced_header as produced_header
+from logd.native.producer_table import ProducerTable as ProducerTable
+from logd.native.pure_wide import remove_wide as remove_wide
+from logd.native.segment_runs import copied_run as copied_run
+from logd.native.segment_runs import stamp_run as stamp_run
+from logd.native.socket_calls import receive as receive
+from logd.native.socket_calls import receive_into as receive_into
+from logd.native.socket_calls import send as send
+
 #: It grows when Python and the compiled code call each other differently.
 INTERFACE: int
+
+# The parts of `WriteThread`.
+def write_slot() -> object: ...
+def fill_slot(slot: object, writes: list[tuple[int, bytes, int]], commits: bool, /) -> None: ...
+def serve_slot(slot: object, wakes: int, reports: int, /) -> None: ...
+def empty_slot(slot: object, /) -> list[int]: ...
 
 @final
 class Hub:

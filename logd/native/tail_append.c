@@ -36,7 +36,7 @@ static int arm(tail *it, int is_journaled)
     PyObject *end = log == NULL ? NULL : PyObject_CallMethodOneArg(log, names.tail_end, mode);
     if (end != NULL && end != Py_None
         && PyArg_ParseTuple(end, "OOO!O", &segment, &table, &PyDict_Type, &open, &numbers)
-        && require(producers->is_table(table), "the producers are in a compiled table") == 0
+        && require(is_producer_table(table), "the producers are in a compiled table") == 0
         && read_numbers(numbers, &it->end, sizeof it->end) == 0) {
         it->log = Py_NewRef(log);
         it->end_segment = Py_NewRef(segment);
@@ -118,7 +118,7 @@ static int admit(const tail *it, const uint8_t *batch, int is_copy, seen *produc
     if (!is_known) {
         if (!is_copy && has_open_transaction(it, id))
             return 0;
-        is_known = producers->find(it->producers, id, &producer->epoch, &producer->last_sequence);
+        is_known = find_producer(it->producers, id, &producer->epoch, &producer->last_sequence);
     }
     if (!is_known && PyObject_Length(it->producers) + ++*new_producers > it->end.producers_max)
         return 0;
@@ -236,7 +236,7 @@ static int count_all(tail *it, span stored, int64_t append_ms)
     for (int64_t at = 0; at < stored.size; at += size_of(batch)) {
         batch = stored.at + at;
         if (((wide)end->position - end->indexed >= end->interval && add_index_entry(it) < 0)
-            || (has_sequence(batch) && producers->remember(it->producers, batch, append_ms) < 0))
+            || (has_sequence(batch) && remember_stamped(it->producers, batch, append_ms) < 0))
             return -1;
         end->max_timestamp = Py_MAX(end->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
         end->append_ms = append_ms;

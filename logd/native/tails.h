@@ -179,8 +179,6 @@ struct cursor {
     char entry_bytes, is_forgotten;
 };
 
-extern const speed_producer_functions *producers;
-
 static inline Py_ssize_t marks_count(const tail *it)
 {
     return (Py_ssize_t)(it->marks.size / sizeof(mark));

@@ -12,8 +12,8 @@ from typing import Final
 from logd_wire import Buffer
 from logd_wire.limits import KIB
 from logd_wire.platform.sockets import NO_SIGNAL
-from logd_wire.sockets import receive, receive_into, send
 
+from logd.native.socket_calls import receive, receive_into, send
 from logd.node.scheduler import Share
 
 #: One read for a protocol that has no buffer of its own.

@@ -12,9 +12,9 @@ import threading
 from io import FileIO
 from typing import Final
 
-from logd_wire import runs
+from logd.native import IS_COMPILED, compiled
 
-HAS_WRITE_THREAD: Final = hasattr(runs, "serve_slot") and hasattr(os, "eventfd")
+HAS_WRITE_THREAD: Final = IS_COMPILED and hasattr(os, "eventfd")
 _EVENT: Final = (1).to_bytes(8, sys.byteorder)
 
 
@@ -28,7 +28,7 @@ class WriteThread:
 
     def __init__(self, name: str) -> None:
         """Raises OSError if the process is out of descriptors."""
-        self._slot = runs.write_slot()
+        self._slot = compiled.write_slot()
         self._wakes, self._reports = _new_event(), _new_event()
         #: Becomes readable when a list has been executed.
         self.descriptor = self._reports.fileno()
@@ -36,14 +36,14 @@ class WriteThread:
         self._thread.start()
 
     def _serve(self) -> None:
-        runs.serve_slot(self._slot, self._wakes.fileno(), self.descriptor)
+        compiled.serve_slot(self._slot, self._wakes.fileno(), self.descriptor)
 
     def start(self, writes: list[tuple[int, bytes, int]], *, commits: bool) -> None:
         """Begin one pwrite for each (descriptor, data, position).
 
         With `commits`, the last one is written whole and synced, whatever becomes of the others.
         """
-        runs.fill_slot(self._slot, writes, commits)
+        compiled.fill_slot(self._slot, writes, commits)
         os.write(self._wakes.fileno(), _EVENT)
 
     def results(self) -> list[int]:
@@ -52,7 +52,7 @@ class WriteThread:
         In place of a count, a commit has the microseconds of its sync.
         """
         os.read(self.descriptor, len(_EVENT))
-        return runs.empty_slot(self._slot)
+        return compiled.empty_slot(self._slot)
 
     def close(self) -> None:
         """End the thread. No list may be under way."""

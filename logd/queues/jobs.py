@@ -17,9 +17,8 @@ from itertools import compress
 from operator import sub
 from typing import Any, Final, NamedTuple
 
-from logd_wire import pure_wide
-
 from logd.model.work import Placement
+from logd.native import pure_wide
 from logd.queues import steps
 from logd.queues.containers.offset_map import OffsetMap
 from logd.queues.containers.offset_rows import OffsetRows, offset_numbers

@@ -11,7 +11,7 @@ beyond the cap opens the window for duplicates of that id again.
 The ids that are idle longest may be spilled to `idle_producers`. They count like the others, and
 come back when a batch names them.
 
-    <offset>.producers   sidecar frame · the entries of `logd_wire.producer_table`
+    <offset>.producers   sidecar frame · the entries of `logd.native.producer_table`
 
 In version 2, which only a log with transactions has, `open_transactions` puts its part first. A
 marker that raises the epoch empties the window. Ids with an open transaction are never forgotten,
@@ -35,9 +35,9 @@ from logd_wire.errors import (
     OutOfOrderSequenceError,
 )
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
-from logd_wire.producer_table import BATCH, HEAD, ProducerTable, Sequenced, split_entries
 
 from logd.model.sequences import OvertakingError, UnknownProducerError
+from logd.native.producer_table import BATCH, HEAD, ProducerTable, Sequenced, split_entries
 from logd.storage.files import Files, read_all
 from logd.storage.idle_producers import IdleProducers
 from logd.storage.open_transactions import OpenTransactions

@@ -7,8 +7,8 @@ from typing import Final
 
 from logd_wire import BatchHeader
 from logd_wire.control import is_marker
-from logd_wire.runs import SegmentEnd, copied_run
 
+from logd.native.segment_runs import SegmentEnd, copied_run
 from logd.storage.damage import Damage
 from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState

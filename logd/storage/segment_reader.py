@@ -12,10 +12,10 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from logd_wire import pass_visible, verify_chain
 from logd_wire.checksum import crc32c
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_BYTES_MAX, BATCH_HEADER_BYTES
 
+from logd.native.chain import pass_visible, verify_chain
 from logd.storage.damage import Damage
 from logd.storage.handles import Handle
 from logd.storage.log_context import LogContext, index_of, readable

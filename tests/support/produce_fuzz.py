@@ -22,14 +22,14 @@ from contextlib import suppress
 
 from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
-from logd_wire import WireRecord, encode_batch, read_header, runs, verify_produced_batch
+from logd_wire import WireRecord, encode_batch, read_header, verify_produced_batch
 from logd_wire.errors import LogdError, NotLeaderError
 from logd_wire.limits import BATCH_RECORDS_MAX
-from logd_wire.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
 
 from logd.kafka.primitives import MalformedError
 from logd.kafka.produce_codec import PRODUCE, read_fields, read_request, write_success
-from logd.native import compiled
+from logd.native import compiled, segment_runs
+from logd.native.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
 from logd.observe.histogram import BOUNDS_NS, Histogram
 from logd.rpc.produce import _response
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
@@ -419,9 +419,9 @@ def fuzz_stamping(rng, counts):
         batches.append(odd_batch(rng, batch) if rng.random() < oddness else batch)
     numbers = (100, 2**40, 5_000, 2**30, 4_000, rng.choice([1, 4_096]), 50, 4, 77, 9)
     odd = (number(rng, 32) % 2**31 if rng.random() < oddness / 4 else each for each in numbers)
-    end, opened = runs.SegmentEnd(*odd), {4: None} if rng.random() < oddness else {}
+    end, opened = segment_runs.SegmentEnd(*odd), {4: None} if rng.random() < oddness else {}
     batches = [each for each in batches if is_verified(each)]
-    run = runs.stamp_run(batches, 0, end, tables[0], opened, Appended) if batches else None
+    run = segment_runs.stamp_run(batches, 0, end, tables[0], opened, Appended) if batches else None
     assert run is not None or oddness or len(batches[0]) > 16_000, "ordinary batches are stamped"
     if run is None:
         return

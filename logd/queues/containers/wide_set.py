@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from logd.queues.containers.packing import from_bytes, handed_over, to_bytes
 
 _Chunk: TypeAlias = "tuple[array[int], array[int]]"
-#: `logd_wire.pure_wide.remove_wide` or its compiled twin. The runtime passes it in, because
+#: `logd.native.pure_wide.remove_wide` or its compiled twin. The runtime passes it in, because
 #: choosing between them reads the environment.
 RemoveWide: TypeAlias = Callable[
     [Iterable[int], int, tuple[list[_Chunk], list[int], bytearray], int, Callable[[int], int]],

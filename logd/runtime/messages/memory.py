@@ -9,10 +9,10 @@ from typing import Final, cast
 
 from logd_wire import decode_batch, verify_produced_batch
 from logd_wire.errors import DataLossError, LogdError
-from logd_wire.produced import produced_header
-from logd_wire.wide import remove_wide
 
 from logd.model.queue_config import QueueConfig
+from logd.native.produced import produced_header
+from logd.native.wide import remove_wide
 from logd.queues.lengths import check_room
 from logd.queues.queue import Queue
 from logd.queues.state import State

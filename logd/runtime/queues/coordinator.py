@@ -12,10 +12,10 @@ from typing import Final
 
 from logd_wire import BatchHeader, Buffer, stamp, verify_produced_batch
 from logd_wire.errors import CoordinatorLoadingError, InvalidRecordError, LogdError
-from logd_wire.produced import produced_header
 
 from logd.metadata import ClusterImage
 from logd.model.node_config import MetricsSection
+from logd.native.produced import produced_header
 from logd.queues.arrivals import Options
 from logd.queues.lengths import check_room, refuses
 from logd.runtime.machines.driver import LeaderContext

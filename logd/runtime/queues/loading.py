@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 from logd_wire import BatchHeader
 from logd_wire.errors import DataLossError
 from logd_wire.limits import KIB, MIB
-from logd_wire.wide import remove_wide
 
 from logd.model.machines import InconsistentLogError
+from logd.native.wide import remove_wide
 from logd.queues import checkpoint
 from logd.queues.checkpoint import Needed
 from logd.queues.columns import Piece

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from logd_wire import BatchHeader, RecordView, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
-from logd_wire.produced import produced_header
 from logd_wire.records import Buffer
 
 from logd.model.topic_config import TopicConfig
+from logd.native.produced import produced_header
 
 
 def check_batch(

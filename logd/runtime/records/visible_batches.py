@@ -12,10 +12,11 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from logd_wire import WireRecord, encode_batch, iter_headers, iter_keys, pass_visible, read_header
+from logd_wire import WireRecord, encode_batch, iter_headers, iter_keys, read_header
 from logd_wire.batch import CONTROL_BIT, LENGTH_PREFIX_BYTES, MARKER_BITS, as_control, with_header
 from logd_wire.limits import KIB, MIB
 
+from logd.native.chain import pass_visible
 from logd.runtime.records.control_types import PLACEHOLDER
 from logd.storage import ReadResult
 

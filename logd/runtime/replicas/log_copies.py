@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from logd_wire import read_header, verify_batch, verify_chain
+from logd_wire import read_header, verify_batch
 from logd_wire.batch import CRC, CRC_FIELD_POSITION, CRC_POSITION, HEADER, INT64_MAX, STAMP
 from logd_wire.checksum import crc32c
 from logd_wire.errors import (
@@ -23,6 +23,7 @@ from logd_wire.errors import (
 from logd_wire.limits import BATCH_HEADER_BYTES
 from logd_wire.shield import shield
 
+from logd.native.chain import verify_chain
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import reply_to

@@ -13,8 +13,7 @@ from functools import partial
 from itertools import repeat
 from typing import Final
 
-from logd_wire import CODEC
-
+from logd.native import IS_COMPILED
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import WrittenLog
 
@@ -23,8 +22,8 @@ from logd.runtime.records.disk_operations import WrittenLog
 _STEP_LOGS: Final = 64
 #: The idlest producers are estimated from about so many.
 _SAMPLES: Final = 16_384
-#: The default bound. It takes about the same memory with either codec.
-_CACHED_DEFAULT: Final = 100_000 if CODEC == "pure" else 500_000
+#: The default bound. It takes about the same memory with either table.
+_CACHED_DEFAULT: Final = 500_000 if IS_COMPILED else 100_000
 
 
 def cached_max_of(configured: int) -> int:

@@ -41,11 +41,12 @@ from dataclasses import replace
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader, KeyMap, filter_batch, iter_keys
+from logd_wire import BatchHeader, filter_batch, iter_keys
 from logd_wire.control import without_transaction
 from logd_wire.errors import LogdError, RecordTooLargeError
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
+from logd.native.key_map import KeyMap
 from logd.storage.cleaner.output import GroupWriter
 from logd.storage.cleaner.plan import CleaningPlan, Source
 from logd.storage.cleaner.result import CleaningError

@@ -20,8 +20,6 @@ LEFT_OUT = {
     "tests/unit/wire/test_compression.py::test_bombs_take_little_memory_of_the_libraries_too": (
         "it measures with `resource`"
     ),
-    "tests/unit/wire/test_produced.py": "it imports a node",
-    "tests/unit/wire/test_sockets.py": "only a node makes these calls",
 }
 
 

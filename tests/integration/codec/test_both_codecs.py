@@ -19,7 +19,12 @@ ROOT = Path(__file__).resolve().parents[3]
 OTHER = {"pure": "compiled", "compiled": "pure"}[CODEC]
 
 #: The tests that compare the codecs do not care which is in use.
-WIRE = ("tests/unit/wire", "tests/compat/wire", "--ignore-glob=*/test_compiled*")
+WIRE = (
+    "tests/unit/wire",
+    "tests/unit/native",
+    "tests/compat/wire",
+    "--ignore-glob=*/test_compiled*",
+)
 SELECTIONS = (
     ("--hypothesis-profile=quick", *WIRE),
     long_case(WIRE),

@@ -5,9 +5,9 @@ from __future__ import annotations
 from itertools import product
 
 import pytest
-from logd_wire.wide import remove_wide
 
 from logd.model.queue_config import QueueConfig
+from logd.native.wide import remove_wide
 from logd.queues.containers.offset_map import OffsetMap
 from logd.queues.containers.offsets import PAGE, OffsetSet
 from logd.queues.ended import Ended, Ending

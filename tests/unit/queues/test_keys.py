@@ -6,10 +6,10 @@ import tracemalloc
 from bisect import bisect_left
 
 import pytest
-from logd_wire import pure_wide, wide
 
 from logd.model.queue_config import QueueConfig, Rate
 from logd.model.work import JobRetry, WorkAttach, WorkRequest
+from logd.native import pure_wide, wide
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
 from logd.queues.containers.wide_set import CHUNK_MAX, NONE, WideSet

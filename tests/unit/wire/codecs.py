@@ -13,7 +13,6 @@ from logd_wire import (
     _pure_filter,
     _pure_handling,
     _pure_intake,
-    _pure_keymap,
     _pure_outlet,
     _pure_receipts,
     partitioner,
@@ -40,7 +39,6 @@ NAMES = (
     "locate",
     "Walk",
     "send_noter",
-    "KeyMap",
     "Receipt",
     "filter_batch",
     "iter_keys",
@@ -64,7 +62,6 @@ PURE = _codec(
     _pure_filter,
     _pure_handling,
     _pure_intake,
-    _pure_keymap,
     _pure_receipts,
     partitioner,
 )

@@ -11,8 +11,10 @@ from logd_wire import (
     Compression,
     WireRecord,
     decode_batch,
+    empty_batch,
     encode_batch,
     iter_headers,
+    iter_keys,
     read_header,
     stamp,
     stamped_parts,
@@ -270,3 +272,14 @@ def test_a_producer_may_not_send_what_only_brokers_write(
 def test_what_a_producer_may_send(fields: dict[str, int]) -> None:
     batch = twin.batch_bytes(RECORD, **fields)
     assert verify_produced_batch(batch) == read_header(batch)
+
+
+@pytest.mark.parametrize("count", [1, 2, BATCH_RECORDS_MAX])
+def test_an_empty_batch_stands_for_its_offsets(count: int) -> None:
+    batch = empty_batch(70, 70 + count, 4)
+    header = verify_batch(batch, exact=True)
+    assert (header.base_offset, header.next_offset, header.leader_epoch) == (70, 70 + count, 4)
+    assert (header.records_count, header.producer_id, header.max_timestamp) == (0, -1, -1)
+    assert decode_batch(batch) == [] == list(iter_keys(batch))
+    with pytest.raises(CorruptBatchError, match="a producer sends one record"):
+        verify_produced_batch(batch)

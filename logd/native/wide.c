@@ -1,6 +1,6 @@
-/* Removal from sorted chunks of 128-bit numbers; logd_wire/pure_wide.py is the twin. */
+/* Removal from sorted chunks of 128-bit numbers; pure_wide.py is the twin. */
 
-#include "speed.h"
+#include "standalone.h"
 
 /* As `bisect_left` in a list of integers; -1 with an exception. */
 static Py_ssize_t find_chunk(PyObject *lasts, PyObject *number)
@@ -94,7 +94,7 @@ static PyObject *remove_one(const wide_set *set, PyObject *number)
     return join_halves(next_high - high - (next_low < low), next_low - low, set->half_bits);
 }
 
-PyObject *speed_remove_wide(PyObject *Py_UNUSED(module), PyObject *args)
+PyObject *native_remove_wide(PyObject *Py_UNUSED(module), PyObject *args)
 {
     wide_set set;
     PyObject *numbers;

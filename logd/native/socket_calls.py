@@ -12,7 +12,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from logd_wire._codec import CODEC
+from logd.native import IS_COMPILED
 
 __all__ = ["receive", "receive_into", "send"]
 
@@ -31,7 +31,7 @@ def pure_send(fd: int, data: bytes | bytearray | memoryview, /) -> int:
     return os.write(fd, data)
 
 
-if TYPE_CHECKING or CODEC == "pure":
+if TYPE_CHECKING or not IS_COMPILED:
     receive, receive_into, send = pure_receive, pure_receive_into, pure_send
 else:
-    from logd_wire._speed import receive, receive_into, send
+    from logd.native._compiled import receive, receive_into, send

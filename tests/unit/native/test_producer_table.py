@@ -4,8 +4,8 @@ import random
 import tracemalloc
 
 import pytest
-from logd_wire.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
 
+from logd.native.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
 from tests.support.needs import compiled_only
 
 

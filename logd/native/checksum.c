@@ -1,6 +1,6 @@
-/* CRC-32C without a call of Python. The node's extension includes this file too. */
+/* CRC-32C without a call of Python. */
 
-#include "speed.h"
+#include "standalone.h"
 
 static const uint32_t CASTAGNOLI = 0x82F63B78;
 

@@ -1,12 +1,14 @@
-"""Both codecs pass over the batches that Kafka's clients get unchanged, and no others."""
+"""Both twins pass over the batches that Kafka's clients get unchanged, and no others."""
 
 from __future__ import annotations
 
 import pytest
-from logd_wire import WireRecord, _pure_chain, empty_batch, encode_batch, pass_visible, read_header
+from logd_wire import WireRecord, empty_batch, encode_batch, read_header
 from logd_wire.batch import MARKER_BITS, as_control, with_header
 
-pytestmark = pytest.mark.parametrize("passed", [pass_visible, _pure_chain.pass_visible])
+from logd.native.chain import pass_visible, pure_pass_visible
+
+pytestmark = pytest.mark.parametrize("passed", [pass_visible, pure_pass_visible])
 SHORT, LONG = (encode_batch([WireRecord(0, 1, None, bytes(size))]) for size in (1, 30))
 
 

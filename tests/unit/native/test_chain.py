@@ -1,13 +1,15 @@
-"""Both codecs stop a chain of batches at the first one that is not valid."""
+"""Both twins stop a chain of batches at the first one that is not valid."""
 
 from __future__ import annotations
 
 from itertools import accumulate
 
 import pytest
-from logd_wire import WireRecord, _pure_chain, encode_batch, verify_chain
+from logd_wire import WireRecord, encode_batch
 
-pytestmark = pytest.mark.parametrize("verify", [verify_chain, _pure_chain.verify_chain])
+from logd.native.chain import pure_verify_chain, verify_chain
+
+pytestmark = pytest.mark.parametrize("verify", [verify_chain, pure_verify_chain])
 FIRST, EPOCH = 2**40, 7
 
 

@@ -1,4 +1,4 @@
-/* The producers of a log, packed; logd_wire/producer_table.py says what the methods do.
+/* The producers of a log, packed; producer_table.py says what the methods do.
  *
  * Entries lie one behind the other in the order of their last use. One that changes is marked as
  * gone and written again at the end, and a full area is copied without those that are gone. An
@@ -11,7 +11,7 @@
  * so any numbers come back as they were.
  */
 
-#include "speed.h"
+#include "standalone.h"
 
 enum { HEAD_BYTES = 19, BATCH_VARINTS = 3, COUNT_MAX = 255, GONE = 0x8000 };
 enum { PACKED_BYTES_MAX = 2 + (5 + COUNT_MAX * BATCH_VARINTS) * VARINT_BYTES_MAX };
@@ -296,7 +296,7 @@ static uint8_t *find_named(const table *self, PyObject *id)
     return overflow || (number == -1 && PyErr_Occurred()) ? NULL : find(self, (uint64_t)number);
 }
 
-int speed_find_producer(PyObject *producers, int64_t id, int16_t *epoch, int64_t *last_sequence)
+int find_producer(PyObject *producers, int64_t id, int16_t *epoch, int64_t *last_sequence)
 {
     const uint8_t *entry = find((table *)producers, (uint64_t)id);
     if (entry == NULL)
@@ -476,12 +476,12 @@ static void table_dealloc(table *self)
     Py_DECREF(type);
 }
 
-static int is_table(PyObject *object)
+int is_producer_table(PyObject *object)
 {
     return Py_TYPE(object)->tp_dealloc == (destructor)table_dealloc;
 }
 
-static int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms)
+int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms)
 {
     const uint32_t first = (uint32_t)get_be(stamped + 53, 4);
     const uint32_t last = (first + (uint32_t)get_be(stamped + 23, 4)) & INT32_MAX;
@@ -491,12 +491,6 @@ static int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t
                      .last_ms = (uint64_t)append_ms,
                      .epoch = (uint16_t)get_be(stamped + 51, 2)};
     return add_batch((table *)producers, it, (batch){first, last, get_be(stamped, 8), ms});
-}
-
-PyObject *speed_share_producer_functions(void)
-{
-    static speed_producer_functions functions = {is_table, speed_find_producer, remember_stamped};
-    return PyCapsule_New(&functions, SPEED_PRODUCER_FUNCTIONS, NULL);
 }
 
 #define METHOD(name, flags) {#name, (PyCFunction)(void (*)(void))table_##name, flags, NULL}
@@ -522,8 +516,8 @@ static PyType_Slot table_slots[] = {
     {0, NULL},
 };
 
-PyType_Spec speed_producer_table_spec = {
-    .name = "logd_wire._speed.ProducerTable",
+PyType_Spec producer_table_spec = {
+    .name = "logd.native._compiled.ProducerTable",
     .basicsize = sizeof(table),
     .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE,
     .slots = table_slots,

@@ -1,14 +1,18 @@
-"""Walks over consecutive stored batches; the definition of `native/chain.c`."""
+"""Walks over consecutive stored batches; the definition of `chain.c`."""
 
 from __future__ import annotations
 
 from struct import Struct
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from logd_wire.batch import CONTROL_BIT, CRC_POSITION, MAGIC, MARKER_BITS
 from logd_wire.checksum import crc32c
 from logd_wire.limits import BATCH_HEADER_BYTES
 from logd_wire.records import Buffer
+
+from logd.native import IS_COMPILED
+
+__all__ = ["pass_visible", "verify_chain"]
 
 _HEAD: Final = Struct(">qiibI2xi")
 #: The length, the low byte of the attributes, and the number of records.
@@ -16,7 +20,7 @@ _SHAPE: Final = Struct(">8xi10xB34xi")
 _LENGTH_PREFIX_BYTES: Final = 12
 
 
-def verify_chain(data: Buffer, offset: int, limit: int, epoch: int, /) -> tuple[int, int]:
+def pure_verify_chain(data: Buffer, offset: int, limit: int, epoch: int, /) -> tuple[int, int]:
     """Return the size of the valid batches at the start of `data`, and the offset behind them.
 
     They are whole, have the leader epoch `epoch`, follow each other from `offset` on, and end at
@@ -35,7 +39,7 @@ def verify_chain(data: Buffer, offset: int, limit: int, epoch: int, /) -> tuple[
     return at, offset
 
 
-def pass_visible(data: Buffer, bytes_max: int, /) -> tuple[int, int]:
+def pure_pass_visible(data: Buffer, bytes_max: int, /) -> tuple[int, int]:
     """Return the size of the visible batches at the start of `data`, and that of the last one.
 
     They are whole, end within `bytes_max`, and have records or a transaction's marker.
@@ -50,3 +54,9 @@ def pass_visible(data: Buffer, bytes_max: int, /) -> tuple[int, int]:
             break
         at, last_size = at + size, size
     return at, last_size
+
+
+if TYPE_CHECKING or not IS_COMPILED:
+    pass_visible, verify_chain = pure_pass_visible, pure_verify_chain
+else:
+    from logd.native._compiled import pass_visible, verify_chain

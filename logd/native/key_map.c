@@ -6,7 +6,7 @@
  * them stays free.
  */
 
-#include "speed.h"
+#include "standalone.h"
 
 enum { SEED_BYTES = 16 };
 
@@ -138,10 +138,9 @@ static PyObject *map_get(key_map *self, PyObject *key)
     return PyLong_FromLongLong(place_of(self, &wanted)->behind - 1);
 }
 
-static int take_seed(PyTypeObject *type, key_map *self)
+static int take_seed(key_map *self)
 {
-    speed_state *state = PyType_GetModuleState(type);
-    PyObject *seed = PyObject_CallFunction(state->urandom, "i", SEED_BYTES);
+    PyObject *seed = PyObject_CallFunction(imported.urandom, "i", SEED_BYTES);
     if (seed == NULL)
         return -1;
     if (!PyBytes_CheckExact(seed) || PyBytes_GET_SIZE(seed) != SEED_BYTES) {
@@ -174,7 +173,7 @@ static PyObject *map_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
     self->slots = PyMem_RawCalloc((size_t)slots_count, sizeof(slot));
     if (self->slots == NULL)
         PyErr_NoMemory();
-    if (self->slots == NULL || take_seed(type, self) < 0) {
+    if (self->slots == NULL || take_seed(self) < 0) {
         Py_DECREF(self);
         return NULL;
     }
@@ -212,8 +211,8 @@ static PyType_Slot map_slots[] = {
     {0, NULL},
 };
 
-PyType_Spec speed_key_map_spec = {
-    .name = "logd_wire._speed.KeyMap",
+PyType_Spec key_map_spec = {
+    .name = "logd.native._compiled.KeyMap",
     .basicsize = sizeof(key_map),
     .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE,
     .slots = map_slots,

@@ -1,6 +1,6 @@
-/* Reads and writes of non-blocking sockets that keep the GIL; the twin of logd_wire/sockets.py. */
+/* Reads and writes of non-blocking sockets that keep the GIL; the twin of socket_calls.py. */
 
-#include "speed.h"
+#include "standalone.h"
 
 #include <errno.h>
 #include <sys/socket.h>
@@ -24,7 +24,7 @@ static Py_ssize_t transfer(int fd, void *bytes, Py_ssize_t size, int sends)
     return count;
 }
 
-PyObject *speed_receive(PyObject *module, PyObject *args)
+PyObject *native_receive(PyObject *module, PyObject *args)
 {
     (void)module;
     int fd;
@@ -42,7 +42,7 @@ PyObject *speed_receive(PyObject *module, PyObject *args)
     return _PyBytes_Resize(&data, count) < 0 ? NULL : data;
 }
 
-PyObject *speed_receive_into(PyObject *module, PyObject *args)
+PyObject *native_receive_into(PyObject *module, PyObject *args)
 {
     (void)module;
     int fd;
@@ -55,7 +55,7 @@ PyObject *speed_receive_into(PyObject *module, PyObject *args)
     return count < 0 ? NULL : PyLong_FromSsize_t(count);
 }
 
-PyObject *speed_send(PyObject *module, PyObject *args)
+PyObject *native_send(PyObject *module, PyObject *args)
 {
     (void)module;
     int fd;

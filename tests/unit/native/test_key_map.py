@@ -1,28 +1,21 @@
-"""The cleaner's map of keys, in both codecs, and the batches that stand for missing ones."""
+"""The cleaner's map of keys, and its compiled twin."""
 
 from __future__ import annotations
-
-from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from logd_wire import decode_batch, empty_batch, iter_keys, verify_batch
-from logd_wire.batch import verify_produced_batch
-from logd_wire.errors import CorruptBatchError
-from logd_wire.limits import BATCH_RECORDS_MAX
 
-from tests.support.needs import needs_both
-from tests.unit.wire.codecs import PURE, both
+from logd.native.key_map import KeyMap, PureKeyMap
 
+both_twins = pytest.mark.parametrize("new_map", [PureKeyMap, KeyMap], ids=["pure", "in use"])
 MEMORY = 1 << 20
 puts = st.lists(st.tuples(st.binary(max_size=20), st.integers(0, 2**63 - 2)), max_size=60)
 
 
-@needs_both
 @given(puts)
 def test_both_remember_the_highest_offset_of_each_key(made: list[tuple[bytes, int]]) -> None:
-    maps = [codec.KeyMap(MEMORY) for codec in both()]
+    maps = [PureKeyMap(MEMORY), KeyMap(MEMORY)]
     wanted: dict[bytes, int] = {}
     for key, offset in made:
         wanted[key] = max(offset, wanted.get(key, -1))
@@ -33,11 +26,9 @@ def test_both_remember_the_highest_offset_of_each_key(made: list[tuple[bytes, in
         assert found.get(b"a key that nobody draws here") == -1
 
 
-@needs_both
-@pytest.mark.parametrize("number", [0, 1])
-def test_a_full_map_says_so_and_still_takes_what_it_knows(number: int) -> None:
-    codec: SimpleNamespace = both()[number]
-    found = codec.KeyMap(4_800)
+@both_twins
+def test_a_full_map_says_so_and_still_takes_what_it_knows(new_map: type[PureKeyMap]) -> None:
+    found = new_map(4_800)
     count = 0
     while found.put(b"key-%d" % count, count):
         count += 1
@@ -49,11 +40,9 @@ def test_a_full_map_says_so_and_still_takes_what_it_knows(number: int) -> None:
     assert all(found.get(b"key-%d" % each) == each for each in range(1, count))
 
 
-@needs_both
-@pytest.mark.parametrize("number", [0, 1])
-def test_what_is_no_key_or_offset_is_refused(number: int) -> None:
-    codec: SimpleNamespace = both()[number]
-    found = codec.KeyMap(MEMORY)
+@both_twins
+def test_what_is_no_key_or_offset_is_refused(new_map: type[PureKeyMap]) -> None:
+    found = new_map(MEMORY)
     for key in ("text", bytearray(b"x"), None):
         with pytest.raises(TypeError):
             found.put(key, 1)
@@ -63,22 +52,11 @@ def test_what_is_no_key_or_offset_is_refused(number: int) -> None:
         with pytest.raises(ValueError, match="an offset is from"):
             found.put(b"key", offset)
     with pytest.raises(ValueError, match="memory for a few keys"):
-        codec.KeyMap(10)
+        new_map(10)
     assert len(found) == 0
 
 
 def test_the_pure_map_takes_a_first_key_of_any_size() -> None:
-    found = PURE.KeyMap(200)
+    found = PureKeyMap(200)
     assert found.put(b"k" * 1000, 1)
     assert not found.put(b"l", 2)
-
-
-@pytest.mark.parametrize("count", [1, 2, BATCH_RECORDS_MAX])
-def test_an_empty_batch_stands_for_its_offsets(count: int) -> None:
-    batch = empty_batch(70, 70 + count, 4)
-    header = verify_batch(batch, exact=True)
-    assert (header.base_offset, header.next_offset, header.leader_epoch) == (70, 70 + count, 4)
-    assert (header.records_count, header.producer_id, header.max_timestamp) == (0, -1, -1)
-    assert decode_batch(batch) == [] == list(iter_keys(batch))
-    with pytest.raises(CorruptBatchError, match="a producer sends one record"):
-        verify_produced_batch(batch)

@@ -1,6 +1,6 @@
 /* Lists of file writes that run without the GIL; see logd/platform/write_thread.py. */
 
-#include "speed.h"
+#include "standalone.h"
 
 #include <errno.h>
 #include <stdatomic.h>
@@ -32,7 +32,7 @@ typedef struct {
     int commits;
 } write_slot;
 
-static const char SLOT_NAME[] = "logd_wire.write_slot";
+static const char SLOT_NAME[] = "logd.native.write_slot";
 
 static void clear_list(write_list *list)
 {
@@ -124,7 +124,7 @@ static void free_slot(PyObject *capsule)
     PyMem_Free(slot);
 }
 
-PyObject *speed_write_slot(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(none))
+PyObject *native_write_slot(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(none))
 {
     write_slot *slot = PyMem_Calloc(1, sizeof *slot);
     if (slot == NULL)
@@ -144,7 +144,7 @@ static write_slot *slot_in_state(PyObject *capsule, int state)
     return NULL;
 }
 
-PyObject *speed_fill_slot(PyObject *Py_UNUSED(module), PyObject *args)
+PyObject *native_fill_slot(PyObject *Py_UNUSED(module), PyObject *args)
 {
     PyObject *capsule, *writes;
     write_slot *slot;
@@ -157,7 +157,7 @@ PyObject *speed_fill_slot(PyObject *Py_UNUSED(module), PyObject *args)
     Py_RETURN_NONE;
 }
 
-PyObject *speed_empty_slot(PyObject *Py_UNUSED(module), PyObject *capsule)
+PyObject *native_empty_slot(PyObject *Py_UNUSED(module), PyObject *capsule)
 {
     write_slot *slot = slot_in_state(capsule, EXECUTED);
     if (slot == NULL)
@@ -166,7 +166,7 @@ PyObject *speed_empty_slot(PyObject *Py_UNUSED(module), PyObject *capsule)
     return take_results(&slot->list);
 }
 
-PyObject *speed_serve_slot(PyObject *Py_UNUSED(module), PyObject *args)
+PyObject *native_serve_slot(PyObject *Py_UNUSED(module), PyObject *args)
 {
     PyObject *capsule;
     write_slot *slot;

@@ -1,6 +1,6 @@
-/* Runs of batches on their way into a segment; logd_wire/runs.py says what the functions do. */
+/* Runs of batches on their way into a segment; segment_runs.py says what the functions do. */
 
-#include "speed.h"
+#include "standalone.h"
 
 enum { TRANSACTIONAL = 0x10, SEQUENCE_MASK = 0x7FFFFFFF };
 /* Copying a larger batch into a run costs more than a write of its own. */
@@ -9,7 +9,7 @@ enum { JOINED_BYTES_MAX = 16 * 1024 };
 enum { COPIED_BATCHES_MAX = 512 };
 enum { SHORT_CRC_BYTES_MAX = 4096 };
 
-/* A run that grows. The numbers up to `heads_crc` begin as those of `runs.SegmentEnd`. */
+/* A run that grows. The numbers up to `heads_crc` begin as those of `SegmentEnd`. */
 typedef struct {
     int64_t offset, offset_max, position, position_max, indexed, interval, max_timestamp;
     int64_t leader_epoch, append_ms, heads_crc;
@@ -64,8 +64,8 @@ static PyObject *tuple_of(PyTypeObject *type, Py_ssize_t count, PyObject *const 
 #define INT PyLong_FromLongLong
 
 /* Reads the batch at the start of `available` bytes. Returns its size, or 0 if it ends the run. */
-static int64_t look(const speed_state *state, const run *it, const uint8_t *batch,
-                    Py_ssize_t available, batch_fields *fields)
+static int64_t look(const run *it, const uint8_t *batch, Py_ssize_t available,
+                    batch_fields *fields)
 {
     if (available < FIXED_BYTES)
         return 0;
@@ -84,8 +84,8 @@ static int64_t look(const speed_state *state, const run *it, const uint8_t *batc
     const int64_t size = (int64_t)(int32_t)get_be(batch + 8, 4) + LENGTH_PREFIX_BYTES;
     const int64_t delta = f.last_offset_delta;
     const int is_valid = batch[16] == MAGIC && size >= FIXED_BYTES && size <= available
-                         && size <= state->batch_bytes_max && delta >= 0
-                         && delta < state->records_max && f.records_count >= 0
+                         && size <= imported.batch_bytes_max && delta >= 0
+                         && delta < imported.records_max && f.records_count >= 0
                          && f.records_count <= delta + 1
                          && (f.attributes & CODEC_MASK) <= CODEC_LAST && f.producer_id >= -1
                          && f.producer_epoch >= -1 && f.base_sequence >= -1;
@@ -137,7 +137,7 @@ static void count_head(run *it, const uint8_t *batch)
     it->last_crc = (int64_t)get_be(batch + CRC_FIELD_POSITION, 4);
 }
 
-/* The `runs.Run` of the counted batches. */
+/* The `Run` of the counted batches. */
 static PyObject *end_run(const run *it, PyObject *data, PyObject *places)
 {
     PyObject *counts =
@@ -171,7 +171,7 @@ static int is_next(const producers *all, PyObject *id, const batch_fields *field
         return 0;
     int16_t epoch;
     int64_t last_sequence;
-    if (!speed_find_producer(all->known, fields->producer_id, &epoch, &last_sequence))
+    if (!find_producer(all->known, fields->producer_id, &epoch, &last_sequence))
         return fields->base_sequence == 0;
     return continues(fields, epoch, last_sequence);
 }
@@ -193,31 +193,32 @@ static int admit(run *it, const producers *all, const batch_fields *fields, int6
 }
 
 /* Copies a batch behind those in `area`. Returns its size; 0: it ends the run; -1: an exception. */
-static Py_ssize_t copy_behind(byte_area *area, PyObject *batch)
+static Py_ssize_t copy_behind(buffer *area, PyObject *batch)
 {
     Py_buffer view;
     if (PyObject_GetBuffer(batch, &view, PyBUF_SIMPLE) < 0)
         return -1;
     Py_ssize_t size = view.len <= JOINED_BYTES_MAX ? view.len : 0;
-    if (size && speed_reserve(area, (size_t)size) < 0)
+    if (size && reserve(area, (size_t)size) == NULL)
         size = -1;
     if (size > 0)
-        memcpy(area->bytes + area->size, view.buf, (size_t)size);
+        memcpy(area->at + area->size, view.buf, (size_t)size);
     PyBuffer_Release(&view);
     return size;
 }
 
-PyObject *speed_stamp_run(PyObject *module, PyObject *args)
+PyObject *native_stamp_run(PyObject *Py_UNUSED(module), PyObject *args)
 {
-    const speed_state *state = PyModule_GetState(module);
     PyObject *batches, *end, *type, *places = NULL, *data = NULL, *result = NULL;
     Py_ssize_t at;
     producers all = {0};
     run it = {0};
-    byte_area area = {0};
-    if (!PyArg_ParseTuple(args, "O!nO!O!O!O", &PyList_Type, &batches, &at, &PyTuple_Type, &end,
-                          state->producer_table_type, &all.known, &PyDict_Type, &all.open, &type))
+    buffer area = {0};
+    if (!PyArg_ParseTuple(args, "O!nO!OO!O", &PyList_Type, &batches, &at, &PyTuple_Type, &end,
+                          &all.known, &PyDict_Type, &all.open, &type))
         return NULL;
+    if (!is_producer_table(all.known))
+        return PyErr_Format(PyExc_TypeError, "the producers are not in a compiled table");
     if (at < 0 || !speed_is_plain_tuple(type))
         Py_RETURN_NONE;
     if (begin_run(&it, end) < 0 || !(places = PyList_New(0)) || !(all.in_run = PyDict_New()))
@@ -226,10 +227,10 @@ PyObject *speed_stamp_run(PyObject *module, PyObject *args)
         const Py_ssize_t size = copy_behind(&area, PyList_GET_ITEM(batches, at));
         if (size <= 0)
             break;
-        uint8_t *batch = area.bytes + area.size;
+        uint8_t *batch = area.at + area.size;
         const int64_t base = it.offset;
         batch_fields fields = {0};
-        if (look(state, &it, batch, size, &fields) != size
+        if (look(&it, batch, size, &fields) != size
             || fields.max_timestamp < fields.base_timestamp
             || admit(&it, &all, &fields, size) <= 0)
             break;
@@ -245,10 +246,10 @@ PyObject *speed_stamp_run(PyObject *module, PyObject *args)
         goto done;
     if (!it.count)
         result = Py_NewRef(Py_None);
-    else if ((data = PyBytes_FromStringAndSize((char *)area.bytes, (Py_ssize_t)area.size)))
+    else if ((data = PyBytes_FromStringAndSize((char *)area.at, (Py_ssize_t)area.size)))
         result = end_run(&it, data, places);
 done:
-    speed_release(&area);
+    release(&area);
     Py_XDECREF(data);
     Py_XDECREF(places);
     Py_XDECREF(all.in_run);
@@ -258,20 +259,19 @@ done:
 }
 
 /* Whether a batch has the right CRC; 0 may come with an exception. */
-static int is_intact(speed_state *state, const uint8_t *batch, int64_t size)
+static int is_intact(const uint8_t *batch, int64_t size)
 {
     uint32_t crc;
     if (size <= SHORT_CRC_BYTES_MAX)
         crc = speed_short_crc(0, batch + CRC_POSITION, size - CRC_POSITION);
-    else if (speed_crc(state, batch + CRC_POSITION, (size_t)size - CRC_POSITION, &crc) < 0)
+    else if (speed_crc(imported.crc32c, batch + CRC_POSITION, size - CRC_POSITION, &crc) < 0)
         return 0;
     return crc == get_be(batch + CRC_FIELD_POSITION, 4);
 }
 
-PyObject *speed_copied_run(PyObject *module, PyObject *args)
+PyObject *native_copied_run(PyObject *Py_UNUSED(module), PyObject *args)
 {
-    speed_state *state = PyModule_GetState(module);
-    PyObject *batches, *end, *data = NULL, *result = NULL;
+    PyObject *batches, *end, *data = NULL, *places = NULL, *result = NULL;
     Py_ssize_t start;
     run it = {0};
     if (!PyArg_ParseTuple(args, "OnO!", &batches, &start, &PyTuple_Type, &end))
@@ -284,9 +284,9 @@ PyObject *speed_copied_run(PyObject *module, PyObject *args)
     Py_ssize_t at = start;
     while (it.count < COPIED_BATCHES_MAX) {
         batch_fields fields = {0};
-        const int64_t size = look(state, &it, bytes + at, PyBytes_GET_SIZE(batches) - at, &fields);
+        const int64_t size = look(&it, bytes + at, PyBytes_GET_SIZE(batches) - at, &fields);
         if (!size || fields.base_offset != it.offset || fields.leader_epoch != it.leader_epoch
-            || !is_intact(state, bytes + at, size) || count_batch(&it, &fields, size) < 0)
+            || !is_intact(bytes + at, size) || count_batch(&it, &fields, size) < 0)
             break;
         count_head(&it, bytes + at);
         at += size;
@@ -295,10 +295,11 @@ PyObject *speed_copied_run(PyObject *module, PyObject *args)
         goto done;
     if (!it.count)
         result = Py_NewRef(Py_None);
-    else if ((data = PySequence_GetSlice(batches, start, at)))
-        result = end_run(&it, data, state->empty_tuple);
+    else if ((data = PySequence_GetSlice(batches, start, at)) && (places = PyTuple_New(0)))
+        result = end_run(&it, data, places);
 done:
     Py_XDECREF(data);
+    Py_XDECREF(places);
     Py_XDECREF(it.index);
     Py_XDECREF(it.sequenced);
     return result;

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from logd_wire._codec import CODEC
+from logd.native import IS_COMPILED
 
 __all__ = ["remove_wide"]
 
-if TYPE_CHECKING or CODEC == "pure":
-    from logd_wire.pure_wide import remove_wide
+if TYPE_CHECKING or not IS_COMPILED:
+    from logd.native.pure_wide import remove_wide
 else:
-    from logd_wire._speed import remove_wide
+    from logd.native._compiled import remove_wide

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from logd_wire._codec import CODEC
+from logd.native import IS_COMPILED
 
 __all__ = ["BATCH", "HEAD", "ProducerTable", "Sequenced", "split_entries"]
 
@@ -99,7 +99,7 @@ class PureProducerTable:
         return [HEAD.unpack_from(each)[2] for each in list(self._entries.values())[first::step]]
 
 
-if TYPE_CHECKING or CODEC == "pure":
+if TYPE_CHECKING or not IS_COMPILED:
     ProducerTable = PureProducerTable
 else:
-    from logd_wire._speed import ProducerTable
+    from logd.native._compiled import ProducerTable

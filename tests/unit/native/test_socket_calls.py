@@ -5,12 +5,15 @@ from __future__ import annotations
 import socket
 
 import pytest
-from logd_wire import sockets
+
+from logd.native import socket_calls
 
 
 @pytest.mark.parametrize("twin", ["pure_", ""], ids=["pure", "in use"])
 def test_bytes_limits_and_ends(twin):
-    receive, receive_into, send = (getattr(sockets, twin + name) for name in sockets.__all__)
+    receive, receive_into, send = (
+        getattr(socket_calls, twin + name) for name in socket_calls.__all__
+    )
     near, far = socket.socketpair()
     near.setblocking(False)
     far.setblocking(False)

@@ -4,8 +4,8 @@ import pytest
 from logd_wire import verify_produced_batch
 from logd_wire.checksum import crc32c
 from logd_wire.errors import LogdError
-from logd_wire.produced import produced_header
 
+from logd.native.produced import produced_header
 from tests.support.kafka import batch
 from tests.support.needs import compiled_only
 

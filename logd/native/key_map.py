@@ -1,12 +1,18 @@
-"""For each key the last offset, in bounded memory: the cleaner's map, in pure Python."""
+"""For each key the last offset, in bounded memory: the cleaner's map."""
 
 from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from logd.native import IS_COMPILED
+
+__all__ = ["KeyMap"]
 
 #: What a key costs beside its own bytes: two objects, and its share of a table that doubles.
 _KEY_BYTES = 200
 
 
-class KeyMap:
+class PureKeyMap:
     """The highest offset of each key that fits in about `memory_bytes`; ValueError: too few.
 
     The compiled map keeps a hash in place of each key, so that a given amount of memory holds more
@@ -47,3 +53,9 @@ class KeyMap:
         if type(key) is not bytes:
             raise TypeError(f"a key is bytes, not {type(key).__name__:.100}")
         return self._offsets.get(key, -1)
+
+
+if TYPE_CHECKING or not IS_COMPILED:
+    KeyMap = PureKeyMap
+else:
+    from logd.native._compiled import KeyMap

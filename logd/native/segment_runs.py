@@ -3,7 +3,7 @@
 A run is adjacent batches that one write adds to a segment. The node's append of a single batch is
 the definition. A run ends before the first batch that is out of the ordinary: invalid,
 transactional, or beyond the segment's bounds. None stands for a run without batches, and is always
-the answer where the compiled codec is not in use. The node then appends that batch alone.
+the answer where the extension is not in use. The node then appends that batch alone.
 """
 
 from __future__ import annotations
@@ -11,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from logd_wire._codec import CODEC
-from logd_wire.producer_table import ProducerTable, Sequenced
 from logd_wire.records import Buffer
+
+from logd.native import IS_COMPILED
+from logd.native.producer_table import ProducerTable, Sequenced
 
 __all__ = [
     "Run",
@@ -26,7 +27,7 @@ __all__ = [
 
 
 class SegmentEnd(NamedTuple):
-    """Where a run begins, and how far it may go. runs.c reads the fields in this order.
+    """Where a run begins, and how far it may go. segment_runs.c reads the fields in this order.
 
     A plain tuple of them serves too, and is quicker to make.
     """
@@ -50,7 +51,7 @@ RunCounts = tuple[int, list[tuple[int, int, int]], int, int, int, int, int]
 Run = tuple[bytes, Sequence[Any], list[Sequenced], int, RunCounts]
 
 
-if TYPE_CHECKING or CODEC == "pure":
+if TYPE_CHECKING or not IS_COMPILED:
 
     def stamp_run(
         _batches: list[Buffer],
@@ -75,10 +76,4 @@ if TYPE_CHECKING or CODEC == "pure":
         return None
 
 else:
-    from logd_wire._speed import copied_run, stamp_run
-
-if TYPE_CHECKING or CODEC != "pure":
-    # The parts of the node's `WriteThread`. They have no pure twins.
-    from logd_wire._speed import empty_slot, fill_slot, serve_slot, write_slot
-
-    __all__ += ["empty_slot", "fill_slot", "serve_slot", "write_slot"]
+    from logd.native._compiled import copied_run, stamp_run

@@ -1,23 +1,18 @@
-/* Walks over consecutive stored batches; the twin of logd_wire/_pure_chain.py.
+/* Walks over consecutive stored batches; the twin of chain.py.
  *
  * The checksum is computed here, because a call of the package crc32c needs the GIL. */
 
-#include "speed.h"
+#include "standalone.h"
 
 enum {
-    LENGTH_AT = 8,
-    EPOCH_AT = 12,
-    MAGIC_AT = 16,
     FLAGS_AT = 22,
-    LAST_DELTA_AT = 23,
-    COUNT_AT = 57,
     CONTROL_BIT = 0x20,
     MARKER_BITS = 0x30,
     /* Less is verified sooner than another thread would give the GIL back. */
     WITH_GIL_BYTES_MAX = 256 * 1024,
 };
 
-PyObject *speed_verify_chain(PyObject *module, PyObject *args)
+PyObject *native_verify_chain(PyObject *module, PyObject *args)
 {
     (void)module;
     Py_buffer data;
@@ -47,7 +42,7 @@ PyObject *speed_verify_chain(PyObject *module, PyObject *args)
     return Py_BuildValue("LL", at, offset);
 }
 
-PyObject *speed_pass_visible(PyObject *module, PyObject *args)
+PyObject *native_pass_visible(PyObject *module, PyObject *args)
 {
     (void)module;
     Py_buffer data;
