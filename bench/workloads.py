@@ -13,6 +13,7 @@ from bench.bullmq.rig import bullmq
 from bench.crowd import loads
 from bench.fleet import Setup
 from bench.jobs.rig import jobs
+from bench.producers import restarts
 from bench.producers.generator import producers
 from bench.runs import Round, Running
 from bench.task import Figures
@@ -109,6 +110,11 @@ WORKLOADS = {
     "producers-few-3": _producers("24 partitions of three nodes", 24, nodes=3),
     # Three JVMs with 1 000 partitions saturate a small machine, so only a commit is a fair peer.
     "producers-3": _producers("1 000 partitions of three nodes", 1_000, nodes=3, peer=None),
+    "old-node": Workload(
+        (Row("300 new producers on 1 000 partitions, after twenty such sets: requests"),),
+        Lane("logd", Setup("logd"), restarts.on_old_node),
+        Lane("a new node", Setup("logd"), restarts.on_new_node),
+    ),
     "lone": _lone("one record at a time: median, ms", 1),
     "lone-3": _lone("one record at a time on three nodes: median, ms", 3),
     "amqp": _beside(

@@ -20,9 +20,10 @@ from bench.runs import Child, Round, Running
 from bench.task import Figures
 
 _SOURCES = Path(__file__).parent / "native"
-_PRODUCERS = 300
+PRODUCERS = 300
 #: Uncounted, before each round: the server has been idle during the other one's turn.
 _LEAD_IN_S = 0.3
+_VISITING_S = 0.5
 
 
 def build(folder: Path) -> Path:
@@ -52,6 +53,11 @@ class Generator:
         figures: Figures = json.loads(self._child.line())
         return figures
 
+    def visit_all(self) -> None:
+        """Go on until each producer has written to each of its partitions."""
+        while self.trial(_VISITING_S)["unvisited"]:
+            pass
+
     def close(self) -> None:
         self._child.close()
 
@@ -67,7 +73,6 @@ def producers(partitions: int, server: Running, seconds: float) -> Iterator[Roun
     program = build(server.processes.folder)
     with closing(Topics(server)) as topics:
         places = topics.places("kafka", "producers", partitions)
-        with closing(Generator(program, places, _PRODUCERS)) as generator:
-            while generator.trial(1)["unvisited"]:
-                pass
+        with closing(Generator(program, places, PRODUCERS)) as generator:
+            generator.visit_all()
             yield one_round
