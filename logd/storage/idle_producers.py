@@ -4,19 +4,20 @@
 
 The file stands in for memory: it is never synced, snapshots include its entries, and a start
 removes it. Entries are appended, the longest idle first. One that leaves only loses its bit in
-memory, and the file is rewritten when its slots are used up. A few ranges in memory cover its ids,
-so that a new producer rarely needs a search.
+memory. When the slots are used up, the stretches that count are copied to a new file. A few ranges
+in memory cover its ids, so that a new producer rarely needs a search.
 """
 
 from __future__ import annotations
 
 import errno
+import re
 import struct
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from itertools import accumulate, compress
+from itertools import accumulate
 from typing import Final
 
 from logd_wire.checksum import crc32c
@@ -31,16 +32,17 @@ _PLACE: Final = struct.Struct(">QII")
 _SLOT_BYTES: Final = _ID.size + _PLACE.size
 #: Inverted ids do not begin with zeros, so a search rarely matches across two of them.
 _INVERTED: Final = bytes(range(255, -1, -1))
-_BITS: Final = bytes.maketrans(b"01", b"\0\1")
 #: Each node hands out ids from a block of its own, so a log sees about one gap for each node.
 RANGES_MAX: Final = 32
+#: Of gaps as wide as this the highest stay open, because new ids come from the newest blocks.
+_WIDE_GAP: Final = 100
 
-#: What a write has added to the file: ids, places and entries.
+#: The ids, the places and the entries of adjacent slots.
 _Parts = tuple[bytes, bytes, bytes]
 
 
 class IdRanges:
-    """A set of ids in a fixed amount of memory. It closes its smallest gaps to stay within that."""
+    """A set of ids in a fixed amount of memory. It closes gaps to stay within that."""
 
     __slots__ = ("_firsts", "_lasts")
 
@@ -59,7 +61,7 @@ class IdRanges:
             sorted([*self._lasts, *producer_ids]),
         )
         gaps = [
-            (first - last, last, first)
+            (min(first - last, _WIDE_GAP), last, first)
             for last, first in zip(lasts, firsts[1:], strict=False)
             if first - last > 1
         ]
@@ -90,7 +92,7 @@ class IdleProducers:
     def __init__(self, files: Files, directory: str, budget: ProducerBudget) -> None:
         self.budget = budget
         self._files = files
-        self._path = join(directory, FILE_NAME)
+        self._path = self._first_path = join(directory, FILE_NAME)
         self.clear()
 
     def clear(self) -> None:
@@ -123,53 +125,85 @@ class IdleProducers:
                     self.count -= 1
         return entries
 
-    def entries(self) -> list[bytes]:
-        """Return all entries, the longest idle first."""
+    def encode(self) -> bytes:
+        """Return all entries, joined, the longest idle first."""
+        return b"".join([entries for _, _, entries in self._stretches()])
+
+    def _stretches(self) -> list[_Parts]:
+        """The adjacent slots that count. Python is too slow to visit each of them."""
         if not self.count:
             return []
         data, start = read_all(self._files, self._path), self._slots * _ID.size
+        ids = self._verified(data[: self._used * _ID.size], self._ids_crc)
         places = self._verified(data[start : start + self._used * _PLACE.size], self._places_crc)
         self._verified(data[self._slots * _SLOT_BYTES : self._size], self._entries_crc)
-        live = f"{self._live:b}".encode().translate(_BITS)[::-1]
-        return [data[at : at + size] for at, size, _ in compress(_PLACE.iter_unpack(places), live)]
+        found = []
+        for match in re.finditer("1+", f"{self._live:b}"[::-1]):
+            first, end = match.span()
+            own = places[first * _PLACE.size : end * _PLACE.size]
+            last, size, _ = _PLACE.unpack_from(own, -_PLACE.size)
+            entries = data[_PLACE.unpack_from(own)[0] : last + size]
+            found.append((ids[first * _ID.size : end * _ID.size], own, entries))
+        return found
 
     def add(self, entries: Sequence[bytes]) -> bool:
-        """Append at least one entry. False: the disk has no room, and nothing has changed."""
-        fits = self._used + len(entries) <= self._slots
-        if not fits:
-            entries = [*self.entries(), *entries]
-        if sum(map(len, entries)) + 2 * _SLOT_BYTES * len(entries) > self.budget.spare_bytes():
+        """Append at least one entry. False: the disk has no room, and none was added."""
+        data, fits = b"".join(entries), self._used + len(entries) <= self._slots
+        needed = len(data) + 2 * _SLOT_BYTES * len(entries) + (0 if fits else 2 * self._size)
+        if needed > self.budget.spare_bytes():
             return False
+        ids, sizes = b"".join([entry[: _ID.size] for entry in entries]), [*map(len, entries)]
         try:
-            if fits:
-                with closing(self._files.open(self._path)) as file:
-                    parts = _write(file, entries, self._slots, self._used, self._size)
-            else:
-                parts = self._rewrite(entries)
+            if not fits:
+                self._renew(self.count + len(entries))
+            positions = accumulate(sizes, initial=self._size)
+            places = b"".join(map(_PLACE.pack, positions, sizes, map(crc32c, entries)))
+            parts = ids.translate(_INVERTED), places, data
+            with closing(self._files.open(self._path)) as file:
+                _write(file, parts, self._slots, self._used, self._size)
         except OSError as error:
             if not is_no_space(error):
                 raise
-            self._unlink(self._path + TEMPORARY_SUFFIX)
+            self._unlink(self._next_path())
+            if not self.count:
+                self.remove()
             return False
-        ids, places, data = parts
-        self._ids_crc = crc32c(ids, self._ids_crc)
-        self._places_crc = crc32c(places, self._places_crc)
-        self._entries_crc = crc32c(data, self._entries_crc)
-        self.ids.add(struct.unpack(f">{len(entries)}q", ids.translate(_INVERTED)))
-        self._live |= (1 << len(entries)) - 1 << self._used
-        self._used += len(entries)
-        self._size += len(data)
-        self.count += len(entries)
+        self._count_written(parts)
+        self.ids.add(struct.unpack(f">{len(entries)}q", ids))
         return True
 
-    def _rewrite(self, entries: Sequence[bytes]) -> _Parts:
-        slots, path = 2 * len(entries), self._path + TEMPORARY_SUFFIX
+    def _count_written(self, parts: _Parts) -> None:
+        ids, places, entries = parts
+        count = len(ids) // _ID.size
+        self._ids_crc = crc32c(ids, self._ids_crc)
+        self._places_crc = crc32c(places, self._places_crc)
+        self._entries_crc = crc32c(entries, self._entries_crc)
+        self._live |= (1 << count) - 1 << self._used
+        self._used += count
+        self._size += len(entries)
+        self.count += count
+
+    def _next_path(self) -> str:
+        """Two names take turns, because ext4 writes a file to the disk if it replaces another."""
+        is_taken = self._slots and self._path == self._first_path
+        return self._first_path + TEMPORARY_SUFFIX if is_taken else self._first_path
+
+    def _renew(self, count: int) -> None:
+        """Copy what counts to a new file, with slots for more than `count` entries."""
+        # Logs with the same producers would otherwise all do this at the same time.
+        slots = 2 * count - count * (crc32c(self._first_path.encode()) % 64) // 128
+        ids, places, entries = bytearray(), bytearray(), bytearray()
+        for its_ids, its_places, its_entries in self._stretches():
+            ids += its_ids
+            places += _moved(its_places, slots * _SLOT_BYTES + len(entries))
+            entries += its_entries
+        parts, path = (bytes(ids), bytes(places), bytes(entries)), self._next_path()
         with closing(self._files.open(path, create=True)) as file:
-            parts = _write(file, entries, slots, 0, slots * _SLOT_BYTES)
-        self._files.rename(path, self._path)
-        self.clear()
-        self._slots, self._size = slots, slots * _SLOT_BYTES
-        return parts
+            _write(file, parts, slots, 0, slots * _SLOT_BYTES)
+        ranges = self.ids if self.count else IdRanges()
+        self.remove()
+        self._path, self._slots, self._size, self.ids = path, slots, slots * _SLOT_BYTES, ranges
+        self._count_written(parts)
 
     def remove(self) -> None:
         """Forget all entries, and unlink the file."""
@@ -193,16 +227,20 @@ class IdleProducers:
         return data
 
 
-def _write(file: File, entries: Sequence[bytes], slots: int, first: int, position: int) -> _Parts:
+def _write(file: File, parts: _Parts, slots: int, first: int, position: int) -> None:
     """Write entries at `position`, and their slots from `first` on."""
-    data, sizes = b"".join(entries), [*map(len, entries)]
-    pwrite_all(file, data, position)
-    positions = accumulate(sizes, initial=position)
-    places = b"".join(map(_PLACE.pack, positions, sizes, map(crc32c, entries)))
+    ids, places, entries = parts
+    pwrite_all(file, entries, position)
     pwrite_all(file, places, slots * _ID.size + first * _PLACE.size)
-    ids = b"".join([entry[: _ID.size] for entry in entries]).translate(_INVERTED)
     pwrite_all(file, ids, first * _ID.size)
-    return ids, places, data
+
+
+def _moved(places: bytes, position: int) -> bytes:
+    """Return the places of adjacent entries, once the first lies at `position`."""
+    # Read as one number, all of them move by one addition. No position overflows its field.
+    ones = int.from_bytes(_PLACE.pack(1, 0, 0) * (len(places) // _PLACE.size))
+    distance: int = position - _PLACE.unpack_from(places)[0]
+    return (int.from_bytes(places) + distance * ones).to_bytes(len(places))
 
 
 def _last_slot(ids: bytes, producer_id: int) -> int:

@@ -182,7 +182,7 @@ class ProducerState:
         return self.by_id.get(producer_id) if not entry and self.recall([producer_id]) else entry
 
     def _entries(self) -> bytes:
-        return b"".join([*(self.idle.entries() if self.idle else ()), self.by_id.encode()])
+        return (self.idle.encode() if self.idle else b"") + self.by_id.encode()
 
     def _all(self) -> Iterator[_Producer]:
         return map(_Producer, split_entries(self._entries()))

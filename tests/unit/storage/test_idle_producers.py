@@ -93,7 +93,8 @@ def test_the_cap_forgets_the_longest_idle_and_the_file_stays_small():
         append(log, make_batch(producer=(each, 0, 0)))
         log.producer_state.spill(each % 3)
         assert [one.producer_id for one in log.producers()] == list(range(each + 1))[-5:]
-    assert files.size(PATH) < 1_000
+    (size,) = (size for name, *_, size in files.list_dir(DIRECTORY) if name.startswith(FILE_NAME))
+    assert size < 1_000
 
 
 def test_spilled_producers_outlast_their_records_and_a_power_loss():
@@ -135,7 +136,15 @@ def test_ranges_cover_every_id_and_keep_their_widest_gaps():
     assert all(ranges.may_have(each) for each in range(20, 80))
 
 
-@pytest.mark.parametrize("position", [16, 24, 48, 90])
+def test_the_unused_ends_of_old_blocks_do_not_cover_those_of_the_newest():
+    ranges = IdRanges()
+    for block in range(2 * RANGES_MAX):
+        ranges.add([1_000 * block])
+    ranges.add([*range(100_000, 100_800), *range(101_000, 101_800)])
+    assert not ranges.may_have(100_800)
+
+
+@pytest.mark.parametrize("position", [7, 16, 24, 48, 90])
 def test_damage_never_enters_a_snapshot(position):
     log = spilling(with_producers(files := MemoryFiles(), [3]), files)
     overwrite(files, PATH, flip(content_of(files, PATH), position))
