@@ -80,18 +80,10 @@ int charge_budgets(inlet *self)
 static int is_ordinary(span bytes, int64_t records_max)
 {
     const uint8_t *at = bytes.at;
-    if (bytes.size < FIXED_BYTES || bytes.size > SMALL_BATCH_BYTES)
-        return 0;
-    const int64_t delta = signed_at(at + LAST_DELTA_AT, 4);
-    const int64_t base_ms = signed_at(at + BASE_TIME_AT, 8);
-    const int64_t producer = signed_at(at + PRODUCER_AT, 8), least = producer < 0 ? -1 : 0;
-    return signed_at(at + LENGTH_AT, 4) == bytes.size - LENGTH_PREFIX_BYTES
-           && at[MAGIC_AT] == MAGIC && get_be(at, 8) < (uint64_t)1 << 62
-           && signed_at(at + EPOCH_AT, 4) >= -1 && get_be(at + ATTRIBUTES_AT, 2) <= CODEC_LAST
-           && delta >= 0 && delta < records_max && signed_at(at + COUNT_AT, 4) == delta + 1
-           && base_ms >= -1 && signed_at(at + MAX_TIME_AT, 8) >= base_ms && producer >= -1
-           && signed_at(at + PRODUCER_EPOCH_AT, 2) >= least
-           && signed_at(at + SEQUENCE_AT, 4) >= least
+    batch_fields it;
+    int64_t size;
+    return read_fixed_part(at, bytes.size, SMALL_BATCH_BYTES, records_max, &it, &size)
+           && size == bytes.size && is_produced(&it) && it.max_timestamp >= it.base_timestamp
            && speed_short_crc(0, at + CRC_POSITION, bytes.size - CRC_POSITION)
                   == get_be(at + CRC_FIELD_POSITION, 4);
 }

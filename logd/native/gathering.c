@@ -16,8 +16,8 @@ static int64_t wall_ms(hub *self, int64_t now_ns)
     return self->read_wall_ms;
 }
 
-/* 1: `Partition.submit` would queue the batch; 0: it may not. An ordinary batch has no attribute
- * but its codec. */
+/* The compiled ones of a partition's `RULES`, and its quota. 1: the batch passes; 0: it may not.
+ * An ordinary batch has no attribute but its codec. */
 static int is_covered(hub *owner, tail *to, const checked_batch *it, int64_t now_ns)
 {
     const tail_terms *terms = &to->terms;

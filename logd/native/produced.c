@@ -2,6 +2,13 @@
 
 #include "standalone.h"
 
+int is_produced(const batch_fields *it)
+{
+    return !(it->attributes & ~CODEC_MASK) && it->records_count == it->last_offset_delta + 1
+           && it->base_timestamp >= -1 && it->max_timestamp >= -1
+           && (it->producer_id < 0 || (it->producer_epoch >= 0 && it->base_sequence >= 0));
+}
+
 PyObject *native_produced_header(PyObject *Py_UNUSED(module), PyObject *bytes)
 {
     if (!PyBytes_CheckExact(bytes))
@@ -16,10 +23,7 @@ PyObject *native_produced_header(PyObject *Py_UNUSED(module), PyObject *bytes)
     uint32_t crc;
     if (speed_crc(imported.crc32c, head + CRC_POSITION, (size_t)size - CRC_POSITION, &crc) < 0)
         return NULL;
-    if (crc != get_be(head + CRC_FIELD_POSITION, 4) || it->attributes & ~CODEC_MASK
-        || it->records_count != it->last_offset_delta + 1 || it->base_timestamp < -1
-        || it->max_timestamp < -1
-        || (it->producer_id >= 0 && (it->producer_epoch < 0 || it->base_sequence < 0)))
+    if (crc != get_be(head + CRC_FIELD_POSITION, 4) || !is_produced(it))
         Py_RETURN_NONE;
     const int64_t values[] = {
         it->base_offset, size - LENGTH_PREFIX_BYTES, it->leader_epoch, MAGIC, crc,

@@ -56,6 +56,8 @@ PyObject *native_pass_visible(PyObject *module, PyObject *args);
 extern PyType_Spec key_map_spec;
 
 /* produced.c */
+/* Whether a producer may send a batch that `read_fixed_part` has passed. */
+int is_produced(const batch_fields *it);
 PyObject *native_produced_header(PyObject *module, PyObject *bytes);
 
 /* producer_table.c */

@@ -66,22 +66,6 @@ static int has_sequence(const uint8_t *batch)
     return signed_at(batch + PRODUCER_AT, 8) >= 0 && signed_at(batch + SEQUENCE_AT, 4) >= 0;
 }
 
-static int is_ordinary(const tail *it, const uint8_t *batch, int64_t available)
-{
-    if (available < FIXED_BYTES)
-        return 0;
-    const int64_t size = size_of(batch), offsets = offsets_of(batch);
-    const int64_t count = signed_at(batch + COUNT_AT, 4);
-    const uint64_t attributes = get_be(batch + ATTRIBUTES_AT, 2);
-    return batch[MAGIC_AT] == MAGIC && size >= FIXED_BYTES
-           && size <= Py_MIN(available, JOURNALED_BYTES_MAX) && offsets > 0
-           && offsets <= it->all->records_max && count >= 0 && count <= offsets
-           && (attributes & CODEC_MASK) <= CODEC_LAST && !(attributes & TRANSACTIONAL_BIT)
-           && signed_at(batch + PRODUCER_AT, 8) >= -1
-           && signed_at(batch + PRODUCER_EPOCH_AT, 2) >= -1
-           && signed_at(batch + SEQUENCE_AT, 4) >= -1;
-}
-
 /* A producer as the batches that have been checked leave it. It counts for one `check`. */
 typedef struct {
     int64_t id, last_sequence;
@@ -146,11 +130,15 @@ static int64_t check_all(const tail *it, span batches, int is_copy, int64_t *new
     int64_t count = 0, offset = it->end.offset;
     for (int64_t at = 0; at < batches.size; at += size_of(batches.at + at), count++) {
         const uint8_t *batch = batches.at + at;
-        if (!is_ordinary(it, batch, batches.size - at)
+        batch_fields fields;
+        int64_t size;
+        if (!read_fixed_part(batch, batches.size - at, JOURNALED_BYTES_MAX, it->all->records_max,
+                             &fields, &size)
+            || fields.attributes & TRANSACTIONAL_BIT
             || (wide)offset + offsets_of(batch) > Py_MIN((wide)it->end.offset_max + 1, INT64_MAX))
             return 0;
         if (is_copy ? !is_intact_copy(it, batch, offset)
-                    : signed_at(batch + MAX_TIME_AT, 8) < signed_at(batch + BASE_TIME_AT, 8))
+                    : fields.max_timestamp < fields.base_timestamp)
             return 0;
         if (has_sequence(batch)) {
             seen *producer = find_seen(signed_at(batch + PRODUCER_AT, 8), check, bits);

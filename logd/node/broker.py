@@ -40,7 +40,6 @@ from logd.metadata import (
 )
 from logd.metadata.access import AccessCommand
 from logd.model.ids import ClusterId, LogIndex, NodeId, TopicId, TopicPartitionId
-from logd.model.mirror_source import being_mirrored
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.restore_source import being_restored
 from logd.model.topic_config import TopicConfig
@@ -344,11 +343,11 @@ class Broker:
         *,
         admit: Admit | None = None,
     ) -> None:
-        """As `produce`, after `check_writable`; what is refused at once is raised."""
+        """As `produce`, after `check_writable`; what is refused at once is raised.
+
+        Gathered batches never come here, so a new refusal belongs into the partition's `RULES`.
+        """
         partition = self._partitions.get(key) or self._partitions.copy_of(key, self.image)
-        if partition.config.refuses_writes:
-            refusal = being_restored if partition.config.is_restoring else being_mirrored
-            raise refusal(partition.topic)
         if self.quotas.topics.full:
             self.quotas.topics.check(partition, records)
         if partition.config.queue is None:

@@ -504,9 +504,9 @@ BUGS = (
     ),
     Bug(
         "tails-serve-no-reader",
-        "logd/runtime/records/tail_terms.py",
-        "epoch if may_read and standing.is_served else _NONE,",
-        "_NONE,",
+        "logd/runtime/records/partition.py",
+        "epoch if may_read and is_served and not self.config.is_restoring else -1,",
+        "-1,",
         tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "0 reads served by tails",
     ),

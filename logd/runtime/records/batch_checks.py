@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from logd_wire import BatchHeader, RecordView, iter_keys, verify_batch, verify_produced_batch
 from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError, RecordTooLargeError
 from logd_wire.records import Buffer
@@ -10,19 +12,27 @@ from logd.model.topic_config import TopicConfig
 from logd.native.produced import produced_header
 
 
-def check_batch(
-    name: str, config: TopicConfig, records: Buffer, header: BatchHeader | None, own: bool
-) -> BatchHeader:
-    """Return the header of one whole batch; `name` is that of the partition. Raises LogdError.
+@dataclass(slots=True)
+class Offer:
+    """One whole batch, as it is given to a partition."""
 
-    A batch with a `header` is verified already. `own`: this node made the batch, so its size and
-    flags may be what no producer's may.
-    """
+    records: Buffer
+    leader_epoch: int
+    acks: int
+    #: None until it is verified.
+    header: BatchHeader | None
+    #: This node made it, so its size and flags may be what no producer's may.
+    own: bool
+
+
+def check_batch(name: str, config: TopicConfig, offer: Offer) -> BatchHeader:
+    """Return the batch's header; `name` is that of the partition. Raises LogdError."""
+    records, own = offer.records, offer.own
     # A queue without a limit of its own has one for AMQP and one for producers, at their services.
     is_checked = config.queue is not None and not config.sets_message_bytes
     if len(records) > config.max_message_bytes and not (own or is_checked):
         check_size(name, config, len(records))
-    if header := header or produced_header(records):
+    if header := offer.header or produced_header(records):
         return header
     try:
         return verify_batch(records, exact=True) if own else verify_produced_batch(records)

@@ -9,11 +9,13 @@ import threading
 from contextlib import asynccontextmanager
 
 import pytest
+from logd_wire.errors import InvalidRecordError
 
 from logd.kafka.connection import OWED_MAX, ConnectionPhase
 from logd.kafka.errors import Code
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.runtime.adapters import ThreadDisk
+from logd.runtime.records import partition
 from logd.runtime.records.disk_writing import Writing
 from logd.storage.real_files import RealFile
 from tests.integration.kafka.test_connections import stalled_disk
@@ -385,3 +387,20 @@ async def test_a_second_batch_is_taken_while_the_first_is_written(kafka):
         await send_lent(client, first)
         await send_lent(client, second)
     assert [produced(await client.receive()) for _ in range(2)] == [[(0, 3)], [(0, 4)]]
+
+
+async def test_a_new_rule_holds_for_gathered_batches_while_it_applies(kafka, monkeypatch):
+    def refuse(_partition, _offer):
+        raise InvalidRecordError("the topic is protected")
+
+    added = partition.Rule(lambda it: it.config.retention_ms == 60_000, refuse)
+    monkeypatch.setattr(partition, "RULES", (*partition.RULES, added))
+    client, broker = await lent(kafka), kafka.node.broker
+    for retention, code in (("1m", Code.INVALID_RECORD), ("2m", Code.NONE)):
+        await broker.topics.alter_topic(
+            "t", set_config={"retention.ms": retention}, delete_config=[]
+        )
+        taken = client.inlet.taken
+        for _ in range(3):
+            assert produced(await client.call("Produce", 9, **ONE))[0][0] == code
+        assert client.inlet.taken > taken

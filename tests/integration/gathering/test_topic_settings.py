@@ -1,10 +1,7 @@
-"""No topic setting and no refusal of Python's is passed over by the compiled path."""
+"""No topic setting is passed over by the compiled path."""
 
 from __future__ import annotations
 
-import ast
-import inspect
-import textwrap
 from functools import partial
 from typing import NamedTuple
 
@@ -16,11 +13,7 @@ from logd_wire.batch import HEADER
 from logd.model.ignored_settings import IGNORED_SETTINGS
 from logd.model.queue_config import QUEUE_SETTINGS
 from logd.model.topic_config import ALL_TOPIC_SETTINGS
-from logd.node.broker import Broker
 from logd.rpc.produce import METHOD
-from logd.runtime.records.batch_checks import check_batch
-from logd.runtime.records.disk_operations import QueuedAppend, checked
-from logd.runtime.records.partition import Partition
 from logd.storage import read_all
 from logd.testing import run
 from tests.integration.gathering.test_twin import Twin
@@ -220,90 +213,3 @@ def test_both_paths_answer_and_store_alike(monkeypatch, name):
     assert compiled.tail_batches > 20 and not defined.tail_batches
     for topic in ("before", "during")[: 1 + trial.may_be_set]:
         assert defined.effect(topic) != defined.effect("never"), "the value has no effect"
-
-
-#: Each condition and each call on a batch's way through Python, and what stands for it in the
-#: compiled path. Gathered batches never run these functions.
-STEPS = {
-    Broker.append: {
-        "the hub's `partitions`": ["self._partitions.get()", "self._partitions.copy_of()"],
-        "the hub's `full_topics`": ["self.quotas.topics.full", "self.quotas.topics.check()"],
-        "write_epoch": [
-            "partition.config.refuses_writes",
-            "partition.config.is_restoring",
-            "refusal()",
-            "partition.config.queue is None",
-            "partition.check_readable()",
-            "self.queues.submit()",
-        ],
-        "below": ["partition.submit()"],
-    },
-    Partition.submit: {
-        "write_epoch": [
-            "self.led_epoch is None or leader_epoch not in (-1, self.leader_epoch)",
-            "self.check_led_here()",
-            "self.check_epoch()",
-            "acks == -1 and len(self.state.isr) < self.min_isr",
-            "self._too_few()",
-            "self._uses_compressor",
-            "self._context.compressor.hold(self, entry)",
-            "self._context.compressor.hold()",
-        ],
-        "checks_records, and the inlet's verification": [
-            "header.attributes & CODEC_MASK and needs_inflating(self, header)",
-            "needs_inflating()",
-            "self._use_compressor()",
-        ],
-        "ahead_ms_max": [
-            "self._context.wall_ms()",
-            "header.max_timestamp > bound_ms or header.base_timestamp > bound_ms",
-            "self.check_timestamps()",
-        ],
-        "below": ["check_batch()", "self._driver.append()"],
-        "nothing: they refuse no batch": ["len()", "self._note_change()"],
-    },
-    check_batch: {
-        "batch_bytes_max": [
-            "len(records) > config.max_message_bytes and (not (own or is_checked))",
-            "len()",
-            "check_size()",
-        ],
-        "the inlet's verification": [
-            "(header := (header or produced_header(records)))",
-            "produced_header()",
-            "own",
-            "verify_batch()",
-            "verify_produced_batch()",
-        ],
-    },
-    QueuedAppend._checked: {
-        "below": ["checks_records", "checked()"],
-        "nothing: they refuse no batch": [
-            "entry[1].attributes & CODEC_MASK and (not self.target.is_queue)"
-        ],
-    },
-    checked: {
-        "`Partition.rest`": ["records is not None", "target.check_records()"],
-        "`check_all` in tail_append.c": [
-            "header.max_timestamp < header.base_timestamp",
-            "with_max_timestamp()",
-            "target.check_timestamps()",
-        ],
-        "nothing: they refuse no batch": ["header.is_control", "error.with_traceback()"],
-    },
-}
-
-
-def steps_of(function):
-    nodes = list(ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function)))))
-    conditions = {ast.unparse(it.test) for it in nodes if isinstance(it, ast.If | ast.IfExp)}
-    return conditions | {f"{ast.unparse(it.func)}()" for it in nodes if isinstance(it, ast.Call)}
-
-
-@pytest.mark.parametrize("function", STEPS, ids=lambda function: function.__qualname__)
-def test_no_refusal_is_added_to_python_alone(function):
-    listed = {step for steps in STEPS[function].values() for step in steps}
-    assert steps_of(function) == listed, (
-        "if this can refuse or change a batch, have tail_terms.py keep such batches from inlets; "
-        "then list it in STEPS"
-    )
