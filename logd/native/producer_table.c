@@ -13,6 +13,8 @@
 
 #include "standalone.h"
 
+#include <structmember.h>
+
 enum { HEAD_BYTES = 19, BATCH_VARINTS = 3, COUNT_MAX = 255, GONE = 0x8000 };
 enum { PACKED_BYTES_MAX = 2 + (5 + COUNT_MAX * BATCH_VARINTS) * VARINT_BYTES_MAX };
 
@@ -24,6 +26,8 @@ typedef struct {
     size_t slots_count, slots_used, count;
     uint64_t origin_ms, origin_offset; /* of the first entry; others store their distance */
     size_t window_batches;
+    Py_ssize_t spilled;
+    PyObject *spilled_ranges; /* bytes, or NULL for none */
 } table;
 
 typedef struct {
@@ -189,6 +193,12 @@ static void drop(table *self, uint8_t *entry)
     entry[0] |= GONE >> 8;
     self->live_bytes -= size_of(entry);
     self->count--;
+}
+
+static void skip_gone(table *self)
+{
+    while (self->first < self->end && is_gone(self->area + self->first))
+        self->first += size_of(self->area + self->first);
 }
 
 /* Makes the bytes up to `end` the newest entry, in place of any with its id. -1: MemoryError. */
@@ -394,13 +404,9 @@ static PyObject *table_idlest(table *self, PyObject *args)
     const uint8_t *entry;
     size_t at = self->first;
     while (found && PyList_GET_SIZE(found) < count && (entry = next_live(self, &at))) {
-        PyObject *id = PyLong_FromLongLong((int64_t)id_of(entry));
-        PyObject *item = id ? unpacked(self, entry) : NULL;
-        const int is_kept = item ? PyDict_Contains(kept, id) : -1;
+        const int is_kept = is_producer_in(kept, (int64_t)id_of(entry));
         if (is_kept <= 0)
-            push(&found, is_kept ? NULL : Py_NewRef(item));
-        Py_XDECREF(id);
-        Py_XDECREF(item);
+            push(&found, is_kept ? NULL : unpacked(self, entry));
     }
     return found;
 }
@@ -417,8 +423,7 @@ static PyObject *table_remove(table *self, PyObject *entries)
         if (entry != NULL)
             drop(self, entry);
     }
-    while (self->first < self->end && is_gone(self->area + self->first))
-        self->first += size_of(self->area + self->first);
+    skip_gone(self);
     if (3 * self->live_bytes < 2 * self->capacity && repack(self, 0) < 0)
         return NULL;
     Py_RETURN_NONE;
@@ -472,6 +477,7 @@ static void table_dealloc(table *self)
 {
     PyTypeObject *type = Py_TYPE(self);
     PyMem_Free(self->slots);
+    Py_XDECREF(self->spilled_ranges);
     type->tp_free(self);
     Py_DECREF(type);
 }
@@ -481,8 +487,65 @@ int is_producer_table(PyObject *object)
     return Py_TYPE(object)->tp_dealloc == (destructor)table_dealloc;
 }
 
-int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms)
+int may_be_spilled(PyObject *producers, int64_t id)
 {
+    const table *self = (table *)producers;
+    if (self->spilled <= 0 || self->spilled_ranges == NULL)
+        return 0;
+    int64_t range[2];
+    const char *all = PyBytes_AS_STRING(self->spilled_ranges);
+    /* New ids are mostly the highest, so the search begins there. */
+    for (size_t at = (size_t)PyBytes_GET_SIZE(self->spilled_ranges) / sizeof range; at-- > 0;) {
+        memcpy(range, all + at * sizeof range, sizeof range);
+        if (range[0] <= id)
+            return id <= range[1];
+    }
+    return 0;
+}
+
+int64_t next_idlest(PyObject *producers, size_t *at)
+{
+    *at = Py_MAX(*at, ((table *)producers)->first);
+    const uint8_t *entry = next_live((table *)producers, at);
+    return entry == NULL ? -1 : (int64_t)id_of(entry);
+}
+
+int is_producer_in(PyObject *dictionary, int64_t id)
+{
+    if (!PyDict_GET_SIZE(dictionary))
+        return 0;
+    PyObject *key = PyLong_FromLongLong(id);
+    const int result = key == NULL ? -1 : PyDict_Contains(dictionary, key);
+    Py_XDECREF(key);
+    return result;
+}
+
+/* As `ProducerState._forget_idle`, for one id. */
+static int forget_idlest(table *self, int64_t ids_max, PyObject *kept)
+{
+    if ((int64_t)self->count + self->spilled - PyDict_GET_SIZE(kept) <= ids_max)
+        return 0;
+    if (self->spilled > 0) {
+        self->spilled--;
+        return 0;
+    }
+    skip_gone(self);
+    size_t at = self->first;
+    for (const uint8_t *entry; (entry = next_live(self, &at));) {
+        const int is_kept = is_producer_in(kept, (int64_t)id_of(entry));
+        if (is_kept == 0)
+            drop(self, (uint8_t *)entry);
+        if (is_kept <= 0)
+            return is_kept;
+    }
+    return 0;
+}
+
+int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms,
+                     int64_t ids_max, PyObject *kept)
+{
+    table *self = (table *)producers;
+    const size_t before = self->count;
     const uint32_t first = (uint32_t)get_be(stamped + 53, 4);
     const uint32_t last = (first + (uint32_t)get_be(stamped + 23, 4)) & INT32_MAX;
     const int knows_time = get_be(stamped + 21, 2) & APPEND_TIME_BIT;
@@ -490,7 +553,17 @@ int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append
     const head it = {.id = get_be(stamped + 43, 8),
                      .last_ms = (uint64_t)append_ms,
                      .epoch = (uint16_t)get_be(stamped + 51, 2)};
-    return add_batch((table *)producers, it, (batch){first, last, get_be(stamped, 8), ms});
+    if (add_batch(self, it, (batch){first, last, get_be(stamped, 8), ms}) < 0)
+        return -1;
+    return self->count > before ? forget_idlest(self, ids_max, kept) : 0;
+}
+
+static PyObject *table_set_spilled_ranges(table *self, PyObject *ranges)
+{
+    if (!PyBytes_CheckExact(ranges))
+        return PyErr_Format(PyExc_TypeError, "the ranges are bytes");
+    Py_XSETREF(self->spilled_ranges, Py_NewRef(ranges));
+    Py_RETURN_NONE;
 }
 
 #define METHOD(name, flags) {#name, (PyCFunction)(void (*)(void))table_##name, flags, NULL}
@@ -503,7 +576,13 @@ static PyMethodDef table_methods[] = {
     METHOD(idlest, METH_VARARGS),
     METHOD(remove, METH_O),
     METHOD(last_uses, METH_VARARGS),
+    METHOD(set_spilled_ranges, METH_O),
     {NULL, NULL, 0, NULL},
+};
+
+static PyMemberDef table_members[] = {
+    {"spilled", T_PYSSIZET, offsetof(table, spilled), 0, NULL},
+    {0},
 };
 
 static PyType_Slot table_slots[] = {
@@ -511,6 +590,7 @@ static PyType_Slot table_slots[] = {
     {Py_tp_new, table_new},
     {Py_tp_dealloc, table_dealloc},
     {Py_tp_methods, table_methods},
+    {Py_tp_members, table_members},
     {Py_sq_length, table_length},
     {Py_sq_contains, table_contains},
     {0, NULL},

@@ -45,6 +45,11 @@ class PureProducerTable:
     def __init__(self, window_batches: int, /) -> None:
         self._window_bytes = window_batches * BATCH.size
         self._entries: OrderedDict[int, bytes] = OrderedDict()
+        #: How many more the log has in its file. A tail lowers it to forget the idlest of those.
+        self.spilled = 0
+
+    def set_spilled_ranges(self, ranges: bytes, /) -> None:
+        """Tell a tail which ids the file may have: ascending pairs of the first and last."""
 
     def __len__(self) -> int:
         return len(self._entries)

@@ -66,8 +66,16 @@ extern PyType_Spec producer_table_spec;
 int is_producer_table(PyObject *object);
 /* 0: the ProducerTable lacks the id. A last sequence of -1: it has no batch in its epoch. */
 int find_producer(PyObject *producers, int64_t id, int16_t *epoch, int64_t *last_sequence);
-/* As `remember`, for one stamped batch that has a sequence. -1: MemoryError. */
-int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms);
+/* For an id that the table lacks. 0: the log's file of idle producers lacks it too. */
+int may_be_spilled(PyObject *producers, int64_t id);
+/* The ids in the table, the longest idle first, and then -1. `at` begins as 0. */
+int64_t next_idlest(PyObject *producers, size_t *at);
+/* Whether the id is a key of the dictionary. -1: an exception is set. */
+int is_producer_in(PyObject *dictionary, int64_t id);
+/* As `ProducerState.remember`, for one stamped batch that has a sequence. The ids in the
+ * dictionary `kept` have open transactions. -1: an exception is set. */
+int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms,
+                     int64_t ids_max, PyObject *kept);
 
 /* segment_runs.c */
 PyObject *native_stamp_run(PyObject *module, PyObject *args);

@@ -82,16 +82,6 @@ static seen *find_seen(int64_t id, uint64_t check, int bits)
     return all + at;
 }
 
-static int has_open_transaction(const tail *it, int64_t id)
-{
-    if (!PyDict_GET_SIZE(it->open_transactions))
-        return 0;
-    PyObject *key = PyLong_FromLongLong(id);
-    const int result = key == NULL ? -1 : PyDict_Contains(it->open_transactions, key);
-    Py_XDECREF(key);
-    return result;
-}
-
 /* Whether the batch may be remembered. A leader's batch need not be the next of its producer. */
 static int admit(const tail *it, const uint8_t *batch, int is_copy, seen *producer, uint64_t check,
                  int64_t *new_producers)
@@ -100,17 +90,35 @@ static int admit(const tail *it, const uint8_t *batch, int is_copy, seen *produc
     const int16_t epoch = (int16_t)signed_at(batch + PRODUCER_EPOCH_AT, 2);
     int is_known = producer->check == check;
     if (!is_known) {
-        if (!is_copy && has_open_transaction(it, id))
+        if (!is_copy && is_producer_in(it->open_transactions, id))
             return 0;
         is_known = find_producer(it->producers, id, &producer->epoch, &producer->last_sequence);
     }
-    if (!is_known && PyObject_Length(it->producers) + ++*new_producers > it->end.producers_max)
+    if (!is_known && may_be_spilled(it->producers, id))
         return 0;
+    *new_producers += !is_known;
     const int is_next = is_known ? producer->epoch == epoch && producer->last_sequence >= 0
                                        && ((producer->last_sequence + 1) & INT32_MAX) == first
                                  : first == 0;
     *producer = (seen){id, (first + offsets_of(batch) - 1) & INT32_MAX, check, epoch};
     return is_copy || is_next;
+}
+
+/* Whether the new producers of a run could make the log forget another of the same run. */
+static int displaces_any(const tail *it, int64_t new_producers, uint64_t check, int bits)
+{
+    const int64_t beyond = PyObject_Length(it->producers) + new_producers - it->end.producers_max;
+    if (!new_producers || beyond <= 0)
+        return 0;
+    size_t at = 0;
+    /* Those with open transactions are passed over, so as many others may go. */
+    int64_t count = Py_MIN(beyond, new_producers) + PyDict_GET_SIZE(it->open_transactions);
+    while (count-- > 0) {
+        const int64_t id = next_idlest(it->producers, &at);
+        if (id < 0 || find_seen(id, check, bits)->check == check)
+            return 1;
+    }
+    return 0;
 }
 
 static int is_intact_copy(const tail *it, const uint8_t *batch, int64_t offset)
@@ -147,7 +155,7 @@ static int64_t check_all(const tail *it, span batches, int is_copy, int64_t *new
         }
         offset += offsets_of(batch);
     }
-    return count;
+    return displaces_any(it, *new_producers, check, bits) ? 0 : count;
 }
 
 /* ---- appending ------------------------------------------------------------------------------- */
@@ -224,7 +232,9 @@ static int count_all(tail *it, span stored, int64_t append_ms)
     for (int64_t at = 0; at < stored.size; at += size_of(batch)) {
         batch = stored.at + at;
         if (((wide)end->position - end->indexed >= end->interval && add_index_entry(it) < 0)
-            || (has_sequence(batch) && remember_stamped(it->producers, batch, append_ms) < 0))
+            || (has_sequence(batch)
+                && remember_stamped(it->producers, batch, append_ms, it->end.producers_max,
+                                    it->open_transactions) < 0))
             return -1;
         end->max_timestamp = Py_MAX(end->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
         end->append_ms = append_ms;

@@ -54,6 +54,10 @@ class IdRanges:
         at = bisect_left(self._lasts, producer_id)
         return at < len(self._lasts) and self._firsts[at] <= producer_id
 
+    def encode(self) -> bytes:
+        """Return the first and the last id of each range, as this machine stores an int64."""
+        return array("q", sorted(self._firsts + self._lasts)).tobytes()
+
     def add(self, producer_ids: Sequence[int]) -> None:
         # The two ends are sorted apart. A gap is where as many ranges have ended as have begun.
         firsts, lasts = (
@@ -105,10 +109,11 @@ class IdleProducers:
         self._live = 0
         self.count = 0
 
-    def forget_oldest(self) -> None:
-        """Forget the producer that is idle longest. No I/O."""
-        self._live &= self._live - 1
-        self.count -= 1
+    def keep_newest(self, count: int) -> None:
+        """Forget the producers that are idle longest, until so many are left. No I/O."""
+        if count < self.count:
+            self._live ^= int(f"{self._live:b}".replace("1", "0", count), 2)
+            self.count = count
 
     def take(self, producer_ids: Iterable[int]) -> list[bytes]:
         """Remove and return the entries of these ids. Raises WouldWait on the loop."""

@@ -130,7 +130,7 @@ class ProducerState:
         self._identity = object()
 
     def __len__(self) -> int:
-        return len(self.by_id) + (self.idle.count if self.idle else 0)
+        return len(self.by_id) + self.by_id.spilled
 
     @property
     def cached(self) -> int:
@@ -139,7 +139,7 @@ class ProducerState:
 
     def spill_to(self, idle: IdleProducers | None) -> None:
         """Take a file over, and use it at once if the node's memory has no room. Raises OSError."""
-        self.idle = idle
+        self.idle, self.by_id.spilled = idle, 0
         if idle:
             idle.remove()
             if self.cached > idle.budget.room:
@@ -149,13 +149,22 @@ class ProducerState:
     def close(self) -> None:
         """Unlink the file, after the last snapshot. Raises OSError."""
         if self.idle:
+            self.by_id.spilled = 0
             self.idle.remove()
+
+    def _file(self) -> IdleProducers | None:
+        """`idle`, without the ids that were forgotten since its last use."""
+        if self.idle:
+            self.idle.keep_newest(self.by_id.spilled)
+        return self.idle
 
     def spill(self, count: int) -> bool:
         """Move up to so many ids to the file; False: none could be moved. Raises OSError."""
-        entries = self.by_id.idlest(count, self._open)
-        if not (entries and self.idle and self.idle.add(entries)):
+        entries, idle = self.by_id.idlest(count, self._open), self._file()
+        if not (entries and idle and idle.add(entries)):
             return False
+        self.by_id.set_spilled_ranges(idle.ids.encode())
+        self.by_id.spilled = idle.count
         self.by_id.remove(entries)
         return True
 
@@ -165,14 +174,15 @@ class ProducerState:
         Returns whether any was spilled. Raises OSError, and WouldWait on the loop.
         """
         idle, cached = self.idle, self.by_id
-        if not (idle and idle.count):
+        if not (idle and cached.spilled):
             return False
         wanted = []
         for each in producer_ids:
             if each not in cached and idle.ids.may_have(each):
                 wanted.append(each)
-        if not (wanted and (entries := idle.take(wanted))):
+        if not (wanted and self._file() and (entries := idle.take(wanted))):
             return False
+        cached.spilled = idle.count
         cached.load(b"".join(entries))
         idle.budget.room -= len(entries)
         return True
@@ -182,7 +192,7 @@ class ProducerState:
         return self.by_id.get(producer_id) if not entry and self.recall([producer_id]) else entry
 
     def _entries(self) -> bytes:
-        return (self.idle.encode() if self.idle else b"") + self.by_id.encode()
+        return (idle.encode() if (idle := self._file()) else b"") + self.by_id.encode()
 
     def _all(self) -> Iterator[_Producer]:
         return map(_Producer, split_entries(self._entries()))
@@ -246,7 +256,7 @@ class ProducerState:
     def remember(self, batches: list[Sequenced], append_time_ms: int) -> None:
         """Put batches that were appended into the windows of their producers, after `recall`."""
         table, idle = self.by_id, self.idle
-        if len(table) + len(batches) + (idle.count if idle else 0) <= self.ids_max:
+        if len(table) + len(batches) + table.spilled <= self.ids_max:
             added = table.remember(batches, append_time_ms)
         else:
             # One at a time, so that what is forgotten does not depend on where runs end.
@@ -272,9 +282,9 @@ class ProducerState:
     def _forget_idle(self, count_max: int) -> None:
         """Forget the ids beyond the cap that are idle longest, up to so many."""
         excess = min(len(self) - len(self._open) - max(self.ids_max, 0), count_max)
-        while excess > 0 and self.idle and self.idle.count:
-            self.idle.forget_oldest()
-            excess -= 1
+        if (in_file := min(excess, self.by_id.spilled)) > 0:
+            self.by_id.spilled -= in_file
+            excess -= in_file
         if excess > 0:
             self.by_id.remove(self.by_id.idlest(excess, self._open))
 

@@ -27,6 +27,7 @@ from logd.observe import Traffic
 from logd.runtime.records.tail_terms import TailTerms
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
 from logd.storage import LogConfig, create_log
+from logd.storage.idle_producers import IdleProducers, ProducerBudget
 from logd.storage.journal_format import ENTRY
 from logd.storage.memory_files import MemoryFiles
 from tests.support.kafka import frame, response_of
@@ -51,6 +52,12 @@ def _sync(log):
     if (point := log.prepare_sync()) is not None:
         point.run()
         log.complete_sync(point)
+
+
+def _spilling_log(config, start):
+    log = create_log(files := MemoryFiles(), "log", config, start_offset=start)
+    log.producer_state.spill_to(IdleProducers(files, "log", ProducerBudget(lambda: _ALL)))
+    return log
 
 
 def _split(data):
@@ -117,9 +124,7 @@ class Owner:
             producer_ids_max=2 if rig.happens() else 100,
         )
         start = rng.choice([0, 2**31 - 3, 2**55])
-        self.log, self.twin = (
-            create_log(MemoryFiles(), "log", config, start_offset=start) for _ in range(2)
-        )
+        self.log, self.twin = (_spilling_log(config, start) for _ in range(2))
         self.tail, self.committed = compiled.Tail(rig.tails, self), rig.disturb
         self.high_watermark, self.read_epoch, self._sequences = start, LEADER_EPOCH, {}
         self.append_in_python([valid_batch(rng)])
@@ -208,6 +213,9 @@ class Owner:
             self.log.write_owed()
         if rng.random() < 0.4:
             self.rig.tails.trim(rng.randrange(3))
+        if self.rig.happens():
+            for log in (self.log, self.twin):
+                log.producer_state.spill(1)
         if self.rig.happens():
             offset = min(self.any_offset(), self.high_watermark)
             for log in (self.log, self.twin):

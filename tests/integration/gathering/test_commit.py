@@ -24,7 +24,8 @@ from tests.support.amqp_edge import amqp_node, publishing
 from tests.support.kafka import batch, call_in, fetching, session_at
 from tests.support.loops import until
 from tests.support.needs import compiled_only
-from tests.support.replicated_topic import created, others
+from tests.support.replicated_topic import NODES, all_in_sync, copy_on, created, leading, others
+from tests.unit.storage.kit import make_batch
 
 pytestmark = compiled_only
 
@@ -214,3 +215,50 @@ def test_answered_batches_do_not_wait_for_a_follower_in_memory(policy):
         assert (await waiting).offset in range(6, 26)
 
     run(scenario, nodes=3)
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        {"producer.ids.cached": "8"},
+        {"producer.ids.cached": "8", "producer.ids.max": "20"},
+        {"producer.ids.max": "20"},
+    ],
+    ids=["spilled", "spilled and forgotten", "forgotten"],
+)
+def test_first_batches_enter_the_tails_of_old_nodes_and_duplicates_are_known(config):
+    # Three nodes hand out ids, each from its own block.
+    ids = [1_000 * node + number for number in range(12) for node in (2, 0, 1)]
+
+    async def scenario(cluster):
+        async def send(producer_id):
+            records = make_batch(producer=(producer_id, 0, 0))
+            return await copy_on(cluster, leading(cluster)).append(
+                records, leader_epoch=-1, acks=-1
+            )
+
+        def in_tails():
+            nodes = (each.node for each in cluster.processes.values())
+            return [each.broker.driver.tails.appended_batches for each in nodes]
+
+        await created(cluster, **{"segment.bytes": "1MiB"})
+        await all_in_sync(cluster)
+        await send(5_000)
+        before = in_tails()
+        offsets = [(await send(each)).base_offset for each in ids]
+        assert in_tails() == [count + len(ids) for count in before]
+        kept = min(int(config.get("producer.ids.max", 99)), len(ids) + 1)
+        for each in (copy_on(cluster, number) for number in NODES):
+            assert each.log.producer_ids == kept
+            assert each.log.producer_state.cached <= int(config.get("producer.ids.cached", 20)) + 1
+        for stop in (None, cluster.crash, cluster.stop):
+            for number in NODES if stop else ():
+                await stop(number)
+                await cluster.restart(number)
+                await all_in_sync(cluster)
+            again = [await send(each) for each in ids[-20:]]
+            assert [(it.duplicate, it.base_offset) for it in again] == [
+                (True, offset) for offset in offsets[-20:]
+            ]
+
+    run(scenario, nodes=3, config=config)

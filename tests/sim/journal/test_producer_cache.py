@@ -77,9 +77,7 @@ async def test_each_new_set_of_producers_needs_no_search_and_enters_the_tails(mo
                 first.setdefault(pairs[at], (sequence, await answers[0]))
                 await asyncio.gather(*answers)
                 assert sum(cached(targets)) <= 500 + 2 * 20
-            # After a spill, a producer's first batch for a log is Python's.
-            if sequence or not run:
-                assert driver.tails.appended_batches - before >= len(pairs) - 20
+            assert driver.tails.appended_batches - before >= len(pairs) - 20
     assert counts["searches"] == 0
     assert 0 < counts["spills"] <= 8 * len(targets)
 
