@@ -24,6 +24,7 @@ FIRST_VERSION_WITH_SESSIONS: Final = 7
 FETCH: Final = SCHEMAS["Fetch"]
 _FIRST_VERSION_WITH_LOG_START: Final = 5
 _FIRST_VERSION_WITH_EPOCH: Final = 9
+_FIRST_VERSION_WITH_ZSTD: Final = 10
 _FIRST_VERSION_WITH_READ_REPLICA: Final = 11
 #: Behind partition, leader epoch and offset.
 _LAST_EPOCH_AT: Final = 16
@@ -41,6 +42,7 @@ class FetchLayout:
         self.version = version
         self.reads_committed = reads_committed
         self.flexible = flexible = version in FETCH.flexible
+        self.carries_zstd = version >= _FIRST_VERSION_WITH_ZSTD
         #: The field by which a request names a topic.
         self.naming = "topic_id" if version >= FIRST_VERSION_BY_ID else "topic"
         #: What ends an answer or a topic.

@@ -18,6 +18,7 @@ from logd.kafka.fetch_codec import FetchLayout, RequestedTopic
 from logd.node.poller import PositionReader
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.records.fetch_positions import Position
+from logd.runtime.records.partition import Partition
 
 
 class Row(Position):
@@ -32,6 +33,11 @@ class Row(Position):
 #: The rows of each topic of a response, in their order.
 Listing = list[tuple[str | bytes, list[Row]]]
 _NO_ROWS: Final[dict[bytes, Row]] = {}
+
+
+def is_zstd(partition: Partition) -> bool:
+    """As Kafka does, go by the topic's setting: searching the batches would cost every fetch."""
+    return partition.config.compression_type == "zstd"
 
 
 class FetchTable:

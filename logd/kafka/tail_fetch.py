@@ -9,20 +9,17 @@ meanwhile, and `close` brings it up to date.
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import Protocol
 
 from logd_wire.records import Buffer
 
-from logd.kafka.fetch_table import FetchTable, Row
+from logd.kafka.fetch_table import FetchTable, Row, is_zstd
 from logd.native import compiled
 from logd.node import limits
 from logd.node.poller import PositionReader
 from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES
 from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX
 from logd.runtime.records.waiting_readers import BYTES_PER_US, NEXT_REQUEST_US
-
-#: Earlier versions must be refused batches with zstd.
-FIRST_VERSION: Final = 10
 
 
 class Requester(Protocol):
@@ -58,8 +55,12 @@ class TailFetch:
         for order, (topic, rows) in enumerate(table.by_number.items()):
             name = topic.encode() if isinstance(topic, str) else topic
             self._cursors[name] = {it.number: self._follow(it, name, order) for it in rows.values()}
-        poller.rest()
         layout = table.layout
+        #: The partitions that Python refuses to this reader if their topic has zstd.
+        self._refusable = [
+            row.partition for row, _ in self._rows if row.partition and not layout.carries_zstd
+        ]
+        poller.rest()
         self._kind = self._cursors, client_id.encode(), layout.version, layout.reads_committed
         #: How many requests it has answered.
         self.answered = 0
@@ -125,7 +126,8 @@ class TailFetch:
 
     def _answer(self, now_ms: int) -> None:
         reader, response = self._reader, None
-        if (terms := self._requester.response_terms(now_ms)) is not None:
+        is_refused = self._refusable and any(map(is_zstd, self._refusable))
+        if not is_refused and (terms := self._requester.response_terms(now_ms)) is not None:
             bytes_max, session_id = terms
             room, may_wait = min(bytes_max, self._memory.reserve_bytes), self._wait_ms > 0
             response = reader.answer_fetch(room, may_wait, session_id)

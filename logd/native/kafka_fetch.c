@@ -8,8 +8,8 @@
 
 /* Versions of Fetch: those that are known here, and the first with each feature. */
 enum {
-    FETCH_KEY = 1, FETCH_OLDEST = 10, WITH_RACK = 11, FETCH_FLEXIBLE = 12, BY_ID = 13,
-    WITHOUT_REPLICA_ID = 15,
+    FETCH_KEY = 1, FETCH_OLDEST = 4, WITH_START = 5, WITH_SESSIONS = 7, WITH_EPOCH = 9,
+    WITH_RACK = 11, FETCH_FLEXIBLE = 12, BY_ID = 13, WITHOUT_REPLICA_ID = 15,
 };
 enum { TOPIC_ID_BYTES = 16, NO_SESSION = -1 };
 /* No fixed part of a response, of a topic or of a partition's answer is larger. */
@@ -40,7 +40,9 @@ static cursor *find_cursor(const tail_reader *self, reader *from, PyObject *curs
 
 static void take_entry(tail_reader *self, reader *from, PyObject *cursors)
 {
-    const span entry = take(from, FETCH_ENTRY_BYTES_MAX - (from->flexible ? 0 : 4));
+    const int offset_at = self->version >= WITH_EPOCH ? 8 : 4;
+    const int skipped = (from->flexible ? 4 : 0) + (self->version >= WITH_START ? 8 : 0);
+    const span entry = take(from, offset_at + 8 + skipped + 4);
     take_no_tags(from);
     cursor *it = find_cursor(self, from, cursors, entry);
     cursor **place = it == NULL ? NULL : (cursor **)reserve(&self->listed, sizeof it);
@@ -51,8 +53,8 @@ static void take_entry(tail_reader *self, reader *from, PyObject *cursors)
     self->listed.size += sizeof it;
     it->request = self->requests;
     memcpy(it->entry, entry.at, (size_t)(it->entry_bytes = (char)entry.size));
-    it->leader_epoch = signed_at(entry.at + 4, 4);
-    it->offset = signed_at(entry.at + 8, 8);
+    it->leader_epoch = self->version >= WITH_EPOCH ? signed_at(entry.at + 4, 4) : -1;
+    it->offset = signed_at(entry.at + offset_at, 8);
     it->last_epoch = from->flexible ? signed_at(entry.at + 16, 4) : -1;
     it->bytes_max = signed_at(entry.at + entry.size - 4, 4);
     if (it->is_forgotten)
@@ -122,13 +124,15 @@ PyObject *reader_take_fetch(tail_reader *self, PyObject *args)
     self->min_bytes = take_number(&from, 4);
     self->bytes_max = take_number(&from, 4);
     from.failed |= take_number(&from, 1) != is_committed;
-    from.failed |= take_number(&from, 4) != session_id && !self->is_full;
-    from.failed |= take_number(&from, 4) != epoch;
+    const int has_sessions = self->version >= WITH_SESSIONS;
+    from.failed |= (has_sessions ? take_number(&from, 4) : 0) != session_id && !self->is_full;
+    from.failed |= (has_sessions ? take_number(&from, 4) : NO_SESSION) != epoch;
     /* A full request is answered for the partitions that it names. */
     while (self->is_full && self->touched != NULL)
         untouch_cursor(self->touched);
     take_topics(self, &from, topics);
-    take_forgotten(self, &from, topics);
+    if (has_sessions)
+        take_forgotten(self, &from, topics);
     /* Python says what is wrong with a text. */
     const span rack = self->version >= WITH_RACK ? take(&from, take_length(&from, 2)) : (span){0};
     for (Py_ssize_t i = 0; i < rack.size; i++)
@@ -215,7 +219,8 @@ static uint8_t *put_answer(const tail_reader *self, cursor *it, uint8_t *to)
     it->told_end = terms->high_watermark;
     it->told_start = terms->start_offset;
     to = put(put(to, it->id & INT32_MAX, 4), 0, 2); /* no error */
-    to = put(put(put(to, it->told_end, 8), it->told_end, 8), it->told_start, 8);
+    to = put(put(to, it->told_end, 8), it->told_end, 8);
+    to = put(to, it->told_start, self->version >= WITH_START ? 8 : 0);
     to = put_length(to, flexible, self->is_committed ? 0 : -1, 4); /* no aborted transactions */
     to = put(to, -1, self->version >= WITH_RACK ? 4 : 0);          /* no preferred replica */
     to = put_length(to, flexible, found.size, 4);
@@ -242,7 +247,9 @@ static PyObject *write_response(tail_reader *self, int session_id)
         return NULL;
     uint8_t *const start = (uint8_t *)PyBytes_AS_STRING(frame);
     uint8_t *to = put(put(start + 4, self->correlation_id, 4), 0, flexible);
-    to = put(put(to, 0, 4 + 2), session_id, 4); /* no throttle time, and no error */
+    to = put(to, 0, 4); /* no throttle time */
+    if (self->version >= WITH_SESSIONS)
+        to = put(put(to, 0, 2), session_id, 4); /* no error */
     to = put_length(to, flexible, topics, 4);
     for (Py_ssize_t i = 0, next; i < count;) {
         PyObject *topic = listed[i]->topic;

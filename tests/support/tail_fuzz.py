@@ -20,8 +20,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.kafka.codec import codec_of
-from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID
-from logd.kafka.tail_fetch import FIRST_VERSION
+from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FIRST_VERSION_WITH_SESSIONS
 from logd.native import compiled
 from logd.observe import Traffic
 from logd.runtime.records.tail_terms import TailTerms
@@ -434,8 +433,9 @@ class Connection:
 
     def __init__(self, rig):
         rng, self.rig, self.reader = rig.rng, rig, compiled.TailReader(rig.disturb)
-        self.version = rng.choice([each for each in FETCH.versions if each >= FIRST_VERSION])
-        self.is_committed, self.session_id = rng.random() < 0.5, rng.choice([0, 77])
+        self.version = rng.choice(FETCH.versions)
+        self.is_committed = rng.random() < 0.5
+        self.session_id = rng.choice([0, 77]) * (self.version >= FIRST_VERSION_WITH_SESSIONS)
         self.naming = "topic_id" if self.version >= FIRST_VERSION_BY_ID else "topic"
         names = ["t", "n" * 200] if self.naming == "topic" else [b"t" * 16, b"n" * 16]
         self.owners = [Owner(rig, index) for index in range(rng.choice([1, 2]))]
@@ -493,7 +493,7 @@ class Connection:
                 place = self.places[self.named[-1]]
                 place.told = place.told if place.is_asked else None
                 place.offset, place.entry, place.is_asked = entry["fetch_offset"], entry, True
-        for topic in request["forgotten_topics_data"]:
+        for topic in request["forgotten_topics_data"] or ():
             for index in topic["partitions"]:
                 self.places[topic[self.naming], index].is_asked = False
         return request

@@ -6,6 +6,7 @@ import asyncio
 import random
 import ssl
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -146,7 +147,7 @@ class Reader:
 
 @pytest.mark.parametrize(
     ("version", "has_session", "is_committed", "has_tls"),
-    [(11, 0, 0, 0), (12, 1, 1, 0), (16, 0, 1, 1), (17, 1, 0, 1)],
+    [(4, 0, 1, 0), (11, 0, 0, 0), (12, 1, 1, 0), (16, 0, 1, 1), (17, 1, 0, 1)],
 )
 async def test_on_kafkas_port(
     tmp_path, monkeypatch, *, version, has_session, is_committed, has_tls
@@ -174,7 +175,7 @@ async def test_on_kafkas_port(
                 # Partition 2 is forgotten now and then, and comes back.
                 asked = {key: at for key, at in offsets.items() if key[1] < 2 or step % 50 < 45}
                 with monkeypatch.context() as patch:
-                    patch.setattr("logd.kafka.fetch.FIRST_VERSION", 99)
+                    patch.setattr("logd.kafka.fetch._Fetching._hand_over", lambda *_: None)
                     before = reads(writer.node)
                     expected = await measured(defined, asked, fields.get(trouble, {}))
                     assert reads(writer.node) == before
@@ -242,6 +243,17 @@ async def test_a_deleted_topic_ends_the_wait(tmp_path):
         await writer.node.broker.topics.delete_topic("t")
         found = await asyncio.wait_for(reader.receive(), 10)
         assert found["t", 0]["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
+
+
+async def test_an_old_reader_is_refused_a_topic_with_zstd(tmp_path):
+    async with _listening(tmp_path) as (writer, connect):
+        reader, partition = Reader(await connect(), version=9), writer.partition()
+        offsets = await _handed_over(writer, reader)
+        # A partition follows the metadata later than the reader may have seen it.
+        partition.reconfigure(replace(partition.config, compression_type="zstd"))
+        await writer.write()
+        answer = (await reader.fetch(offsets))["t", 0]
+        assert answer["error_code"] == Code.UNSUPPORTED_COMPRESSION_TYPE
 
 
 async def test_a_wait_lasts_until_min_bytes_are_there(tmp_path):
