@@ -81,8 +81,9 @@ def _producers(what: str, partitions: int, nodes: int = 1, peer: str | None = "K
 
 
 def _quiet(what: str, neighbour: str) -> Workload:
-    row = Row(f"a quiet client beside {what}: p95, ms", "p95_ms")
-    return _beside("Kafka", partial(loads.quiet, neighbour), row)
+    wait = Row(f"a quiet client beside {what}: p95, ms", "p95_ms")
+    rate = Row(f"a quiet client beside {what}: the neighbour's records", "neighbour")
+    return _beside("Kafka, synced", partial(loads.quiet, neighbour), wait, rate)
 
 
 def _lone(what: str, nodes: int) -> Workload:
@@ -103,9 +104,6 @@ WORKLOADS = {
     "readers": _beside(
         "Kafka", loads.readers, Row("100 readers of one partition: median, ms", "median_ms")
     ),
-    "quiet-pipeline": _quiet("a producer that pipelines", "pipeline"),
-    "quiet-replay": _quiet("a replay", "replay"),
-    "quiet-crowd": _quiet("500 producers", "crowd"),
     "stream-3": _stream("a stream on three nodes", "logd", nodes=3),
     "producers-few-3": _producers("24 partitions of three nodes", 24, nodes=3),
     # Three JVMs with 1 000 partitions saturate a small machine, so only a commit is a fair peer.
@@ -115,6 +113,9 @@ WORKLOADS = {
         Lane("logd", Setup("logd"), restarts.on_old_node),
         Lane("a new node", Setup("logd"), restarts.on_new_node),
     ),
+    "quiet-pipeline": _quiet("a producer that pipelines", "pipeline"),
+    "quiet-replay": _quiet("a replay", "replay"),
+    "quiet-crowd": _quiet("500 producers", "crowd"),
     "lone": _lone("one record at a time: median, ms", 1),
     "lone-3": _lone("one record at a time on three nodes: median, ms", 3),
     "amqp": _beside(
