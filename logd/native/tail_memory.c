@@ -5,6 +5,10 @@
 
 #include "tails.h"
 
+/* A busy tail keeps about so much of what its file has, and reuses the rest of its memory. Fresh
+ * memory costs a page fault for each 4 KiB, and freeing much of it stops the loop. */
+enum { KEPT_BYTES = 2 * 1024 * 1024 };
+
 static int64_t first_position(const tail *it)
 {
     return mark_at(it, 0)->position;
@@ -46,6 +50,30 @@ static size_t capacity_for(const buffer *part, size_t more)
     return needed <= part->capacity ? part->capacity : needed + needed / 2;
 }
 
+static void drop_start(buffer *part, size_t size)
+{
+    part->size -= size;
+    memmove(part->at, part->at + size, part->size);
+}
+
+static void drop_oldest(tail *it, Py_ssize_t count)
+{
+    drop_start(&it->bytes, (size_t)(position_of(it, count) - first_position(it)));
+    drop_start(&it->marks, (size_t)count * sizeof(mark));
+}
+
+static void reuse_memory(tail *it)
+{
+    const int64_t kept_from = Py_MIN(end_position(it) - KEPT_BYTES, it->written);
+    /* Waiting for half of them moves each byte about once. */
+    if (2 * (kept_from - first_position(it)) < (int64_t)it->bytes.size)
+        return;
+    Py_ssize_t old = 0;
+    while (position_of(it, old + 1) <= kept_from)
+        old++;
+    drop_oldest(it, old);
+}
+
 int reserve_memory(tail *it, size_t size, size_t batches)
 {
     tails *all = it->all;
@@ -54,6 +82,8 @@ int reserve_memory(tail *it, size_t size, size_t batches)
                               && (!marks_count(it) || end_position(it) == it->end.position));
     if (require(continues, "Python has a tail forget its memory before it changes the segment") < 0)
         return -1;
+    if (it->bytes.size > KEPT_BYTES)
+        reuse_memory(it);
     const size_t bytes = capacity_for(&it->bytes, size);
     const size_t marks = capacity_for(&it->marks, batches * sizeof(mark));
     const size_t growth = bytes + marks - it->bytes.capacity - it->marks.capacity;
@@ -169,10 +199,8 @@ PyObject *tail_forget(tail *self, PyObject *Py_UNUSED(none))
     return forget_memory(self) < 0 ? NULL : Py_NewRef(Py_None);
 }
 
-static int drop_oldest(tail *it, buffer *part, size_t size)
+static int shrink(tail *it, buffer *part)
 {
-    part->size -= size;
-    memmove(part->at, part->at + size, part->size);
     return resize(it, part, part->size + part->size / 2);
 }
 
@@ -188,9 +216,8 @@ static int trim(tail *it, uint32_t trims_kept)
     /* Waiting for half of them moves each byte about once. */
     if (!old || (trims_kept && 2 * old < count))
         return 0;
-    const size_t size = (size_t)(position_of(it, old) - first_position(it));
-    const int failed = drop_oldest(it, &it->bytes, size) < 0;
-    return drop_oldest(it, &it->marks, (size_t)old * sizeof(mark)) < 0 || failed ? -1 : 0;
+    drop_oldest(it, old);
+    return shrink(it, &it->bytes) < 0 ? -1 : shrink(it, &it->marks);
 }
 
 PyObject *tails_trim(tails *self, PyObject *trims_kept)

@@ -7,6 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable
+from functools import cache
 from typing import Final
 
 if sys.platform != "win32":
@@ -23,6 +24,8 @@ DIRECTORY_FLAGS: Final[int] = os.O_RDONLY | sum(
 #: How a file system says that it has no F_FULLFSYNC, as some network shares do.
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 _ZEROS_BYTES: Final = 1 << 20
+#: Without the flags that wait, the call leaves a failed write for the next sync to report.
+_SYNC_FILE_RANGE_WRITE: Final = 2
 
 
 def _full_sync() -> Callable[[int], None] | None:
@@ -84,6 +87,23 @@ def read_cached(descriptor: int, size: int, position: int) -> bytes | None:
         except OSError:
             pass
     return None
+
+
+@cache
+def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
+    # Commands import this module too, and never call this.
+    import ctypes
+
+    call = getattr(ctypes.CDLL(None), "sync_file_range", None) if sys.platform == "linux" else None
+    if call is not None:
+        call.argtypes = ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint
+    return call
+
+
+def start_writeback(descriptor: int, position: int, size: int) -> None:
+    """Have the system write these bytes to the disk, without waiting for it. Only Linux can."""
+    if (call := _sync_file_range()) is not None:
+        call(descriptor, position, size, _SYNC_FILE_RANGE_WRITE)
 
 
 def allocate(descriptor: int, size: int) -> None:

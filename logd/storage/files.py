@@ -55,6 +55,10 @@ class File(Readable, Protocol):
         """Make bytes and length durable (fdatasync). After an error the bytes are lost."""
         ...
 
+    def start_writeback(self, position: int, size: int) -> None:
+        """Begin to write these bytes out. Only `sync` makes them durable, or reports an error."""
+        ...
+
     def truncate(self, size: int) -> None: ...
 
     def allocate(self, size: int) -> None:

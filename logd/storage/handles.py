@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Final
 from weakref import ref
 
-from logd_wire.limits import MIB
+from logd_wire.limits import KIB, MIB
 
 from logd.storage.files import File, Files, pwrite_all
 from logd.storage.lazy_file import LazyFile
@@ -25,6 +25,9 @@ from logd.storage.segment import Segment
 INDEX_BYTES_MAX: Final = 32 * MIB
 _INDEX_ENTRY_BYTES: Final = 24
 _EMPTY_INDEX_BYTES: Final = 1024
+#: A segment's late bytes go to the disk in blocks of this size. Left to a checkpoint, they would
+#: go all at once, and the journal's syncs would wait behind them.
+WRITEBACK_BYTES: Final = 512 * KIB
 
 
 class Handle:
@@ -111,6 +114,11 @@ class HandleCache:
                 handle = self.acquire(segment)
                 try:
                     pwrite_all(handle.stored, owed, position)
+                    start, end = (
+                        at - at % WRITEBACK_BYTES for at in (position, position + len(owed))
+                    )
+                    if start < end:
+                        handle.stored.start_writeback(start, end - start)
                 finally:
                     self.release(handle)
                 tail.note_written(segment, position + len(owed))

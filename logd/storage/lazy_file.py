@@ -45,6 +45,9 @@ class LazyFile:
     def sync(self) -> None:
         self._stored.sync()
 
+    def start_writeback(self, position: int, size: int) -> None:
+        self._stored.start_writeback(position, size)
+
     def allocate(self, size: int) -> None:
         self._stored.allocate(size)
 

@@ -150,6 +150,9 @@ class MemoryFile:
                 _resize(node.durable, operation.size)
         node.pending.clear()
 
+    def start_writeback(self, position: int, size: int) -> None:
+        """A crash may keep any unsynced write anyway."""
+
     def truncate(self, size: int) -> None:
         node = self._check("truncate", writes=True)
         before = len(node.data)

@@ -17,6 +17,7 @@ from logd.platform.files import (
     KEEP_ACCESS_TIME,
     allocate,
     read_cached,
+    start_writeback,
     sync,
     sync_data,
 )
@@ -98,6 +99,9 @@ class RealFile:
             error.filename = self._path
             raise
         self.note_synced(time.monotonic_ns() - begun_ns)
+
+    def start_writeback(self, position: int, size: int) -> None:
+        start_writeback(self.fd, position, size)
 
     def note_synced(self, took_ns: int) -> None:
         if self._synced is not None:

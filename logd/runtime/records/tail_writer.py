@@ -20,6 +20,8 @@ LOOK_MS: Final = 100
 #: A segment is written once it lacks this much, when the node is idle, or after so many looks.
 PIECE_BYTES: Final = 32 * KIB
 _OWED_LOOKS: Final = 50
+#: One that lacks this much does not wait for a look: the copy of a piece holds the GIL.
+LARGE_PIECE_BYTES: Final = 512 * KIB
 #: Written batches stay in memory for so many looks, for readers and followers.
 _KEPT_LOOKS: Final = 20
 
@@ -48,9 +50,15 @@ class TailWriter:
         self._writing: asyncio.Future[StorageFullError | None] | None = None
         self._is_stopped = False
         self._batches = self._looks = 0
+        #: The next write takes the segments that lack so much.
+        self._piece_bytes = LARGE_PIECE_BYTES
+        #: What all tails owed when none of them had a large piece.
+        self._owed_bytes = 0
 
     def look_later(self) -> None:
         """Tails may have got memory."""
+        if self._tails.owed_bytes - self._owed_bytes >= LARGE_PIECE_BYTES:
+            self._write_pieces()
         if self._timer is None and self._tails.memory_bytes and not self._is_stopped:
             self._timer = asyncio.get_running_loop().call_later(LOOK_MS / 1000, self._look)
 
@@ -68,20 +76,28 @@ class TailWriter:
         is_short = tails.memory_bytes > tails.memory_bytes_max // 2
         is_idle, self._batches = tails.appended_batches == self._batches, tails.appended_batches
         self._looks += 1
-        if self._writing is None:
-            writes_all = is_short or is_idle or self._looks >= _OWED_LOOKS
-            self._looks = 0 if writes_all else self._looks
-            if targets := tails.owing(1 if writes_all else PIECE_BYTES):
-                logs = [each.log for each in targets]
-                self._writing = asyncio.ensure_future(self._disk.sync(partial(_write, logs)))
-                self._writing.add_done_callback(partial(self._end, targets))
+        writes_all = is_short or is_idle or self._looks >= _OWED_LOOKS
+        self._looks = 0 if writes_all else self._looks
+        self._piece_bytes = min(self._piece_bytes, 1 if writes_all else PIECE_BYTES)
+        self._write_pieces()
         tails.trim(0 if is_short else _KEPT_LOOKS)
         self.look_later()
+
+    def _write_pieces(self) -> None:
+        if self._writing is not None or self._is_stopped:
+            return
+        targets = self._tails.owing(self._piece_bytes)
+        self._piece_bytes, self._owed_bytes = LARGE_PIECE_BYTES, self._tails.owed_bytes
+        if targets:
+            logs = [each.log for each in targets]
+            self._writing = asyncio.ensure_future(self._disk.sync(partial(_write, logs)))
+            self._writing.add_done_callback(partial(self._end, targets))
 
     def _end(
         self, targets: Sequence[WrittenLog], work: asyncio.Future[StorageFullError | None]
     ) -> None:
         self._writing = None
+        self._owed_bytes = min(self._owed_bytes, self._tails.owed_bytes)
         if work.cancelled():
             return
         if (error := work.exception()) is not None:

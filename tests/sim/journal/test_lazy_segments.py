@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,8 @@ from logd_wire.limits import KIB, MIB
 
 from logd.storage import MemoryFiles, read_all
 from logd.storage.inspect import verify_directory
-from tests.sim.journal.rig import LARGE, A, B, Rig, journal_files, on_virtual_time
+from logd.storage.memory_files import MemoryFile
+from tests.sim.journal.rig import LARGE, LOG_CONFIG, A, B, Rig, journal_files, on_virtual_time
 from tests.support.driver_bench import append
 from tests.support.needs import compiled_only
 from tests.unit.storage.compaction_kit import batch_of
@@ -192,6 +194,24 @@ async def test_one_budget_bounds_all_tails_and_an_idle_node_frees_it():
     assert (tails.memory_bytes, tails.owed_bytes) == (0, 0)
     await rig.survive_power_loss()
     assert len(rig.check()) == 400
+
+
+@on_virtual_time
+async def test_a_busy_tail_writes_steadily_and_reuses_its_memory(monkeypatch):
+    started, most_owed = [], 0
+    monkeypatch.setattr("logd.runtime.records.tail_writer.LOOK_MS", 3_000_000)
+    config = replace(LOG_CONFIG, segment_bytes=64 * MIB)
+    monkeypatch.setattr("tests.sim.journal.rig.LOG_CONFIG", config)
+    monkeypatch.setattr(MemoryFile, "start_writeback", lambda _, *block: started.append(block))
+    rig = await Rig(journal_bytes=64 * MIB).start()
+    await rig.append(B, rounds=2)
+    for _ in range(340):
+        await rig.append(A, size=30_000)
+        most_owed = max(most_owed, owed(rig, A))
+    assert most_owed < MIB and owed(rig, B), "only the busy log is written early"
+    assert 2 * MIB < rig.driver.tails.memory_bytes < 7 * MIB
+    assert started[0] == (0, 512 * KIB) and sum(size for _, size in started) > 8 * MIB
+    assert len(rig.check()) == 342
 
 
 @on_virtual_time
