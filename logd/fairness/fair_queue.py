@@ -89,6 +89,12 @@ class Account:
         #: How often it has had to wait for others without being light.
         self.times_slowed = 0
 
+    def note_requests(self, lone: int, piled: int) -> bool:
+        """Count requests that came alone, and behind another. Returns whether it is light."""
+        lightness = self.lightness + lone - _HEAVY_STEP * piled
+        self.lightness = max(min(lightness, _LIGHTNESS_MAX), -_LIGHTNESS_MAX)
+        return lightness > 0
+
 
 A = TypeVar("A", bound=Account)
 
@@ -169,8 +175,7 @@ class FairQueue(Generic[A]):
     def charge(self, account: A, cost_ns: int, requests: int) -> None:
         if requests > 1 or (cost_ns > _LIGHT_NS and account.charges >= _OPENING_CHARGES):
             if account.lightness > -_LIGHTNESS_MAX:
-                loss = _HEAVY_STEP * max(requests - 1, 1)
-                account.lightness = max(account.lightness - loss, -_LIGHTNESS_MAX)
+                account.note_requests(0, max(requests - 1, 1))
             if account.grace:
                 account.grace -= 1
             pile = requests if 1 < requests < _PILE_MAX else _PILE_MAX
@@ -178,7 +183,7 @@ class FairQueue(Generic[A]):
         elif requests:
             account.pile += (1 - account.pile) / _PILE_READS
             if account.lightness < _LIGHTNESS_MAX:
-                account.lightness += 1
+                account.note_requests(1, 0)
             added_ns = self._added_ns + cost_ns
             if added_ns <= self._added_ns_max and account.charges >= _OPENING_CHARGES:
                 # Otherwise a crowd would get long slices only by keeping a backlog.

@@ -56,6 +56,10 @@ class Hub:
     def settled(self) -> int:
         """How many of those have a result."""
 
+    @property
+    def quiet_requests(self) -> int:
+        """How many requests light inlets have taken, while only a few of them waited."""
+
     def take_senders(self) -> int:
         """Return how many inlets have taken a batch since the last call."""
 
@@ -143,6 +147,8 @@ class Inlet:
 
     #: The `Bucket` of its client's quota, or None. It takes only batches that fit into it.
     bucket: object
+    #: Its connection's `Account`, whose `note_requests` says whether it is light. At first it is.
+    account: object
     #: Kafka's requests so far, and the batches of those without a response.
     taken: int
     answered: int

@@ -4,8 +4,8 @@
 
 #include "native.h"
 
-/* A busy connection that runs empty now and then stays above half of this. */
-enum { PILING_MAX = 8 };
+/* An inlet tells its account of its requests once so many speak against the last verdict. */
+enum { UNTOLD_MAX = 4 };
 
 /* Whether somebody waits for a `ByteBudget`. */
 static int is_awaited(PyObject *budget)
@@ -47,11 +47,25 @@ int64_t inlet_room(const inlet *self)
     return Py_MIN(Py_MIN(own, node), quota);
 }
 
-void note_request(inlet *self, int32_t acks)
+static int ask_account(inlet *self)
 {
-    const int is_lone = !self->held && !self->is_answered;
-    self->piling = is_lone ? Py_MAX(self->piling - 1, 0) : Py_MIN(self->piling + 1, PILING_MAX);
-    set_quiet(self, acks && self->piling < PILING_MAX / 2);
+    PyObject *account = Py_NewRef(self->account);
+    PyObject *verdict = PyObject_CallMethod(account, "note_requests", "LL", self->lone, self->piled);
+    self->lone = self->piled = 0;
+    self->is_light = verdict == Py_True;
+    Py_DECREF(account);
+    return called(verdict);
+}
+
+int note_request(inlet *self, int32_t acks)
+{
+    ++*(self->held || self->is_answered ? &self->piled : &self->lone);
+    const int is_due = (self->is_light ? self->piled : self->lone) >= UNTOLD_MAX;
+    if (is_due && self->account != NULL && ask_account(self) < 0)
+        return -1;
+    set_quiet(self, acks && self->is_light);
+    self->hub->quiet_requests += self->is_quiet && has_few_quiet(self->hub);
+    return 0;
 }
 
 int charge_budgets(inlet *self)

@@ -115,8 +115,8 @@ PyObject *inlet_take_message(inlet *self, PyObject *args)
             result = check_message(self, &next, &checked[count++]);
         }
     }
-    if (result > 0)
-        note_request(self, checked[0].acks);
+    if (result > 0 && note_request(self, checked[0].acks) < 0)
+        result = -1;
     self->hub->is_taking++;
     for (Py_ssize_t i = 0; result > 0 && i < count; i++) {
         owed += checked[i].acks != 0;

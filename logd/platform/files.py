@@ -91,7 +91,6 @@ def read_cached(descriptor: int, size: int, position: int) -> bytes | None:
 
 @cache
 def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
-    # Commands import this module too, and never call this.
     import ctypes
 
     call = getattr(ctypes.CDLL(None), "sync_file_range", None) if sys.platform == "linux" else None

@@ -13,14 +13,16 @@ from typing import Any, NamedTuple, Protocol
 from google.protobuf.message import Message
 from logd_wire.joined import Outgoing
 
+from logd.fairness import Account
 from logd.node.caller import Caller
 from logd.node.logins.origin import CertificateNames
 
 #: Gets a request in the socket's callback, and returns whether the reading task may sleep on. If
 #: not, the task gets the same request. It neither raises nor sends.
 Take = Callable[[Any], bool]
-#: The same for encoded requests. It returns how many of the first it has taken.
-TakeBytes = Callable[[list[bytes]], int]
+#: The same for encoded requests, with their connection's account. It returns how many of the first
+#: it has taken.
+TakeBytes = Callable[[list[bytes], Account], int]
 
 
 class ClientGone(Exception):

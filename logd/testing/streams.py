@@ -21,6 +21,7 @@ from logd_wire.errors import (
 from logd_wire.errors import TimeoutError as LogdTimeoutError
 from logd_wire.joined import Outgoing
 
+from logd.fairness import Account
 from logd.node.admission import shutting_down
 from logd.node.caller import Caller
 from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, TakeBytes, UnaryMethod
@@ -242,7 +243,7 @@ class _NodeStream:
     ) -> Message | None:
         while (data := await self.inbox.get()) is not None:
             self._side.connection.send_control(False, partial(self._client.credit, len(data)))
-            if take_bytes is None or not take_bytes([data]):
+            if take_bytes is None or not take_bytes([data], Account("")):
                 request = parse_request(self._method.request_type, data)
                 if take is None or not take(request):
                     return request

@@ -26,6 +26,7 @@ from logd_wire import WireRecord, encode_batch, read_header, verify_produced_bat
 from logd_wire.errors import LogdError, NotLeaderError
 from logd_wire.limits import BATCH_RECORDS_MAX
 
+from logd.fairness import Account
 from logd.kafka.primitives import MalformedError
 from logd.kafka.produce_codec import PRODUCE, read_fields, read_request, write_success
 from logd.native import compiled, segment_runs
@@ -193,6 +194,7 @@ class Rig:
             on_refusal=self._on_refusal,
             on_return=on_return,
         )
+        inlet.account = Account("")
         inlet.grant(b"test", 32_764, 5_000)
         return inlet
 

@@ -411,7 +411,7 @@ class Http2Call:
         http2, share = self._connection.http2, self._connection.share
         if not (messages := http2.peek(self._state, data)):
             return data
-        taken = self._take_bytes(messages)
+        taken = self._take_bytes(messages, share)
         share.requests += taken
         share.gathered += taken
         return data[http2.skip(self._state, messages[:taken]) :]
@@ -423,7 +423,7 @@ class Http2Call:
             return False
         unacknowledged = state.unacknowledged
         while state.buffer and (message := connection.http2.read(state)) is not None:
-            if self._take_bytes is not None and self._take_bytes([message]):
+            if self._take_bytes is not None and self._take_bytes([message], connection.share):
                 connection.share.gathered += 1
             elif not take(message):
                 self._declined = message

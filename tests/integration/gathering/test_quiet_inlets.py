@@ -60,6 +60,25 @@ def test_a_quiet_inlet_is_answered_before_the_pass(crowd):
     assert len(crowd.answered) == 41, "one lone request makes no busy inlet quiet"
 
 
+def test_the_scheduler_says_who_is_quiet(crowd):
+    crowd.connect("busy", 9)
+    changed = crowd.connect("changed", 9)
+    assert changed.account.lightness < 0
+
+    def is_answered_first():
+        crowd.send(changed)
+        crowd.connect("busy", 9)
+        crowd.answered.clear()
+        crowd.end_round()
+        passed = crowd.answered == ["changed"]
+        crowd.hub.flush()
+        return passed
+
+    assert not is_answered_first()
+    changed.account.note_requests(100, 0)
+    assert [is_answered_first() for _ in range(5)] == [False] * 3 + [True] * 2
+
+
 @pytest.mark.parametrize(("quiet", "answered"), [(0, 40), (1, 16), (16, 16), (17, 40)])
 def test_a_pass_is_short_while_a_few_quiet_inlets_wait(crowd, quiet, answered):
     for _ in range(40):
