@@ -5,6 +5,10 @@ from logd_wire import Buffer
 
 from logd.native.chain import pass_visible as pass_visible
 from logd.native.chain import verify_chain as verify_chain
+from logd.native.counters import LogCounters as LogCounters
+from logd.native.counters import PartitionCounters as PartitionCounters
+from logd.native.counters import SegmentCounters as SegmentCounters
+from logd.native.counters import TrafficCounters as TrafficCounters
 from logd.native.key_map import KeyMap as KeyMap
 from logd.native.produced import produced_header as produced_header
 from logd.native.producer_table import ProducerTable as ProducerTable
@@ -266,7 +270,7 @@ class Tails:
 
 @final
 class Tail:
-    """The newest batches of one `WrittenLog`, its owner.
+    """The newest batches of one `WrittenLog`, its owner, which has `PartitionCounters`.
 
     It asks the owner's log for its `tail_end` before it appends. It asks a `Partition` for its
     `tail_terms` before it gathers or serves readers, and again after each `note_change`.
@@ -289,7 +293,8 @@ class Tail:
     def note_change(self) -> None:
         """Its terms may have changed."""
 
-    def note_committed(self, high_watermark: int, /) -> None: ...
+    def note_committed(self) -> None:
+        """Its owner's high watermark has moved."""
 
     # These four may be called on any thread. They find nothing for another segment than its own.
     def read(
@@ -309,7 +314,6 @@ class Tail:
         leader_epoch: int,
         own_end: int,
         written_end: int,
-        high_watermark: int,
         log_start: int,
         forgotten_end: int,
         compacts: bool,
@@ -335,7 +339,6 @@ class Tail:
         leader_epoch: int,
         end_offset: int,
         log_start: int,
-        high_watermark: int,
         leader_high_watermark: int,
         /,
     ) -> None:

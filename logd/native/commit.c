@@ -35,8 +35,8 @@ static int append_run(tail *it)
     const int64_t size = (int64_t)open->data.size;
     count_open(it, -size, -claims_count(open));
     Py_CLEAR(it->open);
-    if (require(it->shipped_end == it->appended_from, "a leader ships all that its log gets") < 0
-        || add_number(it->owner, names.appended_bytes, size) < 0)
+    it->owner->appended_bytes += size;
+    if (require(it->shipped_end == it->appended_from, "a leader ships all that its log gets") < 0)
         return -1;
     return note_shippable(it) < 0 ? -1 : 1;
 }
@@ -80,14 +80,17 @@ static PyObject *tails_take_entries(tails *self, PyObject *Py_UNUSED(none))
 /* As `PartitionLog.complete_staged`. */
 static int note_durable(tail *it, int64_t end_offset, PyObject *ledger_due)
 {
-    PyObject *log = it->log ? Py_NewRef(it->log) : PyObject_GetAttr(it->owner, names.log);
-    PyObject *end = log == NULL ? NULL : PyLong_FromLongLong(end_offset);
-    if (end != NULL && PyObject_SetAttr(log, names.durable_end, end) == 0
-        && PyDict_SetItem(ledger_due, it->key, end) == 0 && add_number(log, names._version, 1) == 0)
-        it->end.version++;
+    log_counters *log = it->log != NULL ? (log_counters *)Py_NewRef(it->log)
+                                        : counters_in(it->owner, names.log, &log_counters_type);
+    if (log == NULL)
+        return -1;
+    log->durable_end = end_offset;
+    count_change(it, log);
+    Py_DECREF(log);
+    PyObject *end = PyLong_FromLongLong(end_offset);
+    const int result = end == NULL ? -1 : PyDict_SetItem(ledger_due, it->key, end);
     Py_XDECREF(end);
-    Py_XDECREF(log);
-    return PyErr_Occurred() ? -1 : 0;
+    return result;
 }
 
 /* 1: the tail has told all who wait; 0: that is for Python. */

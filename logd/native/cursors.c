@@ -40,25 +40,25 @@ int read_news(cursor *it, span *found)
 {
     tail *of = it->tail;
     const tail_terms *terms = &of->terms;
+    const int64_t end = of->owner->high_watermark;
     *found = (span){0};
     if (!of->has_terms || terms->read_epoch < 0 || it->offset < terms->start_offset)
         return 0;
-    if (it->offset >= terms->high_watermark)
-        return it->offset == terms->high_watermark;
+    if (it->offset >= end)
+        return it->offset == end;
     int64_t next_offset;
     const mark *first, *last;
-    const int64_t end = terms->high_watermark;
     *found = read_memory(of, it->offset, end, INT64_MAX, &next_offset, &first, &last);
     return found->size && first->offset >= of->plain_offset && next_offset == end;
 }
 
-int count_read(cursor *it, int64_t next_offset, int64_t size)
+void count_read(cursor *it, int64_t next_offset, int64_t size)
 {
     if (!size)
-        return 0;
+        return;
     it->tail->all->reads++;
-    add_number(it->tail->traffic, names.fetched_records, next_offset - it->offset);
-    return add_number(it->tail->traffic, names.fetched_bytes, size);
+    it->tail->traffic->fetched_records += next_offset - it->offset;
+    it->tail->traffic->fetched_bytes += size;
 }
 
 static int cursor_clear(cursor *self)

@@ -40,7 +40,7 @@ static int join(tail *to, span batch, claim made)
     const int leader_epoch = (int)to->terms.write_epoch;
     const int fits = to->open != NULL && to->open->leader_epoch == leader_epoch
                      && (int64_t)to->open->data.size + batch.size <= RUN_BYTES_MAX;
-    if (!fits && (evict(to) < 0 || (to->open = new_run(to->owner, leader_epoch)) == NULL))
+    if (!fits && (evict(to) < 0 || !(to->open = new_run((PyObject *)to->owner, leader_epoch))))
         return -1;
     if (add_batch(to->open, batch, made) < 0)
         return -1;

@@ -179,7 +179,8 @@ static int survey(tail_reader *self)
             self->partitions_read += found.size > 0;
         }
         const int is_told =
-            each->told_end == terms->high_watermark && each->told_start == terms->start_offset;
+            each->told_end == each->tail->owner->high_watermark
+            && each->told_start == terms->start_offset;
         if (!found.size && (self->is_full || is_told))
             untouch_cursor(each);
     }
@@ -216,7 +217,7 @@ static uint8_t *put_answer(const tail_reader *self, cursor *it, uint8_t *to)
     /* It stays touched until a request has moved it behind these records. */
     if (it->back_touched != NULL && read_news(it, &found) && !found.size)
         untouch_cursor(it);
-    it->told_end = terms->high_watermark;
+    it->told_end = it->tail->owner->high_watermark;
     it->told_start = terms->start_offset;
     to = put(put(to, it->id & INT32_MAX, 4), 0, 2); /* no error */
     to = put(put(to, it->told_end, 8), it->told_end, 8);

@@ -5,26 +5,25 @@
 
 #include "tails.h"
 
-/* Whether a transaction may hold readers back at this high watermark. */
-static int has_transactions(const tail *it, int64_t high_watermark)
+/* Whether a transaction may hold readers back at the high watermark. */
+static int has_transactions(const tail *it)
 {
-    PyObject *log = PyObject_GetAttr(it->owner, names.log);
+    PyObject *log = PyObject_GetAttr((PyObject *)it->owner, names.log);
     PyObject *all = log == NULL ? NULL : PyObject_GetAttr(log, names.transactions);
     PyObject *open = all == NULL ? NULL : PyObject_GetAttr(all, names.by_producer);
     const int result = open == NULL || PyObject_IsTrue(open)
-                       || get_number(all, names.last_marker) >= high_watermark;
+                       || get_number(all, names.last_marker) >= it->owner->high_watermark;
     Py_XDECREF(open);
     Py_XDECREF(all);
     Py_XDECREF(log);
     return result;
 }
 
-int show_committed(tail *it, int64_t high_watermark)
+int show_committed(tail *it)
 {
-    it->terms.high_watermark = high_watermark;
     if (it->cursors == NULL)
         return 0;
-    if (it->has_terms && (it->terms.read_epoch < 0 || has_transactions(it, high_watermark)))
+    if (it->has_terms && (it->terms.read_epoch < 0 || has_transactions(it)))
         it->has_terms = 0;
     return PyErr_Occurred() ? -1 : touch_cursors(it);
 }
@@ -33,7 +32,7 @@ int note_watchers(tail *it)
 {
     if (!it->is_watched)
         return 0;
-    return collect(it->all->calls, PyObject_GetAttr(it->owner, names.committed));
+    return collect(it->all->calls, PyObject_GetAttr((PyObject *)it->owner, names.committed));
 }
 
 static int enlist(tail *it, PyObject *list, PyObject *on_first)
@@ -50,7 +49,7 @@ int note_due(tail *it, follower *to)
     shipper *by = to->shipper;
     if (to->end_offset < it->shipped_end)
         return to->is_due ? 0 : (to->is_due = 1, enlist(it, by->due, by->on_due));
-    if (to->told_high_watermark < it->high_watermark)
+    if (to->told_high_watermark < it->owner->high_watermark)
         return to->has_news ? 0 : (to->has_news = 1, enlist(it, by->news, by->on_news));
     return 0;
 }
@@ -58,7 +57,7 @@ int note_due(tail *it, follower *to)
 int note_shippable(tail *it)
 {
     const int64_t before = it->shipped_end;
-    it->shipped_end = it->end.offset;
+    it->shipped_end = it->next_offset;
     EACH_FOLLOWER(each, it) {
         if (each->end_offset >= before)
             each->caught_up_ms = it->all->monotonic_ms;
@@ -86,12 +85,10 @@ int settle_durable(tail *it, run *durable, settling *given)
 {
     if (need_terms(it) < 0)
         return -1;
-    add_number(it->traffic, names.produced_batches, claims_count(durable));
-    add_number(it->traffic, names.produced_bytes, (int64_t)durable->data.size);
-    const int64_t records = durable->next_offset - durable->base_offset;
-    if (add_number(it->traffic, names.produced_records, records) < 0)
-        return -1;
-    if (settle(it, durable, durable->next_offset > it->high_watermark, given) < 0)
+    it->traffic->produced_batches += claims_count(durable);
+    it->traffic->produced_bytes += (int64_t)durable->data.size;
+    it->traffic->produced_records += durable->next_offset - durable->base_offset;
+    if (settle(it, durable, durable->next_offset > it->owner->high_watermark, given) < 0)
         return -1;
     if (!durable->unanswered)
         return 0;
@@ -104,7 +101,7 @@ static int settle_waiting(tail *it, settling *given)
     Py_ssize_t count = 0;
     for (; count < PyList_GET_SIZE(it->waiting); count++) {
         run *each = (run *)PyList_GET_ITEM(it->waiting, count);
-        if (each->next_offset > it->high_watermark)
+        if (each->next_offset > it->owner->high_watermark)
             break;
         if (settle(it, each, 0, given) < 0)
             return -1;
@@ -117,11 +114,10 @@ int advance(tail *it, settling *given)
     int64_t end_offset = it->own_end;
     EACH_FOLLOWER(each, it)
         end_offset = Py_MIN(end_offset, each->end_offset);
-    if (end_offset <= it->high_watermark)
+    if (end_offset <= it->owner->high_watermark)
         return 0;
-    it->high_watermark = end_offset;
-    if (set_number(it->owner, names.high_watermark, end_offset) < 0
-        || show_committed(it, end_offset) < 0 || settle_waiting(it, given) < 0)
+    it->owner->high_watermark = end_offset;
+    if (show_committed(it) < 0 || settle_waiting(it, given) < 0)
         return -1;
     EACH_FOLLOWER(each, it)
         if (note_due(it, each) < 0)

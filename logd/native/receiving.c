@@ -14,9 +14,9 @@ PyObject *tail_follow(tail *self, PyObject *args)
 {
     receiver *from;
     PyObject *reply;
-    long long epoch, end_offset, log_start, high_watermark, leader_high_watermark;
-    if (!PyArg_ParseTuple(args, "O!OLLLLL", &receiver_type, &from, &reply, &epoch, &end_offset,
-                          &log_start, &high_watermark, &leader_high_watermark)
+    long long epoch, end_offset, log_start, leader_high_watermark;
+    if (!PyArg_ParseTuple(args, "O!OLLLL", &receiver_type, &from, &reply, &epoch, &end_offset,
+                          &log_start, &leader_high_watermark)
         || require(self->role == NO_ROLE, "a tail has one role at a time") < 0
         || PyDict_SetItem(from->by_key, self->key, (PyObject *)self) < 0)
         return NULL;
@@ -26,9 +26,7 @@ PyObject *tail_follow(tail *self, PyObject *args)
     self->role_epoch = epoch;
     self->own_end = end_offset;
     self->log_start = log_start;
-    self->high_watermark = high_watermark;
     self->leader_high_watermark = leader_high_watermark;
-    self->replicated_end = -1;
     Py_RETURN_NONE;
 }
 
@@ -55,12 +53,10 @@ PyObject *tail_stop_following(tail *self, PyObject *Py_UNUSED(none))
                          is_writing, chunk);
 }
 
-static int follow_high_watermark(tail *it)
+static void follow_high_watermark(tail *it)
 {
     const int64_t known = Py_MIN(it->leader_high_watermark, it->own_end);
-    if (known <= it->high_watermark)
-        return 0;
-    return set_number(it->owner, names.high_watermark, it->high_watermark = known);
+    it->owner->high_watermark = Py_MAX(it->owner->high_watermark, known);
 }
 
 int append_chunk(tail *it)
@@ -104,7 +100,8 @@ int report_position(tail *it)
     PyObject *position = named_tuple(to->position_type, Py_ARRAY_LENGTH(fields), fields);
     const int failed = position == NULL || PyDict_SetItem(to->positions, it->key, position) < 0;
     Py_XDECREF(position);
-    return failed || follow_high_watermark(it) < 0 ? -1 : note_watchers(it);
+    follow_high_watermark(it);
+    return failed ? -1 : note_watchers(it);
 }
 
 /* 1: the chunk is taken; 0: the machine has to look at it. */
@@ -129,11 +126,8 @@ static int take(receiver *self, PyObject *chunk)
         || said[FORGOTTEN_END] > it->own_end)
         return 0;
     it->leader_high_watermark = said[HIGH_WATERMARK];
-    if (follow_high_watermark(it) < 0
-        || (it->replicated_end != said[REPLICATED_END]
-            && set_number(it->owner, names.told_replicated_end, said[REPLICATED_END]) < 0))
-        return -1;
-    it->replicated_end = said[REPLICATED_END];
+    it->owner->told_replicated_end = said[REPLICATED_END];
+    follow_high_watermark(it);
     if (!PyBytes_GET_SIZE(records))
         return 1;
     it->is_writing = 1;

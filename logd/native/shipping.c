@@ -38,11 +38,11 @@ static int add_follower(tail *it, PyObject *row)
 
 PyObject *tail_lead(tail *self, PyObject *args)
 {
-    long long epoch, own_end, written_end, high_watermark, log_start, forgotten_end;
+    long long epoch, own_end, written_end, log_start, forgotten_end;
     int compacts;
     PyObject *followers;
-    if (!PyArg_ParseTuple(args, "LLLLLLpO!", &epoch, &own_end, &written_end, &high_watermark,
-                          &log_start, &forgotten_end, &compacts, &PyList_Type, &followers)
+    if (!PyArg_ParseTuple(args, "LLLLLpO!", &epoch, &own_end, &written_end, &log_start,
+                          &forgotten_end, &compacts, &PyList_Type, &followers)
         || require(self->role == NO_ROLE, "a tail has one role at a time") < 0)
         return NULL;
     if (PyList_GET_SIZE(followers) && !self->is_resting_listed) {
@@ -54,10 +54,9 @@ PyObject *tail_lead(tail *self, PyObject *args)
     self->role_epoch = epoch;
     self->own_end = own_end;
     self->shipped_end = written_end;
-    self->high_watermark = high_watermark;
     self->log_start = log_start;
     self->forgotten_end = forgotten_end;
-    self->replicated_end = compacts;
+    self->compacts = (char)compacts;
     for (Py_ssize_t i = 0; i < PyList_GET_SIZE(followers); i++)
         if (add_follower(self, PyList_GET_ITEM(followers, i)) < 0)
             return NULL;
@@ -98,7 +97,7 @@ PyObject *tails_lagging(tails *self, PyObject *since_ms)
             lags |= each->end_offset < it->shipped_end && each->caught_up_ms <= oldest_ms;
         it->is_resting_listed = it->followers.size > 0;
         if ((it->is_resting_listed && PyList_Append(self->resting, (PyObject *)it) < 0)
-            || (lags && PyList_Append(owners, it->owner) < 0))
+            || (lags && PyList_Append(owners, (PyObject *)it->owner) < 0))
             Py_CLEAR(owners);
     }
     Py_XDECREF(all);
@@ -109,16 +108,16 @@ PyObject *tails_lagging(tails *self, PyObject *since_ms)
 
 static PyObject *chunk_of(const shipper *by, tail *it, follower *to, span records, int64_t time_ms)
 {
-    to->told_high_watermark = it->high_watermark;
+    to->told_high_watermark = it->owner->high_watermark;
     PyObject *const fields[] = {
         Py_NewRef(it->key),
         PyLong_FromLongLong(it->role_epoch),
         PyBytes_FromStringAndSize(records.size ? (const char *)records.at : "", records.size),
         PyLong_FromLongLong(time_ms),
-        PyLong_FromLongLong(it->high_watermark),
+        PyLong_FromLongLong(it->owner->high_watermark),
         PyLong_FromLongLong(it->log_start),
         /* Every replica of such a partition is in sync. */
-        PyLong_FromLongLong(it->replicated_end ? it->high_watermark : 0),
+        PyLong_FromLongLong(it->compacts ? it->owner->high_watermark : 0),
         PyLong_FromLongLong(it->forgotten_end),
         Py_NewRef(Py_None),
         Py_NewRef(Py_False),
@@ -161,7 +160,7 @@ static PyObject *shipper_take_chunks(shipper *self, PyObject *args)
         to->is_due = 0;
         const int64_t size = ship(self, it, to, now_ms, chunks);
         if (size == 0)
-            PyList_Append(left, it->owner);
+            PyList_Append(left, (PyObject *)it->owner);
         room -= size;
     }
     if (!PyErr_Occurred() && PyList_SetSlice(self->due, 0, count, NULL) == 0)
@@ -181,7 +180,7 @@ static PyObject *shipper_take_news(shipper *self, PyObject *Py_UNUSED(none))
             continue;
         to->has_news = 0;
         /* A follower that writes listens to nothing, and records bring the news themselves. */
-        if (to->end_offset == it->shipped_end && to->told_high_watermark < it->high_watermark
+        if (to->end_offset == it->shipped_end && to->told_high_watermark < it->owner->high_watermark
             && collect(chunks, chunk_of(self, it, to, (span){0}, -1)) < 0)
             Py_CLEAR(chunks);
     }

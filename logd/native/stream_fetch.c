@@ -15,15 +15,16 @@ enum { FIELDS_BYTES_MAX = 7 * (1 + VARINT_BYTES_MAX) };
 static int write_frame(cursor *it, span records, buffer *message)
 {
     const tail_terms *terms = &it->tail->terms;
+    const int64_t high_watermark = it->tail->owner->high_watermark;
     uint8_t before[FIELDS_BYTES_MAX], behind[FIELDS_BYTES_MAX];
     uint8_t *head = put_field(before, FIELD_ID, (uint64_t)it->id);
     if (records.size) {
         *head = TAG_RECORDS;
         head = put_varint(head + 1, (uint64_t)records.size);
     }
-    uint8_t *rest = put_field(behind, FIELD_HIGH_WATERMARK, (uint64_t)terms->high_watermark);
+    uint8_t *rest = put_field(behind, FIELD_HIGH_WATERMARK, (uint64_t)high_watermark);
     rest = put_field(rest, FIELD_LOG_START, (uint64_t)terms->start_offset);
-    rest = put_field(rest, FIELD_NEXT_OFFSET, (uint64_t)terms->high_watermark);
+    rest = put_field(rest, FIELD_NEXT_OFFSET, (uint64_t)high_watermark);
     rest = put_field(rest, FIELD_LEADER_EPOCH, (uint64_t)terms->read_epoch);
     rest = put_field(rest, FIELD_PREFERRED_REPLICA, UINT64_MAX);
     const span parts[] = {{before, head - before}, records, {behind, rest - behind}};
@@ -37,7 +38,7 @@ static int write_frame(cursor *it, span records, buffer *message)
         if (each->size)
             memcpy(to, each->at, (size_t)each->size);
     message->size = (size_t)(to - message->at);
-    it->next_offset = terms->high_watermark;
+    it->next_offset = high_watermark;
     it->next_start = terms->start_offset;
     it->next_bytes = records.size;
     return 0;
@@ -59,7 +60,7 @@ PyObject *reader_encode_frames(tail_reader *self, PyObject *bytes_max)
         untouch_cursor(it);
         if (!read_news(it, &found) || (found.size && size + found.size > room)) {
             PyList_Append(left, (PyObject *)it);
-        } else if (found.size || it->told_end != it->tail->terms.high_watermark
+        } else if (found.size || it->told_end != it->tail->owner->high_watermark
                    || it->told_start != it->tail->terms.start_offset) {
             size += found.size;
             if (write_frame(it, found, &message) == 0)
@@ -84,8 +85,7 @@ PyObject *reader_advance(tail_reader *self, PyObject *cursors)
         /* Sending may have ended the stream. */
         if (!Py_IS_TYPE(it, &cursor_type) || it->reader != self)
             continue;
-        if (count_read(it, it->next_offset, it->next_bytes) < 0)
-            return NULL;
+        count_read(it, it->next_offset, it->next_bytes);
         it->offset = it->told_end = it->next_offset;
         it->told_start = it->next_start;
     }

@@ -9,7 +9,7 @@ static int read_key(tail *self)
     const char *topic_id;
     Py_ssize_t size;
     unsigned partition;
-    if ((self->key = PyObject_GetAttr(self->owner, names.key)) == NULL
+    if ((self->key = PyObject_GetAttr((PyObject *)self->owner, names.key)) == NULL
         || !PyArg_ParseTuple(self->key, "y#I", &topic_id, &size, &partition)
         || require(size == KEY_BYTES - 4, "a topic's id has 16 bytes") < 0)
         return -1;
@@ -22,13 +22,14 @@ static PyObject *tail_new(PyTypeObject *type, PyObject *args, PyObject *named)
 {
     static char *keys[] = {"tails", "owner", NULL};
     PyObject *all, *owner;
-    if (!PyArg_ParseTupleAndKeywords(args, named, "O!O", keys, &tails_type, &all, &owner))
+    if (!PyArg_ParseTupleAndKeywords(args, named, "O!O!", keys, &tails_type, &all,
+                                     &partition_counters_type, &owner))
         return NULL;
     tail *self = (tail *)type->tp_alloc(type, 0);
     if (self == NULL)
         return NULL;
     self->all = (tails *)Py_NewRef(all);
-    self->owner = Py_NewRef(owner);
+    self->owner = (partition_counters *)Py_NewRef(owner);
     if ((self->waiting = PyList_New(0)) == NULL || read_key(self) < 0)
         Py_CLEAR(self);
     return (PyObject *)self;
@@ -70,7 +71,7 @@ static PyObject *end_append(tail *self, int result)
     if (self->role == LEADER && self->is_journaled && self->shipped_end == self->appended_from
         && note_shippable(self) < 0)
         return NULL;
-    return PyLong_FromLongLong(self->end.append_ms);
+    return PyLong_FromLongLong(self->end_segment->last_append_ms);
 }
 
 static PyObject *tail_append(tail *self, PyObject *args)
@@ -105,10 +106,9 @@ static PyObject *tail_note_change(tail *self, PyObject *Py_UNUSED(none))
     return touch_cursors(self) < 0 || call_back(self->all) < 0 ? NULL : Py_NewRef(Py_None);
 }
 
-static PyObject *tail_note_committed(tail *self, PyObject *high_watermark)
+static PyObject *tail_note_committed(tail *self, PyObject *Py_UNUSED(none))
 {
-    const int64_t offset = PyLong_AsLongLong(high_watermark);
-    if (PyErr_Occurred() || show_committed(self, offset) < 0 || call_back(self->all) < 0)
+    if (show_committed(self) < 0 || call_back(self->all) < 0)
         return NULL;
     Py_RETURN_NONE;
 }
@@ -153,7 +153,7 @@ static PyMethodDef tail_methods[] = {
     METHOD(append, METH_VARARGS),
     METHOD(append_copy, METH_VARARGS),
     METHOD(note_change, METH_NOARGS),
-    METHOD(note_committed, METH_O),
+    METHOD(note_committed, METH_NOARGS),
     METHOD(read, METH_VARARGS),
     METHOD(owed, METH_VARARGS),
     METHOD(note_written, METH_VARARGS),

@@ -27,22 +27,24 @@ void disarm(tail *it)
 /* 1: `end` holds; 0: the next batch may do more than continue the log. */
 static int arm(tail *it, int is_journaled)
 {
-    if (it->log != NULL && it->is_journaled == is_journaled
-        && get_number(it->log, names._version) == it->end.version)
+    if (it->log != NULL && it->is_journaled == is_journaled && it->log->_version == it->version)
         return 1;
     disarm(it);
-    PyObject *log = PyErr_Occurred() ? NULL : PyObject_GetAttr(it->owner, names.log);
+    PyObject *log = counters_in(it->owner, names.log, &log_counters_type);
     PyObject *mode = is_journaled ? Py_True : Py_False, *segment, *table, *open, *numbers;
+    const int64_t version = log == NULL ? 0 : ((log_counters *)log)->_version;
     PyObject *end = log == NULL ? NULL : PyObject_CallMethodOneArg(log, names.tail_end, mode);
     if (end != NULL && end != Py_None
-        && PyArg_ParseTuple(end, "OOO!O", &segment, &table, &PyDict_Type, &open, &numbers)
+        && PyArg_ParseTuple(end, "O!OO!O", &segment_counters_type, &segment, &table, &PyDict_Type,
+                            &open, &numbers)
         && require(is_producer_table(table), "the producers are in a compiled table") == 0
         && read_numbers(numbers, &it->end, sizeof it->end) == 0) {
-        it->log = Py_NewRef(log);
-        it->end_segment = Py_NewRef(segment);
+        it->log = (log_counters *)Py_NewRef(log);
+        it->end_segment = (segment_counters *)Py_NewRef(segment);
         it->producers = Py_NewRef(table);
         it->open_transactions = Py_NewRef(open);
         it->is_journaled = (char)is_journaled;
+        it->version = version;
     }
     Py_XDECREF(end);
     Py_XDECREF(log);
@@ -135,7 +137,7 @@ static int64_t check_all(const tail *it, span batches, int is_copy, int64_t *new
     const uint64_t check = ++checks;
     /* A short run keeps to a part of the table that stays in the processor's cache. */
     const int bits = batches.size <= 32 * FIXED_BYTES ? 6 : SEEN_BITS;
-    int64_t count = 0, offset = it->end.offset;
+    int64_t count = 0, offset = it->log->written_end;
     for (int64_t at = 0; at < batches.size; at += size_of(batches.at + at), count++) {
         const uint8_t *batch = batches.at + at;
         batch_fields fields;
@@ -163,23 +165,22 @@ static int64_t check_all(const tail *it, span batches, int is_copy, int64_t *new
 /* Has the next checkpoint sync the segment, from its present end on. */
 static int track(tail *it)
 {
-    if (get_number(it->end_segment, names.journaled_in) == it->all->journal_file)
+    if (it->end_segment->journaled_in == it->all->journal_file)
         return 0;
-    return PyErr_Occurred() ? -1 : called(PyObject_CallOneArg(it->all->track, it->owner));
+    return called(PyObject_CallOneArg(it->all->track, (PyObject *)it->owner));
 }
 
-static int add_index_entry(tail *it)
+static int add_index_entry(segment_counters *to, long long base_offset)
 {
-    const log_end *end = &it->end;
-    PyObject *index = PyObject_GetAttr(it->end_segment, names.index);
+    PyObject *index = PyObject_GetAttr((PyObject *)to, names.index);
     PyObject *add = index == NULL ? NULL : PyObject_GetAttr(index, names.add);
     if (add != NULL)
-        called(PyObject_CallFunction(add, "LLLL", (long long)(end->offset - end->base_offset),
-                                     (long long)end->position, (long long)end->max_timestamp,
-                                     (long long)end->append_ms));
+        called(PyObject_CallFunction(add, "LLLL", to->next_offset - base_offset, to->size,
+                                     to->max_timestamp, to->last_append_ms));
     Py_XDECREF(add);
     Py_XDECREF(index);
-    return set_number(it->end_segment, names.indexed_position, it->end.indexed = end->position);
+    to->indexed_position = to->size;
+    return PyErr_Occurred() ? -1 : 0;
 }
 
 /* Copies the batches into memory, and stamps them there. Returns where they begin. */
@@ -190,8 +191,9 @@ static const uint8_t *store(tail *it, span batches, int64_t append_ms)
         uint8_t *batch = stored + at;
         put_be(batch, (uint64_t)it->next_offset, 8);
         put_be(batch + EPOCH_AT, (uint64_t)it->end.leader_epoch, 4);
-        *mark_at(it, marks_count(it)) =
-            (mark){it->next_offset, append_ms, (uint32_t)(it->end.position + at), it->all->trims};
+        const uint32_t position = (uint32_t)(it->end_segment->size + at);
+        const mark made = {it->next_offset, append_ms, position, it->all->trims};
+        *mark_at(it, marks_count(it)) = made;
         it->marks.size += sizeof(mark);
         it->next_offset += offsets_of(batch);
         if (get_be(batch + ATTRIBUTES_AT, 2) & CONTROL_BIT
@@ -212,7 +214,7 @@ static int add_entry(tail *it, span stored, PyObject *source)
         return -1;
     memcpy(to, it->key_bytes, KEY_BYTES);
     put_be(to + KEY_BYTES, (uint64_t)it->end.base_offset, 8);
-    put_be(to + KEY_BYTES + 8, (uint64_t)it->end.position, 8);
+    put_be(to + KEY_BYTES + 8, (uint64_t)it->end_segment->size, 8);
     put_be(to + KEY_BYTES + 16, (uint64_t)it->next_offset, 8);
     put_be(to + KEY_BYTES + 24, (uint64_t)stored.size, 4);
     memcpy(to + ENTRY_BYTES, stored.at, (size_t)stored.size);
@@ -227,45 +229,39 @@ static int add_entry(tail *it, span stored, PyObject *source)
  * end moves last. None of them has this tail forget its memory, because it is not blocked. */
 static int count_all(tail *it, span stored, int64_t append_ms)
 {
-    log_end *end = &it->end;
-    const uint8_t *batch = stored.at;
-    for (int64_t at = 0; at < stored.size; at += size_of(batch)) {
-        batch = stored.at + at;
-        if (((wide)end->position - end->indexed >= end->interval && add_index_entry(it) < 0)
+    segment_counters *to = it->end_segment;
+    for (const uint8_t *batch = stored.at; batch < stored.at + stored.size;) {
+        const int is_indexed = (wide)to->size - to->indexed_position >= it->end.interval;
+        if ((is_indexed && add_index_entry(to, it->end.base_offset) < 0)
             || (has_sequence(batch)
                 && remember_stamped(it->producers, batch, append_ms, it->end.producers_max,
                                     it->open_transactions) < 0))
             return -1;
-        end->max_timestamp = Py_MAX(end->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
-        end->append_ms = append_ms;
-        end->heads_crc = speed_short_crc((uint32_t)end->heads_crc, batch, CRC_POSITION);
-        end->position += size_of(batch);
-        end->offset += offsets_of(batch);
-        end->batches++;
+        to->max_timestamp = Py_MAX(to->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
+        to->last_append_ms = append_ms;
+        to->batches++;
+        to->header_crc = speed_short_crc((uint32_t)to->header_crc, batch, CRC_POSITION);
+        to->last_crc = (int64_t)get_be(batch + CRC_FIELD_POSITION, 4);
+        to->last_position = to->size;
+        to->size += size_of(batch);
+        to->next_offset += offsets_of(batch);
+        batch += size_of(batch);
     }
-    PyObject *segment = it->end_segment;
-    set_number(segment, names.max_timestamp, end->max_timestamp);
-    set_number(segment, names.last_append_ms, append_ms);
-    set_number(segment, names.batches, end->batches);
-    set_number(segment, names.header_crc, end->heads_crc);
-    set_number(segment, names.last_crc, (int64_t)get_be(batch + CRC_FIELD_POSITION, 4));
-    set_number(segment, names.last_position, end->position - size_of(batch));
-    set_number(segment, names.size, end->position);
-    set_number(segment, names.next_offset, end->offset);
-    set_number(it->log, names.written_end, end->offset);
-    if (set_number(it->log, names._version, ++end->version) < 0)
-        return -1;
-    return PyObject_SetAttr(segment, names.sidecars_stale, Py_True);
+    to->sidecars_stale = 1;
+    it->log->written_end = to->next_offset;
+    count_change(it, it->log);
+    return 0;
 }
 
 static int append(tail *it, span batches, int is_copy, int64_t now_ms, PyObject *source)
 {
     tails *all = it->all;
     const log_end *end = &it->end;
+    const segment_counters *to = it->end_segment;
     if (!batches.size || batches.size > RUN_BYTES_MAX
         || (it->is_journaled && ENTRY_BYTES + batches.size > all->room)
-        || (wide)end->position + batches.size > Py_MIN(end->position_max, UINT32_MAX)
-        || now_ms >= end->roll_at_ms || (wide)end->append_ms - now_ms > end->ahead_ms_max)
+        || (wide)to->size + batches.size > Py_MIN(end->position_max, UINT32_MAX)
+        || now_ms >= end->roll_at_ms || (wide)to->last_append_ms - now_ms > end->ahead_ms_max)
         return 0;
     int64_t new_producers = 0;
     const int64_t count = check_all(it, batches, is_copy, &new_producers);
@@ -277,9 +273,9 @@ static int append(tail *it, span batches, int is_copy, int64_t now_ms, PyObject 
     const int has_memory = reserve_memory(it, (size_t)batches.size, (size_t)count);
     if (has_memory <= 0)
         return has_memory;
-    const int64_t append_ms = Py_MAX(now_ms, end->append_ms);
+    const int64_t append_ms = Py_MAX(now_ms, to->last_append_ms);
     const span stored = {store(it, batches, append_ms), batches.size};
-    it->appended_from = end->offset;
+    it->appended_from = to->next_offset;
     all->new_producers += new_producers;
     all->appended_batches += count;
     if (it->is_journaled && add_entry(it, stored, source) < 0)
@@ -309,8 +305,8 @@ int append_gathered(tail *it, run *gathered, int is_journaled, PyObject *source)
     const int result = append_produced(it, batches, gathered->leader_epoch, is_journaled, source);
     if (result > 0) {
         gathered->base_offset = it->appended_from;
-        gathered->next_offset = it->end.offset;
-        gathered->append_ms = it->end.append_ms;
+        gathered->next_offset = it->next_offset;
+        gathered->append_ms = it->end_segment->last_append_ms;
     }
     return result;
 }

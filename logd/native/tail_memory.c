@@ -78,8 +78,8 @@ int reserve_memory(tail *it, size_t size, size_t batches)
 {
     tails *all = it->all;
     const int continues = it->segment == NULL
-                          || (it->segment == it->end_segment
-                              && (!marks_count(it) || end_position(it) == it->end.position));
+                          || (it->segment == (PyObject *)it->end_segment
+                              && (!marks_count(it) || end_position(it) == it->end_segment->size));
     if (require(continues, "Python has a tail forget its memory before it changes the segment") < 0)
         return -1;
     if (it->bytes.size > KEPT_BYTES)
@@ -93,11 +93,11 @@ int reserve_memory(tail *it, size_t size, size_t batches)
         return -1;
     it->is_kept = 1;
     if (it->segment == NULL) {
-        if (PyObject_SetAttr(it->end_segment, names.tail, (PyObject *)it) < 0)
+        if (PyObject_SetAttr((PyObject *)it->end_segment, names.tail, (PyObject *)it) < 0)
             return -1;
         it->segment = Py_NewRef(it->end_segment);
-        it->written = it->end.position;
-        it->plain_offset = it->next_offset = it->end.offset;
+        it->written = it->end_segment->size;
+        it->plain_offset = it->next_offset = it->end_segment->next_offset;
     }
     const int failed = (bytes > it->bytes.capacity && resize(it, &it->bytes, bytes) < 0)
                        || (marks > it->marks.capacity && resize(it, &it->marks, marks) < 0);
@@ -242,7 +242,7 @@ PyObject *tails_owing(tails *self, PyObject *bytes_min)
     PyObject *owners = PyErr_Occurred() ? NULL : PyList_New(0);
     for (Py_ssize_t i = 0; owners != NULL && i < PyList_GET_SIZE(self->kept); i++) {
         const tail *it = (tail *)PyList_GET_ITEM(self->kept, i);
-        if (owed_bytes(it) >= Py_MAX(least, 1) && PyList_Append(owners, it->owner) < 0)
+        if (owed_bytes(it) >= Py_MAX(least, 1) && PyList_Append(owners, (PyObject *)it->owner) < 0)
             Py_CLEAR(owners);
     }
     return owners;

@@ -6,9 +6,10 @@ int need_terms(tail *it)
 {
     if (it->has_terms)
         return 0;
-    if (it->traffic == NULL && (it->traffic = PyObject_GetAttr(it->owner, names.traffic)) == NULL)
+    if (it->traffic == NULL
+        && (it->traffic = counters_in(it->owner, names.traffic, &traffic_counters_type)) == NULL)
         return -1;
-    PyObject *terms = PyObject_CallMethodNoArgs(it->owner, names.tail_terms);
+    PyObject *terms = PyObject_CallMethodNoArgs((PyObject *)it->owner, names.tail_terms);
     it->has_terms = terms != NULL && read_numbers(terms, &it->terms, sizeof it->terms) == 0;
     Py_XDECREF(terms);
     return it->has_terms ? 0 : -1;
@@ -40,7 +41,7 @@ int evict(tail *it)
 {
     if (it->open == NULL && it->chunk == NULL)
         return 0;
-    if (called(PyObject_CallOneArg(it->all->on_evict, it->owner)) < 0)
+    if (called(PyObject_CallOneArg(it->all->on_evict, (PyObject *)it->owner)) < 0)
         return -1;
     return require(it->open == NULL && it->chunk == NULL, "an eviction leaves nothing open");
 }

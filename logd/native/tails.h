@@ -1,11 +1,11 @@
 /* Tails: the newest batches of each log, in memory. native.h has the rules of all these files.
  *
- * The journal alone makes a tail's batches durable, and their segment gets them later. Python's
- * objects remain the truth: a tail copies their counters when it is armed, and writes them back
- * with each append. `_compiled.pyi` describes the types. */
+ * The journal alone makes a tail's batches durable, and their segment gets them later. A tail
+ * changes the counters of its log and partition in place. `_compiled.pyi` describes the types. */
 #ifndef LOGD_TAILS_H
 #define LOGD_TAILS_H
 
+#include "counters.h"
 #include "native.h"
 
 enum {
@@ -27,15 +27,14 @@ typedef struct {
 
 /* The numbers of `PartitionLog.tail_end`, in their order. */
 typedef struct {
-    int64_t offset, offset_max, position, position_max, indexed, interval, max_timestamp;
-    int64_t leader_epoch, append_ms, heads_crc;
-    int64_t version, base_offset, batches, roll_at_ms, ahead_ms_max, producers_max, stamps_time;
+    int64_t offset_max, position_max, interval, leader_epoch, base_offset;
+    int64_t roll_at_ms, ahead_ms_max, producers_max, stamps_time;
 } log_end;
 
 /* `TailTerms` of logd/runtime/records/tail_terms.py, in its order. */
 typedef struct {
     int64_t write_epoch, batch_bytes_max, ahead_ms_max, checks_records, read_epoch;
-    int64_t high_watermark, start_offset, in_sync;
+    int64_t start_offset, in_sync;
 } tail_terms;
 
 /* An append that the next frame makes durable. The objects are owned. */
@@ -107,12 +106,16 @@ enum { NO_ROLE, LEADER, FOLLOWER };
 struct tail {
     PyObject_HEAD
     tails *all;
-    PyObject *owner, *key, *traffic;
+    partition_counters *owner;
+    PyObject *key;
+    traffic_counters *traffic;
     /* The gathered batches that no commit has taken, or a follower's chunk. */
     run *open;
     PyObject *chunk;
     /* While it is armed: what `end` speaks of. */
-    PyObject *log, *end_segment, *producers, *open_transactions;
+    log_counters *log;
+    segment_counters *end_segment;
+    PyObject *producers, *open_transactions;
     /* The segment of the batches in memory; NULL without any. */
     PyObject *segment;
     /* A leader's durable runs that wait for the high watermark; a follower's reply to a chunk. */
@@ -121,7 +124,8 @@ struct tail {
 
     tail_terms terms;
     char has_terms, is_listed, is_kept, is_resting_listed, is_journaled, is_watched, is_writing;
-    char role;
+    /* A leader tells the replicated end only if its topic compacts. */
+    char role, compacts;
     /* The operations of Python for this log that no round has done yet. */
     long long queued;
     cursor *cursors;
@@ -130,14 +134,16 @@ struct tail {
     /* The file has all below `written`. From `plain_offset` on, each offset has a record that
      * clients may see. */
     int64_t next_offset, written, plain_offset;
+    /* It holds while the log has this version. */
     log_end end;
+    int64_t version;
     /* The base offset of its last append. */
     int64_t appended_from;
 
     /* For a role. `own_end` is durable, and followers may get all below `shipped_end`. */
-    int64_t role_epoch, own_end, shipped_end, high_watermark, log_start, forgotten_end;
-    /* A leader's is whether it tells one; a follower's is what it was told, as is the other. */
-    int64_t replicated_end, leader_high_watermark;
+    int64_t role_epoch, own_end, shipped_end, log_start, forgotten_end;
+    /* What a follower was told. */
+    int64_t leader_high_watermark;
     buffer followers;
     uint8_t key_bytes[KEY_BYTES];
 };
@@ -187,6 +193,13 @@ static inline Py_ssize_t marks_count(const tail *it)
 static inline mark *mark_at(const tail *it, Py_ssize_t index)
 {
     return (mark *)it->marks.at + index;
+}
+
+/* Outdates the log's views, but not what the tail knows of it. */
+static inline void count_change(tail *it, log_counters *log)
+{
+    it->version++;
+    log->_version++;
 }
 
 static inline follower *followers_end(const tail *it)
@@ -286,7 +299,7 @@ int append_copied(tail *it, span batches, int64_t append_ms, int is_journaled, P
 
 /* publishing.c */
 /* The partition's high watermark has moved. */
-int show_committed(tail *it, int64_t high_watermark);
+int show_committed(tail *it);
 /* Has a leader's follower get the records that it lacks, once it has reported its last chunk. */
 int note_due(tail *it, follower *to);
 /* A leader has appended. */
@@ -318,7 +331,7 @@ PyObject *reader_follow(tail_reader *self, PyObject *args);
 /* 1: `found` has all that a cursor lacks, which may be nothing; 0: Python has to read for it. */
 int read_news(cursor *it, span *found);
 /* Moves a cursor behind `size` bytes that end at `next_offset`. */
-int count_read(cursor *it, int64_t next_offset, int64_t size);
+void count_read(cursor *it, int64_t next_offset, int64_t size);
 
 /* kafka_fetch.c */
 PyObject *reader_take_fetch(tail_reader *self, PyObject *args);

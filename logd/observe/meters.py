@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from logd.native.counters import TrafficCounters
 from logd.observe.histogram import Histogram
 
 #: Where the traffic of topics without a place of their own is counted; no topic has this name.
@@ -19,17 +20,10 @@ OTHERS: Final = ""
 OK: Final = "NONE"
 
 
-class Traffic:
+class Traffic(TrafficCounters):
     """What went into and out of the partitions of one topic on this node."""
 
-    __slots__ = (
-        "duplicates",
-        "fetched_bytes",
-        "fetched_records",
-        "produced_batches",
-        "produced_bytes",
-        "produced_records",
-    )
+    __slots__ = ("duplicates",)
 
     def __init__(self) -> None:
         self.produced_batches = 0

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from logd_wire.batch import INT64_MAX
+
 from logd.storage.files import Entry, join
 from logd.storage.segment import LOG_SUFFIX, segment_name
 
@@ -47,7 +49,7 @@ def offset_in_name(name: str, suffix: str) -> int | None:
     digits = name.removesuffix(suffix)
     if digits == name or len(digits) != _DIGITS or not (digits.isascii() and digits.isdigit()):
         return None
-    return int(digits)
+    return int(digits) if int(digits) <= INT64_MAX else None
 
 
 def read_layout(entries: list[Entry]) -> Layout:

@@ -92,10 +92,11 @@ def _prefix(
 ) -> Segment | None:
     """Return the beginning of `whole` that some sidecars describe, if the file agrees with them."""
     segment = Segment(whole.directory, whole.base_offset)
-    segment.size = covered_by(read(DIGEST_SUFFIX))
+    if not 0 < (size := covered_by(read(DIGEST_SUFFIX))) <= whole.size:
+        return None
+    segment.size = size
     if not (
-        0 < segment.size <= whole.size
-        and segment.take_digest(read, context.identity)
+        segment.take_digest(read, context.identity)
         and segment.next_offset <= end_offset
         and segment.take_index(read, context.identity)
     ):

@@ -56,7 +56,8 @@ BUGS = (
         "a-tail-serves-its-readers-before-the-sync",
         "logd/native/commit.c",
         "return note_shippable(it) < 0 ? -1 : 1;",
-        "return note_shippable(it) < 0 || show_committed(it, it->end.offset) < 0 ? -1 : 1;",
+        "it->owner->high_watermark = it->next_offset;\n"
+        "    return note_shippable(it) < 0 || show_committed(it) < 0 ? -1 : 1;",
         tests("integration/gathering/test_commit.py", "no_reader"),
         "AssertionError: served before the sync",
     ),

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from logd_wire.batch import as_control, empty_batch, read_header
 from logd_wire.errors import InvalidRecordError, LogdError
 
+from logd.native.counters import PartitionCounters
 from logd.runtime.adapters import TaskSpawn
 from logd.runtime.ports import WriteJob
 from logd.runtime.records.control_types import QUEUE_TURN
@@ -136,7 +137,7 @@ class FakeLog:
         self.durable_end = point.end
 
 
-class Target:
+class Target(PartitionCounters):
     """A log as its partition presents it."""
 
     def __init__(self, name: bytes, *, sync_before_ack: bool = True) -> None:

@@ -30,7 +30,9 @@ from logd.fairness import Account
 from logd.kafka.primitives import MalformedError
 from logd.kafka.produce_codec import PRODUCE, read_fields, read_request, write_success
 from logd.native import compiled, segment_runs
+from logd.native.counters import PartitionCounters
 from logd.native.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
+from logd.observe import Traffic
 from logd.observe.histogram import BOUNDS_NS, Histogram
 from logd.rpc.produce import _response
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
@@ -146,9 +148,9 @@ def kafka_frame(rng, oddness):
     return data
 
 
-class _Partition:
+class _Partition(PartitionCounters):
     def __init__(self, key, tails, tail_terms):
-        self.key, self.traffic, self.tail_terms = key, None, tail_terms
+        self.key, self.traffic, self.tail_terms = key, Traffic(), tail_terms
         self.tail = compiled.Tail(tails, self)
 
 
@@ -212,7 +214,7 @@ class Rig:
         self._disturb()
         epoch = self.rng.choice([-1, *[LEADER_EPOCH] * 5])
         bytes_max = self.rng.choice([200, 1 << 20, 1 << 20])
-        return TailTerms(epoch, bytes_max, 10_000, False, -1, 0, 0, 1)
+        return TailTerms(epoch, bytes_max, 10_000, False, -1, 0, 1)
 
     def _queue(self, partition, run, epochs):
         self.runs.append((partition, run))

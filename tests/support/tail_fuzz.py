@@ -22,6 +22,7 @@ from logd_wire.limits import BATCH_RECORDS_MAX
 from logd.kafka.codec import codec_of
 from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FIRST_VERSION_WITH_SESSIONS
 from logd.native import compiled
+from logd.native.counters import PartitionCounters
 from logd.observe import Traffic
 from logd.runtime.records.tail_terms import TailTerms
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
@@ -111,7 +112,7 @@ class Rig:
         return is_compared
 
 
-class Owner:
+class Owner(PartitionCounters):
     """A partition with a tail, and the twin of its log."""
 
     def __init__(self, rig, index=0):
@@ -131,8 +132,7 @@ class Owner:
 
     def tail_terms(self):
         self.rig.disturb()
-        offsets = self.high_watermark, self.log.start_offset
-        return TailTerms(LEADER_EPOCH, _ALL, _ALL, False, self.read_epoch, *offsets, 1)
+        return TailTerms(LEADER_EPOCH, _ALL, _ALL, False, self.read_epoch, self.log.start_offset, 1)
 
     def next_batches(self):
         rig, batches = self.rig, []
@@ -285,7 +285,7 @@ def fuzz_chunks(rng, counts):
     for _ in range(rng.randrange(1, 10)):
         end, start, known = twin.written_end, twin.start_offset, owner.high_watermark
         if not tail.follows:
-            tail.follow(receiver, lambda _: None, LEADER_EPOCH, end, start, known, known)
+            tail.follow(receiver, lambda _: None, LEADER_EPOCH, end, start, known)
         records = owner.next_copy() if rng.random() < 0.8 else b""
         numbers = map(rig.odd, (rig.now_ms, end + rng.randrange(-2, 9), start, 0, 0))
         key = (b"t" * 16, rig.odd(0))
@@ -329,7 +329,7 @@ def fuzz_positions(rng, counts):
     ]
     ends, sent = dict.fromkeys(shippers, end), dict.fromkeys(shippers, end)
     followers = [(each, end, end, _NODE_EPOCH, start, 0) for each in shippers]
-    tail.lead(LEADER_EPOCH, end, end, end, start, 0, False, followers)
+    tail.lead(LEADER_EPOCH, end, end, start, 0, False, followers)
     rig.closers.append(tail.stop_leading)
     for _ in range(rng.randrange(30)):
         by, step = rng.choice(shippers), rng.randrange(3)
@@ -376,7 +376,7 @@ def _go_on(rig, owners):
             owner.produce()
         if rig.rng.random() < 0.7 and owner.high_watermark < owner.log.written_end:
             owner.high_watermark = owner.log.written_end
-            owner.tail.note_committed(owner.high_watermark)
+            owner.tail.note_committed()
         if rig.happens():
             owner.age()
         if rig.happens(0.1):

@@ -14,8 +14,7 @@ class TailTerms(NamedTuple):
     ahead_ms_max: int
     #: Python must see the records of gathered batches before they are appended.
     checks_records: bool
-    #: The leader epoch in which readers may be answered with the next two offsets; -1: none.
+    #: The leader epoch in which readers may be answered from `start_offset` on; -1: none.
     read_epoch: int
-    high_watermark: int
     start_offset: int
     in_sync: int

@@ -333,13 +333,9 @@ class _Copying:
         if tail is None or machine is None or receiver is None or not tail.has_memory:
             return
         if partition.sync_before_ack and (ends := machine.may_rest()) is not None:
-            end_offset, start_offset, leader_high_watermark = ends
             partition.high_watermark = machine.high_watermark
-            known = machine.high_watermark, leader_high_watermark
             partition.wake_follower = self._wake
-            tail.follow(
-                receiver, self._appended, self.leader_epoch, end_offset, start_offset, *known
-            )
+            tail.follow(receiver, self._appended, self.leader_epoch, *ends)
 
     def _wake(self) -> None:
         tail, machine = self.partition.tail, self._machine
