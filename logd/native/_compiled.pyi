@@ -1,4 +1,4 @@
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any, final
 
 from logd_wire import Buffer
@@ -344,9 +344,9 @@ class Tail:
     ) -> None:
         """Copy while the follower's machine rests. `reply` is for a chunk that outlasts that."""
 
-    def stop_following(self) -> tuple[int, int, bool, Any]:
+    def stop_following(self) -> tuple[int, int, bool, bool, bytes, int]:
         """Returns the durable end, the leader's high watermark, whether a chunk is being written,
-        and that chunk if it is yet to be appended."""
+        whether that end is unreported, and any records yet to be appended, with their time."""
 
     #: Whether the owner's `committed` is called when a role has moved an end.
     is_watched: bool
@@ -361,43 +361,38 @@ class Tail:
 class Shipper:
     """What leading tails send on one follower's stream.
 
-    `on_due` asks for `take_chunks`, and `on_news` for `take_news`, each when there is a first one.
+    `on_due` and `on_news` ask for `take_frames`, each when there is a first one. `on_answered` gets
+    the key of a partition whose follower confirms a chunk that Python has sent.
     """
 
     def __init__(
         self,
         *,
         tails: Tails,
-        chunk_type: type,
         on_due: Callable[[], None],
         on_news: Callable[[], None],
+        on_answered: Callable[[Any], None],
     ) -> None: ...
-    def take_chunks(self, room: int, now_ms: int, /) -> tuple[list[Any], int, list[Any]]:
-        """Returns chunks, the room left, and the owners whose records Python has to send."""
+    def take_frames(
+        self, room: int, now_ms: int, with_news: bool, /
+    ) -> tuple[list[bytes], int, list[Any]]:
+        """Returns frames, the room left, and the owners whose records Python has to send."""
 
-    def take_news(self) -> list[Any]:
-        """Returns chunks without records, for the high watermarks that have moved."""
-
-    def take_positions(self, positions: Sequence[Any], first: int, /) -> int:
-        """Take those from `first` on that only confirm a chunk. Returns where another one is."""
+    def sift(self, frame: bytes, /) -> bytes:
+        """Take the positions that only confirm a chunk, and return a frame of the others."""
 
     is_due: bool
 
 @final
 class Receiver:
-    """What following tails get on one leader's stream. It puts their ends into `positions`."""
+    """What following tails get on one leader's stream. `on_due` asks for `take_frames`."""
 
-    def __init__(
-        self,
-        *,
-        tails: Tails,
-        position_type: type,
-        positions: dict[Any, Any],
-        node_epoch: Callable[[], int],
-        on_positions: Callable[[], None],
-    ) -> None: ...
-    def take_chunks(self, chunks: Sequence[Any], first: int, /) -> int:
-        """Take those from `first` on that only continue a log. Returns where another one is."""
+    def __init__(self, *, tails: Tails, on_due: Callable[[], None]) -> None: ...
+    def sift(self, frame: bytes, /) -> bytes:
+        """Take the chunks that only continue a log, and return a frame of the others."""
+
+    def take_frames(self, node_epoch: int, /) -> list[bytes]:
+        """Return frames with the positions that have moved."""
 
 @final
 class Cursor:

@@ -43,7 +43,7 @@ static int append_run(tail *it)
 
 static int64_t open_bytes(const tail *it)
 {
-    return it->open != NULL ? (int64_t)it->open->data.size : RUN_BYTES_MAX;
+    return it->open != NULL ? (int64_t)it->open->data.size : it->chunk_records.size;
 }
 
 static PyObject *tails_append_ready(tails *self, PyObject *Py_UNUSED(none))

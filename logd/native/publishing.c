@@ -35,7 +35,7 @@ int note_watchers(tail *it)
     return collect(it->all->calls, PyObject_GetAttr((PyObject *)it->owner, names.committed));
 }
 
-static int enlist(tail *it, PyObject *list, PyObject *on_first)
+int enlist(tail *it, PyObject *list, PyObject *on_first)
 {
     if (!PyList_GET_SIZE(list) && call_later(it->all, on_first) < 0)
         return -1;

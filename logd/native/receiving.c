@@ -2,13 +2,8 @@
  *
  * `PartitionFollower` is the definition. Its state is ASKED, or WRITING while `is_writing`. */
 
+#include "protobuf.h"
 #include "tails.h"
-
-/* The fields of a `ReplicaChunk`. From `DIVERGING` on, a plain one has nothing that is true. */
-enum {
-    KEY, EPOCH, RECORDS, TIME, HIGH_WATERMARK, LOG_START, REPLICATED_END, FORGOTTEN_END, DIVERGING,
-    CHUNK_FIELDS = DIVERGING + 5
-};
 
 PyObject *tail_follow(tail *self, PyObject *args)
 {
@@ -17,8 +12,7 @@ PyObject *tail_follow(tail *self, PyObject *args)
     long long epoch, end_offset, log_start, leader_high_watermark;
     if (!PyArg_ParseTuple(args, "O!OLLLL", &receiver_type, &from, &reply, &epoch, &end_offset,
                           &log_start, &leader_high_watermark)
-        || require(self->role == NO_ROLE, "a tail has one role at a time") < 0
-        || PyDict_SetItem(from->by_key, self->key, (PyObject *)self) < 0)
+        || require(self->role == NO_ROLE, "a tail has one role at a time") < 0)
         return NULL;
     self->role = FOLLOWER;
     self->receiver = (receiver *)Py_NewRef(from);
@@ -30,27 +24,28 @@ PyObject *tail_follow(tail *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
-static PyObject *take_chunk(tail *it)
+static void drop_chunk(tail *it)
 {
-    PyObject *chunk = it->chunk;
-    it->chunk = NULL;
-    count_open(it, -PyBytes_GET_SIZE(PyTuple_GET_ITEM(chunk, RECORDS)), -1);
-    return chunk;
+    count_open(it, -it->chunk_records.size, -1);
+    Py_CLEAR(it->chunk);
 }
 
 PyObject *tail_stop_following(tail *self, PyObject *Py_UNUSED(none))
 {
-    if (require(self->role == FOLLOWER, "the tail follows") < 0
-        || PyDict_DelItem(self->receiver->by_key, self->key) < 0)
+    if (require(self->role == FOLLOWER, "the tail follows") < 0)
         return NULL;
-    PyObject *chunk = self->chunk == NULL ? Py_NewRef(Py_None) : take_chunk(self);
+    const span waiting = self->chunk == NULL ? (span){0} : self->chunk_records;
+    PyObject *records = PyBytes_FromStringAndSize((const char *)waiting.at, waiting.size);
     PyObject *is_writing = self->is_writing ? Py_True : Py_False;
+    PyObject *owes_position = self->owes_position ? Py_True : Py_False;
+    if (self->chunk != NULL)
+        drop_chunk(self);
     self->role = NO_ROLE;
-    self->is_writing = 0;
+    self->is_writing = self->owes_position = 0;
     Py_CLEAR(self->receiver);
     Py_CLEAR(self->reply);
-    return Py_BuildValue("LLON", (long long)self->own_end, (long long)self->leader_high_watermark,
-                         is_writing, chunk);
+    return Py_BuildValue("LLOONL", (long long)self->own_end, (long long)self->leader_high_watermark,
+                         is_writing, owes_position, records, (long long)self->chunk_ms);
 }
 
 static void follow_high_watermark(tail *it)
@@ -61,19 +56,17 @@ static void follow_high_watermark(tail *it)
 
 int append_chunk(tail *it)
 {
-    PyObject *records = PyTuple_GET_ITEM(it->chunk, RECORDS);
-    const span batches = {(uint8_t *)PyBytes_AS_STRING(records), PyBytes_GET_SIZE(records)};
-    const int64_t append_ms = PyLong_AsLongLong(PyTuple_GET_ITEM(it->chunk, TIME));
+    const span batches = it->chunk_records;
     /* The batches are verified against the log's epoch, so they must name the leader's. */
     if (batches.size < FIXED_BYTES || signed_at(batches.at + EPOCH_AT, 4) != it->role_epoch)
         return 0;
     /* The append calls Python. */
     PyObject *chunk = Py_NewRef(it->chunk), *reply = Py_NewRef(it->reply);
-    int result = append_copied(it, batches, append_ms, 1, reply);
+    int result = append_copied(it, batches, it->chunk_ms, 1, reply);
     if (result >= 0 && require(it->chunk == chunk, "an append ends no role") < 0)
         result = -1;
     if (result > 0)
-        Py_DECREF(take_chunk(it));
+        drop_chunk(it);
     Py_DECREF(chunk);
     Py_DECREF(reply);
     return result;
@@ -81,91 +74,92 @@ int append_chunk(tail *it)
 
 int report_position(tail *it)
 {
-    receiver *to = it->receiver;
     it->is_writing = 0;
-    if (!PyDict_GET_SIZE(to->positions) && call_later(it->all, to->on_positions) < 0)
-        return -1;
-    if (!PyDict_GET_SIZE(to->positions) || to->read_node_epoch < 0)
-        to->read_node_epoch = number_of(PyObject_CallNoArgs(to->node_epoch));
-    PyObject *const fields[] = {
-        Py_NewRef(it->key),
-        PyLong_FromLongLong(it->role_epoch),
-        PyLong_FromLongLong(to->read_node_epoch),
-        PyLong_FromLongLong(it->own_end),
-        PyLong_FromLongLong(it->role_epoch),
-        PyLong_FromLongLong(it->log_start),
-        Py_NewRef(Py_False),
-        Py_NewRef(Py_False),
-    };
-    PyObject *position = named_tuple(to->position_type, Py_ARRAY_LENGTH(fields), fields);
-    const int failed = position == NULL || PyDict_SetItem(to->positions, it->key, position) < 0;
-    Py_XDECREF(position);
+    it->owes_position = 1;
     follow_high_watermark(it);
-    return failed ? -1 : note_watchers(it);
+    return enlist(it, it->receiver->due, it->receiver->on_due) < 0 ? -1 : note_watchers(it);
 }
 
-/* 1: the chunk is taken; 0: the machine has to look at it. */
-static int take(receiver *self, PyObject *chunk)
+static int put_position(replica_frames *into, const tail *it, int64_t node_epoch)
 {
-    if (!PyTuple_Check(chunk) || PyTuple_GET_SIZE(chunk) != CHUNK_FIELDS)
-        return 0;
-    tail *it = (tail *)PyDict_GetItemWithError(self->by_key, PyTuple_GET_ITEM(chunk, KEY));
-    PyObject *records = PyTuple_GET_ITEM(chunk, RECORDS);
-    int is_plain = it != NULL && !it->is_writing && it->open == NULL && PyBytes_CheckExact(records)
-                   && PyBytes_GET_SIZE(records) <= RUN_BYTES_MAX;
-    int64_t said[DIVERGING];
-    for (int i = EPOCH; is_plain && i < CHUNK_FIELDS && !PyErr_Occurred(); i++) {
-        if (i >= DIVERGING)
-            is_plain = !PyObject_IsTrue(PyTuple_GET_ITEM(chunk, i));
-        else if (i != RECORDS)
-            said[i] = PyLong_AsLongLong(PyTuple_GET_ITEM(chunk, i));
+    uint8_t fields[ENTRY_FIELDS * (1 + VARINT_BYTES_MAX)];
+    uint8_t *end = put_field(fields, ENTRY_EPOCH, (uint64_t)it->role_epoch);
+    end = put_field(end, POSITION_NODE_EPOCH, (uint64_t)node_epoch);
+    end = put_field(end, POSITION_END, (uint64_t)it->own_end);
+    end = put_field(end, POSITION_LAST_EPOCH, zigzag(it->role_epoch));
+    /* An optional field is also written if it is 0. */
+    *end = POSITION_START << 3 | NUMBER;
+    end = put_varint(end + 1, (uint64_t)it->log_start);
+    return put_entry(into, POSITIONS, it, (span){fields, end - fields}, (span){0});
+}
+
+static PyObject *receiver_take_frames(receiver *self, PyObject *node_epoch)
+{
+    const int64_t epoch = PyLong_AsLongLong(node_epoch);
+    replica_frames frames = {.ended = PyErr_Occurred() ? NULL : PyList_New(0)};
+    int result = frames.ended == NULL ? -1 : 0;
+    for (Py_ssize_t i = 0; result == 0 && i < PyList_GET_SIZE(self->due); i++) {
+        tail *it = (tail *)PyList_GET_ITEM(self->due, i);
+        if (it->receiver != self || !it->owes_position)
+            continue;
+        it->owes_position = 0;
+        result = put_position(&frames, it, epoch);
     }
-    if (PyErr_Occurred())
-        return -1;
-    if (!is_plain || said[EPOCH] != it->role_epoch || said[LOG_START] > it->log_start
-        || said[FORGOTTEN_END] > it->own_end)
+    if (result == 0)
+        PyList_SetSlice(self->due, 0, PY_SSIZE_T_MAX, NULL);
+    return end_frames(&frames);
+}
+
+typedef struct {
+    receiver *by;
+    PyObject *frame;
+} taking;
+
+/* It takes a chunk that has nothing for the machine to decide. */
+static int take_chunk(void *taker, tail *it, const replica_entry *said)
+{
+    const unsigned ordinary = FIELD(ENTRY_EPOCH) | FIELD(CHUNK_TIME) | FIELD(CHUNK_HIGH_WATERMARK)
+                              | FIELD(CHUNK_START) | FIELD(CHUNK_REPLICATED_END)
+                              | FIELD(CHUNK_FORGOTTEN_END);
+    const taking *self = taker;
+    const int64_t *numbers = said->numbers, time = numbers[CHUNK_TIME];
+    /* In zigzag form, -1 is 1, and any other odd number is below that. */
+    if (it->receiver != self->by || it->is_writing || it->open != NULL
+        || said->has_numbers & ~ordinary || said->has_bytes & ~FIELD(CHUNK_RECORDS)
+        || said->bytes.size > RUN_BYTES_MAX || (time & 1 && time != 1)
+        || numbers[ENTRY_EPOCH] != it->role_epoch || numbers[CHUNK_START] > it->log_start
+        || numbers[CHUNK_FORGOTTEN_END] > it->own_end)
         return 0;
-    it->leader_high_watermark = said[HIGH_WATERMARK];
-    it->owner->told_replicated_end = said[REPLICATED_END];
+    it->leader_high_watermark = numbers[CHUNK_HIGH_WATERMARK];
+    it->owner->told_replicated_end = numbers[CHUNK_REPLICATED_END];
     follow_high_watermark(it);
-    if (!PyBytes_GET_SIZE(records))
+    if (!said->bytes.size)
         return 1;
     it->is_writing = 1;
-    it->chunk = Py_NewRef(chunk);
-    count_open(it, PyBytes_GET_SIZE(records), 1);
+    it->chunk = Py_NewRef(self->frame);
+    it->chunk_records = said->bytes;
+    it->chunk_ms = time == 1 ? -1 : time >> 1;
+    count_open(it, said->bytes.size, 1);
     return note_open(it) < 0 ? -1 : 1;
 }
 
-static PyObject *receiver_take_chunks(receiver *self, PyObject *args)
+static PyObject *receiver_sift(receiver *self, PyObject *frame)
 {
-    PyObject *chunks;
-    Py_ssize_t at;
-    if (!PyArg_ParseTuple(args, "O!n", &PyList_Type, &chunks, &at))
-        return NULL;
-    self->read_node_epoch = -1;
-    while (at >= 0 && at < PyList_GET_SIZE(chunks) && take(self, PyList_GET_ITEM(chunks, at)) > 0)
-        at++;
-    return PyErr_Occurred() ? NULL : PyLong_FromSsize_t(at);
+    return sift_frame(self->all, frame, CHUNKS, take_chunk, &(taking){self, frame});
 }
 
 static PyObject *receiver_new(PyTypeObject *type, PyObject *args, PyObject *named)
 {
-    static char *keys[] = {"tails", "position_type", "positions", "node_epoch", "on_positions",
-                           NULL};
-    PyObject *all, *given[4];
-    if (!PyArg_ParseTupleAndKeywords(args, named, "O!O!O!OO", keys, &tails_type, &all, &PyType_Type,
-                                     &given[0], &PyDict_Type, &given[1], &given[2], &given[3])
-        || require(PyType_IsSubtype((PyTypeObject *)given[0], &PyTuple_Type), "it is a tuple") < 0)
+    static char *keys[] = {"tails", "on_due", NULL};
+    PyObject *all, *on_due;
+    if (!PyArg_ParseTupleAndKeywords(args, named, "O!O", keys, &tails_type, &all, &on_due))
         return NULL;
     receiver *self = (receiver *)type->tp_alloc(type, 0);
     if (self == NULL)
         return NULL;
     self->all = (tails *)Py_NewRef(all);
-    self->position_type = Py_NewRef(given[0]);
-    self->positions = Py_NewRef(given[1]);
-    self->node_epoch = Py_NewRef(given[2]);
-    self->on_positions = Py_NewRef(given[3]);
-    if ((self->by_key = PyDict_New()) == NULL)
+    self->on_due = Py_NewRef(on_due);
+    if ((self->due = PyList_New(0)) == NULL)
         Py_CLEAR(self);
     return (PyObject *)self;
 }
@@ -184,7 +178,8 @@ static void receiver_free(receiver *self)
 }
 
 static PyMethodDef receiver_methods[] = {
-    {"take_chunks", (PyCFunction)receiver_take_chunks, METH_VARARGS, NULL},
+    {"sift", (PyCFunction)receiver_sift, METH_O, NULL},
+    {"take_frames", (PyCFunction)receiver_take_frames, METH_O, NULL},
     {0},
 };
 

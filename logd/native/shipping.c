@@ -3,12 +3,11 @@
  * `Feed` and `ReplicaSession` are the definition, and the frames are theirs. Each partition has one
  * chunk under way to each follower, so a slow follower delays only the partitions that it holds. */
 
+#include "protobuf.h"
 #include "tails.h"
 
 /* A chunk has one append time for batches that are less than this apart. */
 enum { CHUNK_MS_MAX = 1000 };
-/* The fields of a `ReplicaPosition`. */
-enum { KEY, EPOCH, NODE_EPOCH, END_OFFSET, LAST_EPOCH, START_OFFSET, AGAIN, STOP, POSITION_FIELDS };
 
 static follower *follower_of(const tail *it, const shipper *by)
 {
@@ -28,10 +27,11 @@ static int add_follower(tail *it, PyObject *row)
                           &start_offset, &caught_up_ms))
         return -1;
     follower *added = (follower *)reserve(&it->followers, sizeof *added);
-    if (added == NULL || PyDict_SetItem(by->by_key, it->key, (PyObject *)it) < 0)
+    if (added == NULL)
         return -1;
     *added = (follower){(shipper *)Py_NewRef(by), end_offset, sent_end, node_epoch, start_offset,
-                        caught_up_ms, caught_up_ms, .told_high_watermark = -1};
+                        caught_up_ms, caught_up_ms, .told_high_watermark = -1,
+                        .awaits_python = sent_end != end_offset};
     it->followers.size += sizeof *added;
     return note_due(it, added);
 }
@@ -70,7 +70,7 @@ PyObject *tail_stop_leading(tail *self, PyObject *Py_UNUSED(none))
     PyObject *rows = PyList_New(0);
     EACH_FOLLOWER(each, self) {
         const int is_level = each->end_offset >= self->shipped_end;
-        if (!PyErr_Occurred() && PyDict_DelItem(each->shipper->by_key, self->key) == 0)
+        if (!PyErr_Occurred())
             collect(rows, Py_BuildValue("LLL", (long long)each->end_offset,
                                         (long long)each->sent_end,
                                         (long long)(is_level ? -1 : each->caught_up_ms)));
@@ -106,30 +106,24 @@ PyObject *tails_lagging(tails *self, PyObject *since_ms)
 
 /* ---- chunks ---------------------------------------------------------------------------------- */
 
-static PyObject *chunk_of(const shipper *by, tail *it, follower *to, span records, int64_t time_ms)
+static int put_chunk(replica_frames *into, tail *it, follower *to, span records, int64_t time_ms)
 {
-    to->told_high_watermark = it->owner->high_watermark;
-    PyObject *const fields[] = {
-        Py_NewRef(it->key),
-        PyLong_FromLongLong(it->role_epoch),
-        PyBytes_FromStringAndSize(records.size ? (const char *)records.at : "", records.size),
-        PyLong_FromLongLong(time_ms),
-        PyLong_FromLongLong(it->owner->high_watermark),
-        PyLong_FromLongLong(it->log_start),
-        /* Every replica of such a partition is in sync. */
-        PyLong_FromLongLong(it->compacts ? it->owner->high_watermark : 0),
-        PyLong_FromLongLong(it->forgotten_end),
-        Py_NewRef(Py_None),
-        Py_NewRef(Py_False),
-        Py_NewRef(Py_None),
-        PyTuple_New(0),
-        Py_NewRef(Py_None),
-    };
-    return named_tuple(by->chunk_type, Py_ARRAY_LENGTH(fields), fields);
+    const uint64_t high_watermark = (uint64_t)(to->told_high_watermark = it->owner->high_watermark);
+    uint8_t fields[ENTRY_FIELDS * (1 + VARINT_BYTES_MAX)];
+    uint8_t *end = put_field(fields, ENTRY_EPOCH, (uint64_t)it->role_epoch);
+    end = put_field(end, CHUNK_TIME, zigzag(time_ms));
+    end = put_field(end, CHUNK_HIGH_WATERMARK, high_watermark);
+    end = put_field(end, CHUNK_START, (uint64_t)it->log_start);
+    /* Every replica of such a partition is in sync. */
+    end = put_field(end, CHUNK_REPLICATED_END, it->compacts ? high_watermark : 0);
+    end = put_field(end, CHUNK_FORGOTTEN_END, (uint64_t)it->forgotten_end);
+    *end = CHUNK_RECORDS << 3 | BYTES;
+    end = put_varint(end + 1, (uint64_t)records.size);
+    return put_entry(into, CHUNKS, it, (span){fields, end - fields}, records);
 }
 
-/* Returns the bytes of the chunk that it has added to `chunks`. 0: Python has to send them. */
-static int64_t ship(shipper *by, tail *it, follower *to, int64_t now_ms, PyObject *chunks)
+/* Returns the bytes of the records that it has put into a chunk. 0: Python has to send them. */
+static int64_t ship(replica_frames *into, tail *it, follower *to, int64_t now_ms)
 {
     int64_t next_offset;
     const mark *first, *last;
@@ -142,108 +136,114 @@ static int64_t ship(shipper *by, tail *it, follower *to, int64_t now_ms, PyObjec
     to->sent_end = next_offset;
     to->sent_ms = now_ms;
     it->all->shipped_chunks++;
-    return collect(chunks, chunk_of(by, it, to, records, last->append_ms)) < 0 ? -1 : records.size;
+    return put_chunk(into, it, to, records, last->append_ms) < 0 ? -1 : records.size;
 }
 
-static PyObject *shipper_take_chunks(shipper *self, PyObject *args)
+static int put_news(shipper *self, replica_frames *into)
 {
-    long long room, now_ms;
-    if (!PyArg_ParseTuple(args, "LL", &room, &now_ms))
-        return NULL;
-    PyObject *chunks = PyList_New(0), *left = PyList_New(0);
-    Py_ssize_t count = 0;
-    for (; !PyErr_Occurred() && room > 0 && count < PyList_GET_SIZE(self->due); count++) {
-        tail *it = (tail *)PyList_GET_ITEM(self->due, count);
-        follower *to = follower_of(it, self);
-        if (to == NULL || !to->is_due)
-            continue;
-        to->is_due = 0;
-        const int64_t size = ship(self, it, to, now_ms, chunks);
-        if (size == 0)
-            PyList_Append(left, (PyObject *)it->owner);
-        room -= size;
-    }
-    if (!PyErr_Occurred() && PyList_SetSlice(self->due, 0, count, NULL) == 0)
-        return Py_BuildValue("NLN", chunks, room, left);
-    Py_XDECREF(chunks);
-    Py_XDECREF(left);
-    return NULL;
-}
-
-static PyObject *shipper_take_news(shipper *self, PyObject *Py_UNUSED(none))
-{
-    PyObject *all = take_all(self->news), *chunks = all == NULL ? NULL : PyList_New(0);
-    for (Py_ssize_t i = 0; chunks != NULL && i < PyList_GET_SIZE(all); i++) {
-        tail *it = (tail *)PyList_GET_ITEM(all, i);
+    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(self->news); i++) {
+        tail *it = (tail *)PyList_GET_ITEM(self->news, i);
         follower *to = follower_of(it, self);
         if (to == NULL)
             continue;
         to->has_news = 0;
         /* A follower that writes listens to nothing, and records bring the news themselves. */
         if (to->end_offset == it->shipped_end && to->told_high_watermark < it->owner->high_watermark
-            && collect(chunks, chunk_of(self, it, to, (span){0}, -1)) < 0)
-            Py_CLEAR(chunks);
+            && put_chunk(into, it, to, (span){0}, -1) < 0)
+            return -1;
     }
-    Py_XDECREF(all);
-    return chunks;
+    return PyList_SetSlice(self->news, 0, PY_SSIZE_T_MAX, NULL);
+}
+
+static PyObject *shipper_take_frames(shipper *self, PyObject *args)
+{
+    long long room, now_ms;
+    int with_news;
+    if (!PyArg_ParseTuple(args, "LLp", &room, &now_ms, &with_news))
+        return NULL;
+    replica_frames frames = {.ended = PyList_New(0)};
+    PyObject *left = PyList_New(0);
+    Py_ssize_t count = 0;
+    int failed = frames.ended == NULL || left == NULL;
+    for (; !failed && room > 0 && count < PyList_GET_SIZE(self->due); count++) {
+        tail *it = (tail *)PyList_GET_ITEM(self->due, count);
+        follower *to = follower_of(it, self);
+        if (to == NULL || !to->is_due)
+            continue;
+        to->is_due = 0;
+        const int64_t size = ship(&frames, it, to, now_ms);
+        failed = size < 0 || (size == 0 && PyList_Append(left, (PyObject *)it->owner) < 0);
+        room -= size;
+    }
+    if (!failed && PyList_SetSlice(self->due, 0, count, NULL) == 0 && with_news)
+        put_news(self, &frames);
+    return Py_BuildValue("NLN", end_frames(&frames), room, left);
 }
 
 /* ---- positions ------------------------------------------------------------------------------- */
 
-/* 1: the position says only that a follower has stored its chunk; 0: Python has to look at it. */
-static int take_position(shipper *self, PyObject *position, settling *given)
+typedef struct {
+    shipper *by;
+    settling given;
+    /* The keys for `on_answered`. */
+    PyObject *answered;
+} taking;
+
+/* It takes a position that says only that a follower has stored its chunk. */
+static int take_position(void *taker, tail *it, const replica_entry *said)
 {
-    if (!PyTuple_Check(position) || PyTuple_GET_SIZE(position) != POSITION_FIELDS)
+    const unsigned ordinary = FIELD(ENTRY_EPOCH) | FIELD(POSITION_NODE_EPOCH) | FIELD(POSITION_END)
+                              | FIELD(POSITION_LAST_EPOCH) | FIELD(POSITION_START);
+    taking *self = taker;
+    follower *from = follower_of(it, self->by);
+    const int64_t *numbers = said->numbers;
+    const int64_t start = said->has_numbers & FIELD(POSITION_START) ? numbers[POSITION_START] : -1;
+    if (from == NULL || said->has_bytes || said->has_numbers & ~ordinary
+        || numbers[ENTRY_EPOCH] != it->role_epoch
+        || (uint64_t)numbers[POSITION_LAST_EPOCH] != zigzag(it->role_epoch)
+        || numbers[POSITION_NODE_EPOCH] != from->node_epoch || start != from->start_offset
+        || numbers[POSITION_END] != from->sent_end || from->sent_end == from->end_offset)
         return 0;
-    tail *it = (tail *)PyDict_GetItemWithError(self->by_key, PyTuple_GET_ITEM(position, KEY));
-    follower *from = it == NULL ? NULL : follower_of(it, self);
-    int64_t said[POSITION_FIELDS];
-    for (int i = EPOCH; from != NULL && i < POSITION_FIELDS && !PyErr_Occurred(); i++)
-        said[i] = PyLong_AsLongLong(PyTuple_GET_ITEM(position, i));
-    if (PyErr_Occurred() || from == NULL)
-        return PyErr_Occurred() ? -1 : 0;
-    if (said[EPOCH] != it->role_epoch || said[LAST_EPOCH] != it->role_epoch || said[AGAIN]
-        || said[STOP] || said[NODE_EPOCH] != from->node_epoch
-        || said[START_OFFSET] != from->start_offset || said[END_OFFSET] != from->sent_end
-        || from->sent_end == from->end_offset)
-        return 0;
+    if (from->awaits_python && PyList_Append(self->answered, it->key) < 0)
+        return -1;
+    from->awaits_python = 0;
     from->end_offset = from->sent_end;
     from->caught_up_ms = from->sent_ms;
-    return advance(it, given) < 0 || note_due(it, from) < 0 ? -1 : 1;
+    return advance(it, &self->given) < 0 || note_due(it, from) < 0 ? -1 : 1;
 }
 
-static PyObject *shipper_take_positions(shipper *self, PyObject *args)
+static PyObject *shipper_sift(shipper *self, PyObject *frame)
 {
-    PyObject *positions;
-    Py_ssize_t at;
-    if (!PyArg_ParseTuple(args, "O!n", &PyList_Type, &positions, &at))
+    taking it = {.by = self, .answered = PyList_New(0)};
+    if (it.answered == NULL)
         return NULL;
-    settling given = {0};
-    while (at >= 0 && at < PyList_GET_SIZE(positions)
-           && take_position(self, PyList_GET_ITEM(positions, at), &given) > 0)
-        at++;
-    return end_settling(&given) < 0 || call_back(self->all) < 0 ? NULL : PyLong_FromSsize_t(at);
+    PyObject *rest = sift_frame(self->all, frame, POSITIONS, take_position, &it);
+    int result = end_settling(&it.given);
+    for (Py_ssize_t i = 0; result == 0 && i < PyList_GET_SIZE(it.answered); i++)
+        result = called(PyObject_CallOneArg(self->on_answered, PyList_GET_ITEM(it.answered, i)));
+    Py_DECREF(it.answered);
+    if (call_back(self->all) < 0)
+        Py_CLEAR(rest);
+    return rest;
 }
 
 /* ---- the shipper as Python sees it ----------------------------------------------------------- */
 
 static PyObject *shipper_new(PyTypeObject *type, PyObject *args, PyObject *named)
 {
-    static char *keys[] = {"tails", "chunk_type", "on_due", "on_news", NULL};
-    PyObject *all, *given[3];
-    if (!PyArg_ParseTupleAndKeywords(args, named, "O!O!OO", keys, &tails_type, &all, &PyType_Type,
-                                     &given[0], &given[1], &given[2])
-        || require(PyType_IsSubtype((PyTypeObject *)given[0], &PyTuple_Type), "it is a tuple") < 0)
+    static char *keys[] = {"tails", "on_due", "on_news", "on_answered", NULL};
+    PyObject *all, *on_due, *on_news, *on_answered;
+    if (!PyArg_ParseTupleAndKeywords(args, named, "O!OOO", keys, &tails_type, &all, &on_due,
+                                     &on_news, &on_answered))
         return NULL;
     shipper *self = (shipper *)type->tp_alloc(type, 0);
     if (self == NULL)
         return NULL;
     self->all = (tails *)Py_NewRef(all);
-    self->chunk_type = Py_NewRef(given[0]);
-    self->on_due = Py_NewRef(given[1]);
-    self->on_news = Py_NewRef(given[2]);
-    if (!(self->by_key = PyDict_New()) || !(self->due = PyList_New(0))
-        || !(self->news = PyList_New(0)))
+    self->on_due = Py_NewRef(on_due);
+    self->on_news = Py_NewRef(on_news);
+    self->on_answered = Py_NewRef(on_answered);
+    if (!(self->due = PyList_New(0)) || !(self->news = PyList_New(0)))
         Py_CLEAR(self);
     return (PyObject *)self;
 }
@@ -262,9 +262,8 @@ static void shipper_free(shipper *self)
 }
 
 static PyMethodDef shipper_methods[] = {
-    {"take_chunks", (PyCFunction)shipper_take_chunks, METH_VARARGS, NULL},
-    {"take_news", (PyCFunction)shipper_take_news, METH_NOARGS, NULL},
-    {"take_positions", (PyCFunction)shipper_take_positions, METH_VARARGS, NULL},
+    {"take_frames", (PyCFunction)shipper_take_frames, METH_VARARGS, NULL},
+    {"sift", (PyCFunction)shipper_sift, METH_O, NULL},
     {0},
 };
 

@@ -4,10 +4,9 @@
  * is read here. A message with any other field, or a number beyond its type, is left to protobuf.
  */
 
+#include "protobuf.h"
 #include "tails.h"
 
-/* A field's number, above three bits for its wire type. */
-enum { NUMBER = 0, BYTES = 2 };
 enum { TAG_BATCH = 1 << 3 | BYTES };
 enum {
     TAG_ID = 1 << 3 | NUMBER,
@@ -18,43 +17,10 @@ enum {
     TAG_RECORDS = 6 << 3 | BYTES,
 };
 
-/* The unread part of a message. Once it has `failed`, nothing more is read. */
-typedef struct {
-    const uint8_t *at, *end;
-    int failed;
-} reader;
-
 typedef struct {
     uint64_t id, partition, leader_epoch, acks;
     reader topic_id, records;
 } batch_message;
-
-static uint64_t take_varint(reader *from)
-{
-    uint64_t value = 0;
-    for (int shift = 0; shift < 64 && !from->failed && from->at < from->end; shift += 7) {
-        const uint8_t byte = *from->at++;
-        if (shift == 63 && byte > 1)
-            break;
-        value |= (uint64_t)(byte & 0x7F) << shift;
-        if (byte < 0x80)
-            return value;
-    }
-    from->failed = 1;
-    return 0;
-}
-
-static reader take_bytes(reader *from)
-{
-    const int is_short = from->end - from->at < 3 || from->at[0] < 0x80 || from->at[1] < 0x80
-                         || from->at[2] < 0x80;
-    const uint64_t size = take_varint(from);
-    from->failed |= !is_short || size > (uint64_t)(from->end - from->at);
-    const uint8_t *start = from->at;
-    if (!from->failed)
-        from->at += size;
-    return (reader){start, from->at, from->failed};
-}
 
 /* Returns whether the message is ordinary. A field that comes again replaces its value. */
 static int read_batch(reader from, batch_message *it)

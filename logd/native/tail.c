@@ -15,6 +15,9 @@ static int read_key(tail *self)
         return -1;
     memcpy(self->key_bytes, topic_id, (size_t)size);
     put_be(self->key_bytes + size, partition, 4);
+    tail **chain = chain_of(self->all, self->key_bytes);
+    self->next_in_chain = *chain;
+    *chain = self;
     return 0;
 }
 
@@ -134,6 +137,11 @@ static int tail_traverse(tail *self, visitproc visit, void *arg)
 static void tail_free(tail *self)
 {
     PyObject_GC_UnTrack(self);
+    tail **link = chain_of(self->all, self->key_bytes);
+    while (*link != NULL && *link != self)
+        link = &(*link)->next_in_chain;
+    if (*link != NULL)
+        *link = self->next_in_chain;
     self->all->memory_bytes -= (long long)(self->bytes.capacity + self->marks.capacity);
     EACH_FOLLOWER(each, self)
         Py_DECREF(each->shipper);

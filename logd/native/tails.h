@@ -14,6 +14,7 @@ enum {
     /* `ENTRY` of logd/storage/journal_format.py begins with the key. */
     KEY_BYTES = 20,
     ENTRY_BYTES = 48,
+    CHAINS = 4096,
 };
 
 typedef struct tail tail;
@@ -60,8 +61,11 @@ typedef struct {
     /* What makes a date of an append time, as of the last commit. */
     long long calendar_offset_ms;
     long long appended_batches, delayed_runs, shipped_chunks, reads;
+    long long sifted_frames;
     uint32_t trims;
     char is_committing;
+    /* All tails by their keys, without a reference. */
+    tail *chains[CHAINS];
 } tails;
 #define TAILS_OBJECTS(DO) \
     DO(on_ready) DO(on_delayed) DO(on_evict) DO(track) DO(ready) DO(delayed) DO(kept) DO(resting) \
@@ -71,23 +75,42 @@ typedef struct {
 typedef struct {
     PyObject_HEAD
     tails *all;
-    PyObject *chunk_type, *on_due, *on_news;
-    /* The shipped tails by their keys; lists of those with records to send, and with news. */
-    PyObject *by_key, *due, *news;
+    PyObject *on_due, *on_news, *on_answered;
+    /* Lists of the tails with records to send, and with news. */
+    PyObject *due, *news;
 } shipper;
-#define SHIPPER_OBJECTS(DO) \
-    DO(chunk_type) DO(on_due) DO(on_news) DO(by_key) DO(due) DO(news) DO(all)
+#define SHIPPER_OBJECTS(DO) DO(on_due) DO(on_news) DO(on_answered) DO(due) DO(news) DO(all)
 
 /* A follower's end of that stream. */
 typedef struct {
     PyObject_HEAD
     tails *all;
-    PyObject *position_type, *positions, *node_epoch, *on_positions, *by_key;
-    /* What `node_epoch` has returned for the positions that wait. */
-    int64_t read_node_epoch;
+    /* `due` lists the tails that may owe a position. */
+    PyObject *on_due, *due;
 } receiver;
-#define RECEIVER_OBJECTS(DO) \
-    DO(position_type) DO(positions) DO(node_epoch) DO(on_positions) DO(by_key) DO(all)
+#define RECEIVER_OBJECTS(DO) DO(on_due) DO(due) DO(all)
+
+/* A position or a chunk that has arrived. The masks have a `FIELD` for each one besides the key. */
+enum { ENTRY_FIELDS = 16 };
+#define FIELD(number) (1u << (number))
+typedef struct {
+    int64_t numbers[ENTRY_FIELDS];
+    span bytes;
+    unsigned has_numbers, has_bytes;
+} replica_entry;
+
+/* Frames that are being written. `ended` is a list. */
+typedef struct {
+    PyObject *ended;
+    buffer open;
+    int entries;
+} replica_frames;
+
+/* The fields of a ReplicateRequest and its positions; of a ReplicateResponse and its chunks. */
+enum { POSITIONS = 3, CHUNKS = 1, ENTRY_EPOCH = 3 };
+enum { POSITION_NODE_EPOCH = 4, POSITION_END, POSITION_LAST_EPOCH, POSITION_START = 8 };
+enum { CHUNK_RECORDS = 4, CHUNK_TIME, CHUNK_HIGH_WATERMARK, CHUNK_START };
+enum { CHUNK_REPLICATED_END = 11, CHUNK_FORGOTTEN_END };
 
 /* A follower in sync of a shipped partition. */
 typedef struct {
@@ -97,7 +120,8 @@ typedef struct {
     /* When it last had all that was written, if it lacks something; when its chunk was sent. */
     int64_t caught_up_ms, sent_ms;
     int64_t told_high_watermark;
-    char is_due, has_news;
+    /* `awaits_python`: the chunk under way is one that Python has sent. */
+    char is_due, has_news, awaits_python;
 } follower;
 
 /* Whose work a tail does while the machine of its partition rests. */
@@ -109,7 +133,7 @@ struct tail {
     partition_counters *owner;
     PyObject *key;
     traffic_counters *traffic;
-    /* The gathered batches that no commit has taken, or a follower's chunk. */
+    /* The gathered batches that no commit has taken, or the frame with a follower's chunk. */
     run *open;
     PyObject *chunk;
     /* While it is armed: what `end` speaks of. */
@@ -125,7 +149,7 @@ struct tail {
     tail_terms terms;
     char has_terms, is_listed, is_kept, is_resting_listed, is_journaled, is_watched, is_writing;
     /* A leader tells the replicated end only if its topic compacts. */
-    char role, compacts;
+    char role, compacts, owes_position;
     /* The operations of Python for this log that no round has done yet. */
     long long queued;
     cursor *cursors;
@@ -145,6 +169,12 @@ struct tail {
     /* What a follower was told. */
     int64_t leader_high_watermark;
     buffer followers;
+    /* Of the chunk that waits. */
+    span chunk_records;
+    int64_t chunk_ms;
+    /* The last frame of which it has declined an entry. A later entry must not pass that one. */
+    long long declined_in;
+    tail *next_in_chain;
     uint8_t key_bytes[KEY_BYTES];
 };
 #define TAIL_OBJECTS(DO) \
@@ -226,18 +256,10 @@ static inline int read_numbers(PyObject *tuple, void *into, size_t size)
     return 0;
 }
 
-/* A named tuple of `type`. It takes the references to the items, which may be NULL. */
-static inline PyObject *named_tuple(PyObject *type, Py_ssize_t count, PyObject *const *items)
+static inline tail **chain_of(tails *all, const uint8_t *key)
 {
-    PyTypeObject *of = (PyTypeObject *)type;
-    PyObject *made = PyErr_Occurred() ? NULL : of->tp_alloc(of, count);
-    for (Py_ssize_t i = 0; i < count; i++) {
-        if (made != NULL)
-            PyTuple_SET_ITEM(made, i, items[i]);
-        else
-            Py_XDECREF(items[i]);
-    }
-    return made;
+    /* A topic's id is random, and its partitions get adjacent chains. */
+    return all->chains + (get_be(key + KEY_BYTES - 8, 4) + get_be(key + KEY_BYTES - 4, 4)) % CHAINS;
 }
 
 /* Returns the items of a list as a new one, and leaves it empty. */
@@ -300,6 +322,8 @@ int append_copied(tail *it, span batches, int64_t append_ms, int is_journaled, P
 /* publishing.c */
 /* The partition's high watermark has moved. */
 int show_committed(tail *it);
+/* Lists a tail, and has `on_first` called later if it is the only one. */
+int enlist(tail *it, PyObject *list, PyObject *on_first);
 /* Has a leader's follower get the records that it lacks, once it has reported its last chunk. */
 int note_due(tail *it, follower *to);
 /* A leader has appended. */
@@ -309,6 +333,16 @@ int advance(tail *it, settling *given);
 /* A leader's run is durable here. */
 int settle_durable(tail *it, run *durable, settling *given);
 int note_watchers(tail *it);
+
+/* replica_frames.c */
+/* 1: the entry is taken; 0: nothing has changed, and no Python has run. */
+typedef int (*entry_taker)(void *taker, tail *it, const replica_entry *said);
+/* Offers each entry to the tail of its partition. Returns a frame of what is left, in its order. */
+PyObject *sift_frame(tails *all, PyObject *frame, int field, entry_taker take, void *taker);
+/* `fields` are those behind the key. It runs no Python before it has copied `records`. */
+int put_entry(replica_frames *into, int field, const tail *of, span fields, span records);
+/* Returns the list, unless an exception is set. */
+PyObject *end_frames(replica_frames *it);
 
 /* shipping.c */
 extern PyTypeObject shipper_type;

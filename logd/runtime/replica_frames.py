@@ -10,7 +10,7 @@ later because of them: then it says so. A partition in which nothing happens cos
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
@@ -83,14 +83,20 @@ class ReplicaChunk(NamedTuple):
     hole: Hole | None = None
 
 
+#: Lets tails take what they can of an encoded frame, and returns a frame of the rest.
+Sift = Callable[[bytes], bytes]
+
+
 class ReplicaStream(Protocol):
     """The follower's end. Methods raise LogdError once the stream is broken."""
 
-    async def write(self, positions: Sequence[ReplicaPosition]) -> None:
-        """Say positions; waits while the leader does not read."""
+    async def write(
+        self, positions: Sequence[ReplicaPosition], encoded: Sequence[bytes] = ()
+    ) -> None:
+        """Say positions, and then the frames of tails; waits while the leader does not read."""
         ...
 
-    async def read(self) -> Sequence[ReplicaChunk] | None:
+    async def read(self, sift: Sift | None = None) -> Sequence[ReplicaChunk] | None:
         """The next chunks; None: the leader ended the stream."""
         ...
 
@@ -102,12 +108,12 @@ class ReplicaStream(Protocol):
 class ReplicaSource(Protocol):
     """The leader's end: where positions come from. Its methods end with the stream."""
 
-    async def read(self) -> Sequence[ReplicaPosition] | None:
+    async def read(self, sift: Sift | None = None) -> Sequence[ReplicaPosition] | None:
         """The next positions; None: the follower ended the stream."""
         ...
 
-    async def write(self, chunks: Sequence[ReplicaChunk]) -> None:
-        """Send chunks; waits while the follower does not read."""
+    async def write(self, chunks: Sequence[ReplicaChunk], encoded: Sequence[bytes] = ()) -> None:
+        """Send the frames of tails, and then chunks; waits while the follower does not read."""
         ...
 
 

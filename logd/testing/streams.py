@@ -151,14 +151,16 @@ class ClientStream:
         )
 
     async def read(self) -> Message | None:
-        data = await self._inbox.get()
-        if data is None:
+        if (data := await self.read_bytes()) is None:
             return None
-        server = self._connection.server
-        size = len(data)
-        self._connection.send_control(True, lambda: server.stream_credit(self._number, size))
         assert self._response_type is not None
         return self._response_type.FromString(data)
+
+    async def read_bytes(self) -> bytes | None:
+        if (data := await self._inbox.get()) is not None:
+            server, size = self._connection.server, len(data)
+            self._connection.send_control(True, lambda: server.stream_credit(self._number, size))
+        return data
 
     def cancel(self) -> None:
         server = self._connection.server

@@ -137,10 +137,10 @@ BUGS = (
     Bug(
         "a-follower-acknowledges-a-shipped-chunk-before-its-sync",
         "logd/native/receiving.c",
-        "    if (result > 0)\n        Py_DECREF(take_chunk(it));\n",
+        "    if (result > 0)\n        drop_chunk(it);\n",
         "    if (result > 0) {\n"
-        "        Py_DECREF(take_chunk(it));\n"
-        "        it->own_end = it->end.offset;\n"
+        "        drop_chunk(it);\n"
+        "        it->own_end = it->next_offset;\n"
         "        report_position(it);\n"
         "        it->is_writing = 1;\n"
         "    }\n",

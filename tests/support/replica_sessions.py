@@ -74,12 +74,12 @@ class Rig:
         )
 
     def asking(self) -> asyncio.Future[Sequence[ReplicaChunk]]:
-        return asyncio.ensure_future(self.session.next_chunks())
+        return asyncio.ensure_future(next_chunks(self.session))
 
     async def chunk(self) -> ReplicaChunk:
         """The only chunk that is there now."""
         async with asyncio.timeout(5):
-            [found] = await self.session.next_chunks()
+            [found] = await next_chunks(self.session)
         return found
 
     async def quiet(self) -> asyncio.Future[Sequence[ReplicaChunk]]:
@@ -88,6 +88,12 @@ class Rig:
         await settle()
         assert not waiting.done(), waiting.result()
         return waiting
+
+
+async def next_chunks(session: ReplicaSession) -> Sequence[ReplicaChunk]:
+    chunks, shipped = await session.next_frames()
+    assert not shipped, "these partitions have no tails"
+    return chunks
 
 
 def offsets(chunk: ReplicaChunk) -> list[int]:

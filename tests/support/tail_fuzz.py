@@ -14,18 +14,20 @@ from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 
-from logd_proto.v1 import log_pb2
+from logd_proto.v1 import log_pb2, peer_pb2
 from logd_wire import read_header, verify_batch
 from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.kafka.codec import codec_of
 from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FIRST_VERSION_WITH_SESSIONS
+from logd.model.ids import TopicPartitionId
 from logd.native import compiled
 from logd.native.counters import PartitionCounters
 from logd.observe import Traffic
+from logd.rpc.peers import replica_codec
 from logd.runtime.records.tail_terms import TailTerms
-from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
+from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition
 from logd.storage import LogConfig, create_log
 from logd.storage.idle_producers import IdleProducers, ProducerBudget
 from logd.storage.journal_format import ENTRY
@@ -89,7 +91,7 @@ class Rig:
             gc.collect(0)
 
     def _evict(self, owner):
-        self.evicted.append(owner.tail.stop_following()[-1])
+        self.evicted.append(owner.tail.stop_following()[-2:])
 
     def happens(self, share=1):
         return self.rng.random() < self.oddness * share
@@ -116,7 +118,8 @@ class Owner(PartitionCounters):
     """A partition with a tail, and the twin of its log."""
 
     def __init__(self, rig, index=0):
-        rng, self.rig, self.key, self.traffic = rig.rng, rig, (b"t" * 16, index), Traffic()
+        rng, self.rig, self.traffic = rig.rng, rig, Traffic()
+        self.key = TopicPartitionId(b"t" * 16, index)
         config = LogConfig(
             segment_bytes=rng.choice([1_000, _ALL]) if rig.happens() else _ALL,
             segment_ms=20 if rig.happens() else _ALL,
@@ -274,25 +277,57 @@ def fuzz_appends(rng, counts):
     rig.commit(lambda: tail.append(damaged(rng, valid_batch(rng)), LEADER_EPOCH, True))
 
 
+_UNUSUAL = {
+    "diverging": EpochEnd(1, 2),
+    "too_low": True,
+    "earlier_times": ((1, 2),),
+    "hole": Hole(1, 2, 3),
+}
+
+
+def _encoded(rig, encode, rows):
+    """A frame, which may be damaged. An odd number that its field cannot hold empties it."""
+    try:
+        data = encode(rows).SerializeToString()
+    except ValueError:
+        return b""
+    return damaged(rig.rng, data) if rig.happens(0.5) else data
+
+
+def _sifted(sift, data, decode):
+    """What Python reads in the part of a frame that is taken, which must be its beginning."""
+    rest = sift(data)
+    assert data.endswith(rest)
+    return decode(data[: len(data) - len(rest)])
+
+
+def _chunks_of(data):
+    return replica_codec.decode_chunks(peer_pb2.ReplicateResponse.FromString(data), broker="")
+
+
+def _positions_of(data):
+    return replica_codec.decode_positions(peer_pb2.ReplicateRequest.FromString(data))
+
+
 def fuzz_chunks(rng, counts):
-    rig, positions = Rig(rng, counts), {}
+    rig = Rig(rng, counts)
     owner = Owner(rig)
     tail, twin = owner.tail, owner.twin
-    receiver = compiled.Receiver(
-        rig.tails, ReplicaPosition, positions, lambda: _NODE_EPOCH, rig.disturb
-    )
+    receiver = compiled.Receiver(rig.tails, rig.disturb)
     rig.closers.append(lambda: tail.follows and tail.stop_following())
     for _ in range(rng.randrange(1, 10)):
         end, start, known = twin.written_end, twin.start_offset, owner.high_watermark
         if not tail.follows:
             tail.follow(receiver, lambda _: None, LEADER_EPOCH, end, start, known)
         records = owner.next_copy() if rng.random() < 0.8 else b""
-        numbers = map(rig.odd, (rig.now_ms, end + rng.randrange(-2, 9), start, 0, 0))
-        key = (b"t" * 16, rig.odd(0))
+        numbers = map(rig.odd, (rig.now_ms, max(end + rng.randrange(-2, 9), 0), start, 0, 0))
+        key = owner.key._replace(partition=rig.odd(0))
         chunk = ReplicaChunk(key, rig.odd(LEADER_EPOCH), records, *numbers)
         if rig.happens():
-            chunk = chunk._replace(**{rng.choice(chunk._fields[8:]): (1, 2)})
-        is_taken = receiver.take_chunks([chunk], 0) == 1
+            chunk = chunk._replace(**dict([rng.choice(list(_UNUSUAL.items()))]))
+        data = _encoded(rig, replica_codec.encode_chunks, [chunk])
+        if is_taken := bool(taken := _sifted(receiver.sift, data, _chunks_of)):
+            chunk, records = taken[-1], taken[-1].records
         try:
             rig.commit(rig.tails.append_ready)
         except AssertionError as error:
@@ -304,6 +339,7 @@ def fuzz_chunks(rng, counts):
             owner.copy_to_twin(records, chunk.append_time_ms)
         owner.assert_like_twin()
         assert (rig.tails.open_bytes, rig.tails.open_batches) == (0, 0)
+        positions = [_positions_of(each) for each in receiver.take_frames(_NODE_EPOCH)]
         if rig.count("chunks", is_taken and tail.follows):
             assert chunk[:2] == (owner.key, LEADER_EPOCH) and not any(chunk[8:])
             assert chunk.log_start_offset <= start and chunk.forgotten_end <= end
@@ -311,11 +347,14 @@ def fuzz_chunks(rng, counts):
             end = twin.written_end
             assert owner.high_watermark == max(known, min(chunk.high_watermark, end))
             told = ReplicaPosition(owner.key, LEADER_EPOCH, _NODE_EPOCH, end, LEADER_EPOCH, start)
-            assert positions == ({owner.key: told} if records else {})
+            assert positions == ([[told]] if records else [])
         elif not rig.is_hostile:
             assert rig.oddness, "an ordinary chunk is taken"
-            assert not positions and not is_copied and rig.evicted == [chunk] * is_taken
-        positions.clear()
+            assert (
+                not positions
+                and not is_copied
+                and rig.evicted == [(records, chunk.append_time_ms)] * is_taken
+            )
         rig.evicted.clear()
 
 
@@ -324,7 +363,7 @@ def fuzz_positions(rng, counts):
     owner = Owner(rig)
     tail, end, start = owner.tail, owner.log.written_end, owner.log.start_offset
     shippers = [
-        compiled.Shipper(rig.tails, ReplicaChunk, rig.disturb, rig.disturb)
+        compiled.Shipper(rig.tails, rig.disturb, rig.disturb, rig.disturb)
         for _ in range(rng.choice([1, 2]))
     ]
     ends, sent = dict.fromkeys(shippers, end), dict.fromkeys(shippers, end)
@@ -336,7 +375,8 @@ def fuzz_positions(rng, counts):
         if step == 0 and not owner.produce():
             return
         if step == 1:
-            chunks, _, left = by.take_chunks(_ALL, 0)
+            frames, _, left = by.take_frames(_ALL, 0, rng.random() < 0.5)
+            chunks = _chunks_of(b"".join(frames))
             if left:
                 assert not rig.is_ordinary, "ordinary records are shipped"
                 return
@@ -351,13 +391,19 @@ def fuzz_positions(rng, counts):
                 )
                 sent[by] = end
             news = ReplicaChunk(owner.key, LEADER_EPOCH, b"", -1, known, start)
-            assert not chunks and by.take_news() in ([], [news])
+            assert chunks in ([], [news])
         if step == 2 and tail.leads:
             numbers = LEADER_EPOCH, _NODE_EPOCH, sent[by], LEADER_EPOCH, start
             flags = rig.happens(0.3), rig.happens(0.3)
-            said = ReplicaPosition((b"t" * 16, rig.odd(0)), *map(rig.odd, numbers), *flags)
-            confirms = said == ReplicaPosition(owner.key, *numbers) and sent[by] > ends[by]
-            assert rig.count("positions", by.take_positions([said], 0)) == confirms
+            key = owner.key._replace(partition=rig.odd(0))
+            said = ReplicaPosition(key, *map(rig.odd, numbers), *flags)
+            plain = ReplicaPosition(owner.key, *numbers)
+            data = _encoded(rig, replica_codec.encode_positions, [said])
+            taken = _sifted(by.sift, data, _positions_of)
+            confirms, is_awaited = rig.count("positions", bool(taken)), sent[by] > ends[by]
+            assert taken in ([], [plain] * is_awaited)
+            if data == replica_codec.encode_positions([plain]).SerializeToString():
+                assert confirms == is_awaited
             ends[by] = sent[by] if confirms else ends[by]
         assert owner.high_watermark == min(ends.values())
     if tail.leads:

@@ -47,6 +47,15 @@ class Piecewise(Stream, Protocol):
         ...
 
 
+@runtime_checkable
+class Unparsed(Stream, Protocol):
+    """A stream whose messages can be had as they arrived."""
+
+    async def read_bytes(self) -> bytes | None:
+        """As `read`."""
+        ...
+
+
 class Channel(Protocol):
     """A connection to one address. It reconnects by itself; calls fail while it cannot."""
 

@@ -277,6 +277,11 @@ class Http2Stream:
             await connection.change(call)
 
     async def read(self) -> Message | None:
+        data = await self.read_bytes()
+        return None if data is None else self._channel.parse(self._method, data)
+
+    async def read_bytes(self) -> bytes | None:
+        """See `Unparsed`."""
         call = self._call
         connection = self._connection or await self._start()
         while connection.recall or not call.messages:
@@ -286,7 +291,7 @@ class Http2Stream:
                 return None
             else:
                 raise await self._error()
-        return self._channel.parse(self._method, connection.read(call))
+        return connection.read(call)
 
     def assemble_with(self, assemble: Assemble) -> None:
         """See `Piecewise`."""

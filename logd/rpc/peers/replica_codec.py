@@ -49,11 +49,10 @@ def pack_positions(positions: Sequence[ReplicaPosition]) -> Outgoing:
     return encode_positions(positions) if data is None else RawMessage(data)
 
 
-def unpack_positions(frame: pb.ReplicateRequest) -> list[ReplicaPosition]:
-    # Writing the frame out again takes far less time than reading its fields from Python.
-    data = frame.SerializeToString()
+def unpack_positions(data: bytes) -> list[ReplicaPosition]:
+    """`data` is known to be a message."""
     rows = unpack_flat(_POSITIONS, data, ReplicaPosition, TopicPartitionId, FRAME_PARTITIONS_MAX)
-    return decode_positions(frame) if rows is None else rows
+    return decode_positions(pb.ReplicateRequest.FromString(data)) if rows is None else rows
 
 
 def pack_chunks(chunks: Sequence[ReplicaChunk]) -> Outgoing:
@@ -61,11 +60,9 @@ def pack_chunks(chunks: Sequence[ReplicaChunk]) -> Outgoing:
     return encode_chunks(chunks) if data is None else RawMessage(data)
 
 
-def unpack_chunks(frame: pb.ReplicateResponse, *, broker: str) -> list[ReplicaChunk]:
-    """For small chunks: their records are copied twice more than by `decode_chunks`."""
-    data = frame.SerializeToString()
-    rows = unpack_flat(_CHUNKS, data, ReplicaChunk, TopicPartitionId, FRAME_PARTITIONS_MAX)
-    return decode_chunks(frame, broker=broker) if rows is None else rows
+def unpack_chunks(data: bytes) -> list[ReplicaChunk] | None:
+    """None: it may be anything, and is for protobuf and `decode_chunks`."""
+    return unpack_flat(_CHUNKS, data, ReplicaChunk, TopicPartitionId, FRAME_PARTITIONS_MAX)
 
 
 def encode_positions(positions: Sequence[ReplicaPosition]) -> pb.ReplicateRequest:

@@ -6,13 +6,13 @@ Each has a connection of its own: bulk data delays no heartbeat.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
-from logd_client._transport.api import Channel
+from google.protobuf.message import DecodeError
+from logd_client._transport.api import Channel, Unparsed
 from logd_proto.v1 import peer_pb2 as pb
 from logd_wire.errors import InvalidRequestError, NetworkError
+from logd_wire.flat import RawMessage
 from logd_wire.joined import Outgoing
-from logd_wire.limits import KIB
 
 from logd.rpc.api import ServerStream
 from logd.rpc.peers.codec import REPLICATE, Route, decode_introduction
@@ -30,10 +30,7 @@ from logd.rpc.peers.replica_codec import (
     unpack_positions,
 )
 from logd.rpc.peers.values import malformed
-from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
-
-#: Up to this mean size, copying a chunk costs less than reading its fields from Python.
-_SMALL_CHUNK_BYTES: Final = 8 * KIB
+from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition, Sift
 
 
 class PeerReplicaStream:
@@ -42,16 +39,21 @@ class PeerReplicaStream:
     def __init__(self, route: Route, channel: Channel) -> None:
         self._route = route
         self._channel = channel
-        self._stream = channel.stream(REPLICATE)
+        stream = channel.stream(REPLICATE)
+        assert isinstance(stream, Unparsed), "those of the network and of simulations are"
+        self._stream = stream
         self._introduced = False
-        #: Of the last frame: protobuf does not tell the size of one without copying it.
-        self._chunks_are_small = False
 
-    async def write(self, positions: Sequence[ReplicaPosition]) -> None:
+    async def write(
+        self, positions: Sequence[ReplicaPosition], encoded: Sequence[bytes] = ()
+    ) -> None:
         for first in range(0, len(positions), FRAME_PARTITIONS_MAX):
             some = positions[first : first + FRAME_PARTITIONS_MAX]
             frame = pack_positions(some) if self._introduced else self._first_frame(some)
             await self._stream.write(frame)
+        for data in encoded:
+            assert self._introduced, "a machine rests only after its first position"
+            await self._stream.write(RawMessage(data))
 
     def _first_frame(self, positions: Sequence[ReplicaPosition]) -> Outgoing:
         self._introduced = True
@@ -59,27 +61,28 @@ class PeerReplicaStream:
         introduce(frame, self._route)
         return frame
 
-    async def read(self) -> Sequence[ReplicaChunk] | None:
-        frame, large = await self._stream.read(), b""
-        if isinstance(frame, pb.ReplicateResponse) and frame.part:
-            frame, large = await after_parts(frame, self._stream.read)
-        if frame is None:
+    async def read(self, sift: Sift | None = None) -> Sequence[ReplicaChunk] | None:
+        if (data := await self._stream.read_bytes()) is None:
             return None
-        assert isinstance(frame, pb.ReplicateResponse)
+        if sift is not None and not (data := sift(data)):
+            return ()
+        chunks = unpack_chunks(data)
+        return await self._read_unusual(data) if chunks is None else chunks
+
+    async def _read_unusual(self, data: bytes) -> Sequence[ReplicaChunk] | None:
         address = self._channel.address
-        decode = unpack_chunks if self._chunks_are_small else decode_chunks
         try:
-            chunks = decode(frame, broker=address)
+            frame, large = await after_parts(
+                pb.ReplicateResponse.FromString(data), self._stream.read
+            )
+            if frame is None:
+                return None
+            chunks = decode_chunks(frame, broker=address)
+        except DecodeError:
+            raise NetworkError("a frame of replicas cannot be read", broker=address) from None
         except InvalidRequestError as error:
             raise NetworkError(error.message, hint=error.hint, broker=address) from None
-        if large:
-            return [chunk._replace(records=large) for chunk in chunks[:1]]
-        size = 0
-        for chunk in chunks:
-            size += len(chunk.records)
-        if size:
-            self._chunks_are_small = size <= len(chunks) * _SMALL_CHUNK_BYTES
-        return chunks
+        return [chunk._replace(records=large) for chunk in chunks[:1]] if large else chunks
 
     async def close(self) -> None:
         self._stream.cancel()
@@ -102,7 +105,7 @@ class PeerReplicaSource:
         self._first = frame
         return decode_introduction(frame)
 
-    async def read(self) -> Sequence[ReplicaPosition] | None:
+    async def read(self, sift: Sift | None = None) -> Sequence[ReplicaPosition] | None:
         first, self._first = self._first, None
         if first is not None:
             return decode_positions(first)
@@ -112,9 +115,15 @@ class PeerReplicaSource:
         assert isinstance(frame, pb.ReplicateRequest)
         if frame.HasField("sender"):
             malformed("a stream with a second sender")
-        return unpack_positions(frame)
+        # Writing the frame out again takes far less time than reading its fields from Python.
+        data = frame.SerializeToString()
+        if sift is not None and not (data := sift(data)):
+            return ()
+        return unpack_positions(data)
 
-    async def write(self, chunks: Sequence[ReplicaChunk]) -> None:
+    async def write(self, chunks: Sequence[ReplicaChunk], encoded: Sequence[bytes] = ()) -> None:
+        for data in encoded:
+            await self._stream.write(RawMessage(data))
         for frame in frames_of(chunks) if len(chunks) != 1 else ([chunks[0]],):
             if is_large(frame[0].records):
                 for part in parts_of(frame[0].records):

@@ -177,13 +177,7 @@ class _LeaderLink:
         #: None without the compiled path.
         self.receiver: compiled.Receiver | None = None
         if (tails := context.driver.tails) is not None:
-            self.receiver = compiled.Receiver(
-                tails=tails,
-                position_type=ReplicaPosition,
-                positions=self._positions,
-                node_epoch=context.node_epoch,
-                on_positions=self._on_first_position,
-            )
+            self.receiver = compiled.Receiver(tails=tails, on_due=self._wake.set)
         self._connected = False
         self._task: Task = spawn(self._run(), f"copy from {leader}")
 
@@ -212,15 +206,12 @@ class _LeaderLink:
         positions, partition = self._positions, copying.partition
         key, epoch, start = partition.id, copying.leader_epoch, partition.log.start_offset
         if not positions:
-            self._on_first_position()
+            self._node_epoch = self._context.node_epoch()
+            self._wake.set()
         elif again and key in positions:
             again = positions[key].again
         fields = (key, epoch, self._node_epoch, end_offset, last_epoch, start, again, stop)
         positions[key] = tuple.__new__(ReplicaPosition, fields)
-
-    def _on_first_position(self) -> None:
-        self._node_epoch = self._context.node_epoch()
-        self._wake.set()
 
     async def close(self) -> None:
         self._task.cancel()
@@ -259,32 +250,27 @@ class _LeaderLink:
                 copying.connection_changed(connected=False)
 
     async def _write(self, stream: ReplicaStream) -> None:
+        receiver = self.receiver
         while True:
-            if not self._positions:
-                await self._wake.wait(None)
-                continue
             positions = list(self._positions.values())
             self._positions.clear()
-            await stream.write(positions)
+            encoded = () if receiver is None else receiver.take_frames(self._context.node_epoch())
+            if positions or encoded:
+                await stream.write(positions, encoded)
+            else:
+                await self._wake.wait(None)
 
     async def _read(self, stream: ReplicaStream) -> None:
-        while True:
-            chunks = await stream.read()
-            if chunks is None:
-                raise NetworkError(f"node {self._leader} ended the stream")
-            rows, at, taken = list(chunks), 0, 0
-            while at < len(rows):
-                if self.receiver is not None:
-                    at = self.receiver.take_chunks(rows, at)
-                if at == len(rows):
-                    break
-                chunk, at, taken = rows[at], at + 1, taken + 1
+        sift = None if self.receiver is None else self.receiver.sift
+        while (chunks := await stream.read(sift)) is not None:
+            for taken, chunk in enumerate(chunks, 1):
                 if (copying := self._copying.get(chunk.partition)) is not None:
                     copying.take(chunk, self._clock.monotonic_ms())
                     if len(chunk.records) > BASE_BATCH_BYTES_MAX:
                         await copying.written()
                 if not taken % STEP_PARTITIONS:
                     await self._clock.sleep_ms(0)
+        raise NetworkError(f"node {self._leader} ended the stream")
 
 
 class _Copying:
@@ -341,11 +327,13 @@ class _Copying:
         tail, machine = self.partition.tail, self._machine
         if tail is None or machine is None or self._stopped or not tail.follows:
             return
-        end_offset, leader_high_watermark, is_writing, chunk = tail.stop_following()
-        machine.handle(Copied(end_offset, leader_high_watermark, is_writing))
+        end_offset, told, is_writing, owes_position, records, time_ms = tail.stop_following()
+        machine.handle(Copied(end_offset, told, is_writing))
         assert machine.high_watermark == self.partition.high_watermark, "both commit the same"
-        if chunk is not None:
-            self._append(chunk, 0)
+        if owes_position:
+            self.link.send(self, end_offset, self.leader_epoch)
+        if records:
+            self._append(ReplicaChunk(self.partition.id, self.leader_epoch, records, time_ms), 0)
 
     def stop(self) -> None:
         self._wake()

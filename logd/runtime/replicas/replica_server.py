@@ -33,6 +33,7 @@ from logd.runtime.replica_frames import (
     ReplicaChunk,
     ReplicaPosition,
     ReplicaSource,
+    Sift,
 )
 from logd.runtime.replicas.chunk_size import ChunkSize
 from logd.runtime.replicas.move_limit import MoveLimit
@@ -98,7 +99,7 @@ class ReplicaService:
 
 
 async def _read(session: ReplicaSession, source: ReplicaSource, clock: Clock) -> None:
-    while (positions := await source.read()) is not None:
+    while (positions := await source.read(session.sift)) is not None:
         for first in range(0, len(positions), STEP_PARTITIONS):
             if first:
                 await clock.sleep_ms(0)
@@ -106,8 +107,8 @@ async def _read(session: ReplicaSession, source: ReplicaSource, clock: Clock) ->
 
 
 async def _write(session: ReplicaSession, source: ReplicaSource) -> None:
-    while chunks := await session.next_chunks():
-        await source.write(chunks)
+    while any(sent := await session.next_frames()):
+        await source.write(*sent)
 
 
 class ReplicaSession:
@@ -140,10 +141,12 @@ class ReplicaSession:
         if tails is not None:
             self._shipper = compiled.Shipper(
                 tails=tails,
-                chunk_type=ReplicaChunk,
                 on_due=self._wake.set,
                 on_news=self._note_shipped_news,
+                on_answered=self._note_answered,
             )
+        #: It precedes `take_all`.
+        self.sift: Sift | None = None if self._shipper is None else self._shipper.sift
         #: When the news of the shipped partitions is due; None: they have none.
         self._shipped_news_ms: int | None = None
         self._shared = Feeds(follower, self._shipper, self._note_due, self._news, self._note_news)
@@ -161,7 +164,7 @@ class ReplicaSession:
         self._closed = False
 
     def close(self) -> None:
-        """Forget everything; `next_chunks` then returns an empty list."""
+        """Forget everything; `next_frames` then returns nothing."""
         if self._closed:
             return
         self._closed = True
@@ -178,16 +181,8 @@ class ReplicaSession:
 
     def take_all(self, positions: Sequence[ReplicaPosition]) -> None:
         """Take positions in: each is an acknowledgement, and a request for what comes next."""
-        rows, at = list(positions), 0
-        while at < len(rows):
-            if self._shipper is not None:
-                first, at = at, self._shipper.take_positions(rows, at)
-                if self._unanswered or self._chunk_size.timed:
-                    for position in rows[first:at]:
-                        self._note_answered(position.partition)
-            if at < len(rows):
-                self._take(rows[at])
-                at += 1
+        for position in positions:
+            self._take(position)
 
     def _note_answered(self, key: TopicPartitionId) -> None:
         if key == self._chunk_size.timed:
@@ -284,20 +279,24 @@ class ReplicaSession:
 
     # --- chunks ------------------------------------------------------------------------------
 
-    async def next_chunks(self) -> Sequence[ReplicaChunk]:
-        """Wait for records, news or refusals; an empty list means that the session is closed."""
+    async def next_frames(self) -> tuple[Sequence[ReplicaChunk], Sequence[bytes]]:
+        """Wait for records, news or refusals. Returns chunks, and the older frames of tails.
+
+        Both are empty once the session is closed.
+        """
         reads, shipper = self._reads, self._shipper
         while not self._closed:
-            if (chunks := self._chunks_at_hand()) and not self._closed:
-                return chunks
+            shipped, room = self._shipped_frames()
+            chunks = self._chunks_at_hand(room, joins=bool(shipped))
+            if (chunks or shipped) and not self._closed:
+                return chunks, shipped
             is_due = self._due or (shipper is not None and shipper.is_due)
             if not (is_due or (reads.waiting and not reads.under_way)):
                 await self._wake.wait(self._next_news_ms())
-        return []
+        return (), ()
 
-    def _chunks_at_hand(self) -> list[ReplicaChunk]:
+    def _chunks_at_hand(self, room: int, *, joins: bool) -> list[ReplicaChunk]:
         reads, backlog, moves = self._reads, self._backlog, self._moves
-        shipped, room = self._shipped_records()
         chunks = self._records(room) if self._due or reads.waiting or reads.under_way else []
         if backlog.waiting or backlog.under_way:
             chunks += self._backlog_records(backlog, FRAME_BYTES)
@@ -306,30 +305,27 @@ class ReplicaSession:
         if self._ready:
             chunks, self._ready = self._ready + chunks, []
         if self._news:
-            chunks += self._due_news(joins=bool(shipped or chunks))
+            chunks += self._due_news(joins=joins or bool(chunks))
         if chunks:
             self._chunk_size.sent(chunks, self._clock.monotonic_ms())
-        # A partition that was woken in this step may be in both, and its tail's chunk is older.
-        shipped += chunks
-        if self._shipped_news_ms is not None and self._shipper is not None:
-            early_ms = NEWS_DELAY_MS - NEWS_JOINS_MS if shipped else 0
-            if self._clock.monotonic_ms() + early_ms >= self._shipped_news_ms:
-                self._shipped_news_ms = None
-                shipped += self._shipper.take_news()
-        return shipped
+        return chunks
 
-    def _shipped_records(self) -> tuple[list[ReplicaChunk], int]:
-        """Return the chunks that tails have for this follower, and the room left in the frame."""
-        if self._shipper is None or not self._shipper.is_due:
+    def _shipped_frames(self) -> tuple[list[bytes], int]:
+        """Return the frames that tails have for this follower, and the room that is left."""
+        shipper, news_ms = self._shipper, self._shipped_news_ms
+        if shipper is None or not ((is_due := shipper.is_due) or news_ms is not None):
             return [], FRAME_BYTES
         now_ms = self._clock.monotonic_ms()
+        early_ms = NEWS_DELAY_MS - NEWS_JOINS_MS if is_due else 0
+        if with_news := news_ms is not None and now_ms + early_ms >= news_ms:
+            self._shipped_news_ms = None
         # Reads always get their part, however busy the tails are.
-        chunks, room, unshipped = self._shipper.take_chunks(FRAME_BYTES - CHUNK_BYTES, now_ms)
+        frames, room, unshipped = shipper.take_frames(FRAME_BYTES - CHUNK_BYTES, now_ms, with_news)
         for partition in unshipped:
             partition.wake()
-        if chunks:
+        if room < FRAME_BYTES - CHUNK_BYTES:
             self._paced_until_ms = now_ms + PACED_MS
-        return chunks, room + CHUNK_BYTES
+        return frames, room + CHUNK_BYTES
 
     def _records(self, room: int) -> list[ReplicaChunk]:
         """Return the chunks that are at hand, other than the backlog's, and begin the next read."""

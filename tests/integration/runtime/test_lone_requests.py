@@ -105,7 +105,7 @@ def test_a_high_watermark_wakes_no_stream_of_a_follower():
     # The profiler counts a coroutine when it starts and when it resumes: twice for each frame.
     # Tails ship without it.
     assert made["ReplicaSession._look"] == (0 if IS_COMPILED else 2 * COUNT)
-    assert made["ReplicaSession.next_chunks"] <= 2 * (2 * COUNT + 2 + took_ms // NEWS_DELAY_MS)
+    assert made["ReplicaSession.next_frames"] <= 2 * (2 * COUNT + 2 + took_ms // NEWS_DELAY_MS)
 
 
 def stream_with(submit):

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import sys
 from contextlib import ExitStack, contextmanager
+from itertools import chain
 from types import SimpleNamespace
 from unittest.mock import patch
 
 from logd.native import IS_COMPILED
+from logd.rpc.peers.replica_codec import unpack_positions
 from logd.runtime.records.replica import Replica
 from logd.runtime.replicas.replica_fetcher import _Copying, _LeaderLink
+from logd.runtime.replicas.replica_reads import FRAME_BYTES
 from logd.runtime.replicas.replica_server import ReplicaSession
 from logd.storage.sync import STAGED_BYTES_MAX
 
@@ -86,7 +89,7 @@ class _Notes:
         if is_unshipped and segment.size - segment.last_position > STAGED_BYTES_MAX:
             self._woken(replica, "by a large batch")
         call(replica)
-        if caller == "ReplicaSession._shipped_records":
+        if caller == "ReplicaSession._shipped_frames":
             end = replica.log.written_end
             asked = [feed.asked.end_offset for feed in replica.feeds.values() if feed.asked]
             if any(at < end and tail.read(segment, at, 1, end) is None for at in asked):
@@ -118,11 +121,11 @@ class _Notes:
                 self._woken(feed.partition, "by a broken stream")
         call(session)
 
-    def _shipped_records(self, call, session):
-        chunks, room = call(session)
-        for _ in chunks:
+    def _shipped_frames(self, call, session):
+        frames, room = call(session)
+        if room < FRAME_BYTES:
             self._sometimes("chunk shipped")
-        return chunks, room
+        return frames, room
 
     def _rest(self, call, copying):
         call(copying)
@@ -152,13 +155,13 @@ class _Notes:
         call(copying, connected=connected)
 
     def _write(self, call, link, stream):
-        def write(positions):
-            for each in positions:
+        def write(positions, encoded):
+            for each in chain(positions, *map(unpack_positions, encoded)):
                 replica = None if each.stop else link._copying[each.partition].partition
                 last_end = self._last_ends.get((replica, each.leader_epoch))
                 if last_end is not None and each.end_offset > last_end:
                     self._problems.append(f"old-epoch-accepted: {replica.name}, {each}")
-            return stream.write(positions)
+            return stream.write(positions, encoded)
 
         return call(link, SimpleNamespace(write=write))
 
@@ -166,7 +169,7 @@ class _Notes:
 _WRAPPED = {
     _LeaderLink: ("_write",),
     Replica: ("rest", "wake", "follow", "start_moved", "follower_at"),
-    ReplicaSession: ("close", "_shipped_records"),
+    ReplicaSession: ("close", "_shipped_frames"),
     _Copying: ("_rest", "_wake", "_append", "take", "connection_changed"),
 }
 

@@ -246,16 +246,11 @@ def outcome(decode, *arguments, **named):
 
 def check_both_read_alike(data: bytes) -> None:
     with suppress(DecodeError):
-        frame = pb.ReplicateResponse.FromString(data)
-        defined = outcome(codec.decode_chunks, frame, broker="")
-        assert outcome(codec.unpack_chunks, frame, broker="") == defined
-    with suppress(DecodeError):
         request = pb.ReplicateRequest.FromString(data)
-        assert outcome(codec.unpack_positions, request) == outcome(codec.decode_positions, request)
-    # Also on bytes that protobuf has not written.
-    rows = unpack_flat(codec._CHUNKS, data, ReplicaChunk, TopicPartitionId, 9)
-    if rows is not None:
-        assert rows == codec.decode_chunks(pb.ReplicateResponse.FromString(data), broker="")
+        assert outcome(codec.unpack_positions, data) == outcome(codec.decode_positions, request)
+    if (rows := codec.unpack_chunks(data)) is not None:
+        frame = pb.ReplicateResponse.FromString(data)
+        assert repr(rows) == outcome(codec.decode_chunks, frame, broker="")
 
 
 @given(st.lists(positions, max_size=5), st.lists(plain_chunks | chunks, max_size=3))

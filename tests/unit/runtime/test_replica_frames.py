@@ -20,7 +20,7 @@ from logd.runtime.replicas.replica_server import (
 )
 from tests.support.loops import settle
 from tests.support.partitions import batch_of, led_by
-from tests.support.replica_sessions import KEY, Rig, offsets
+from tests.support.replica_sessions import KEY, Rig, next_chunks, offsets
 
 #: Too large for a tail.
 LARGE = 64 * 1024
@@ -48,7 +48,7 @@ def ask(rig: Rig, *numbers: int) -> None:
 
 
 async def next_frame(rig: Rig) -> list[int]:
-    chunks = await rig.session.next_chunks()
+    chunks = await next_chunks(rig.session)
     assert sum(len(chunk.records) for chunk in chunks) <= FRAME_BYTES
     return [chunk.partition.partition for chunk in chunks]
 
@@ -181,7 +181,7 @@ async def test_news_that_has_waited_joins_the_records_of_another_partition(rig: 
     assert await next_frame(rig) == [1]
     rig.bench.now_ms += 1
     ask(rig, 1)
-    records, news = await rig.session.next_chunks()
+    records, news = await next_chunks(rig.session)
     assert (offsets(records), news.partition, news.high_watermark) == ([0], KEY, 1)
 
 
@@ -256,5 +256,6 @@ async def test_a_frame_of_many_positions_is_taken_in_steps(rig: Rig) -> None:
     positions, refusals = asyncio.Queue(), asyncio.Queue()
     positions.put_nowait([ReplicaPosition(key, 4, 12, 0, -1) for key in keys])
     positions.put_nowait(None)
-    await rig.service.serve(2, SimpleNamespace(read=positions.get, write=refusals.put))
+    source = SimpleNamespace(read=lambda _: positions.get(), write=lambda it, _: refusals.put(it))
+    await rig.service.serve(2, source)
     assert len(refusals.get_nowait()) == STEP_PARTITIONS

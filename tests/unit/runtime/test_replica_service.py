@@ -30,7 +30,7 @@ class Source:
         self.fail: Exception | None = None
         self.more = asyncio.Event()
 
-    async def read(self) -> Sequence[ReplicaPosition] | None:
+    async def read(self, _sift: object = None) -> Sequence[ReplicaPosition] | None:
         while not self.reads:
             self.more.clear()
             await self.more.wait()
@@ -39,7 +39,7 @@ class Source:
             raise found
         return found
 
-    async def write(self, chunks: Sequence[ReplicaChunk]) -> None:
+    async def write(self, chunks: Sequence[ReplicaChunk], _encoded: object = ()) -> None:
         if self.fail is not None:
             raise self.fail
         self.written += chunks

@@ -186,7 +186,7 @@ async def test_a_late_position_of_a_broken_stream_puts_nobody_out_of_sync(rig: R
     rig.at(2)
     broken.take_all([ReplicaPosition(KEY, LeaderEpoch(4), 12, end_offset=1, last_epoch=4)])
     assert rig.bench.proposals == []
-    assert await broken.next_chunks() == []
+    assert await broken.next_frames() == ((), ())
 
 
 async def test_what_cannot_be_read_is_told(rig: Rig) -> None:
@@ -375,8 +375,8 @@ async def test_a_session_that_is_closed_ends_and_listens_to_nothing(rig: Rig) ->
     rig.at(0, -1)
     waiting = await rig.quiet()
     rig.session.close()
-    assert await waiting == []
+    assert not await waiting
     assert rig.partition.feeds == {}
     rig.at(0, -1)
-    assert await rig.session.next_chunks() == []
+    assert await rig.session.next_frames() == ((), ())
     assert rig.partition.feeds == {}
