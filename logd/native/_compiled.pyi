@@ -186,14 +186,8 @@ class Run:
     def settle(self, result: tuple[Any, ...] | Exception, /) -> None:
         """Give all batches an error, or the outcome of the first at their own offsets."""
 
-    def settle_on_leader(self, outcome: tuple[Any, ...], /) -> bool:
-        """As `settle`, for the batches that wait for no other replica. Returns whether any does.
-
-        The run lets go of its bytes, so `size`, its length and `batches` are of no use afterwards.
-        """
-
     def settle_one(self, index: int, result: tuple[Any, ...] | Exception, /) -> None:
-        """Give one of `batches` its result. The run lets go of its bytes here too."""
+        """Give one of `batches` its result. The run lets go of its bytes."""
 
 @final
 class Tails:
@@ -294,7 +288,16 @@ class Tail:
         """Its terms may have changed."""
 
     def note_committed(self) -> None:
-        """Its owner's high watermark has moved."""
+        """Its owner's high watermark has moved: tell readers, and acknowledge the runs below."""
+
+    def settle(self, run: Run, calendar_offset_ms: int, /) -> None:
+        """Acknowledge each batch of a run that is durable here, now or once it is committed.
+
+        The run lets go of its bytes, so `size`, its length and `batches` are of no use afterwards.
+        """
+
+    def take_waiting(self) -> list[Run]:
+        """Return the runs that wait for the high watermark."""
 
     # These four may be called on any thread. They find nothing for another segment than its own.
     def read(
@@ -326,8 +329,8 @@ class Tail:
         time at which it had caught up.
         """
 
-    def stop_leading(self) -> tuple[int, list[tuple[int, int, int]], list[Run]]:
-        """Returns the durable end, the followers, and the runs that wait for the high watermark.
+    def stop_leading(self) -> tuple[int, list[tuple[int, int, int]]]:
+        """Returns the durable end and the followers.
 
         A follower has its end, that of its last chunk, and when it had caught up; -1: it has all.
         """

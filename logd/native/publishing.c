@@ -1,7 +1,7 @@
-/* Moves the high watermark of a partition whose leader's machine rests, and tells who waits for it.
+/* Acknowledges gathered runs, and moves the high watermark while the leader's machine rests.
  *
- * `PartitionLeader._advanced` and `Partition.settle` are the definition. The in-sync set cannot
- * change meanwhile, because only the machine proposes that, and news of it wakes the machine. */
+ * `Partition.settle` and `PartitionLeader._advanced` are the definition. The in-sync set cannot
+ * change during a rest, because only the machine proposes that, and news of it wakes it. */
 
 #include "tails.h"
 
@@ -19,7 +19,7 @@ static int has_transactions(const tail *it)
     return result;
 }
 
-int show_committed(tail *it)
+static int show_committed(tail *it)
 {
     if (it->cursors == NULL)
         return 0;
@@ -71,10 +71,10 @@ static int settle(tail *it, run *durable, int skips_all_acks, settling *given)
 {
     const int64_t outcome[OUTCOME_NUMBERS] = {
         [BASE_OFFSET] = durable->base_offset,
-        [LEADER_EPOCH] = it->role_epoch,
+        [LEADER_EPOCH] = durable->leader_epoch,
         [APPEND_TIME] = durable->append_ms + it->all->calendar_offset_ms,
-        [SYNCED] = 1,
-        [REPLICAS] = 1 + (int64_t)(it->followers.size / sizeof(follower)),
+        [SYNCED] = durable->is_synced,
+        [REPLICAS] = it->terms.in_sync,
         [LOG_START_OFFSET] = it->terms.start_offset,
         [LOG_APPEND_TIME] = -1,
     };
@@ -90,14 +90,20 @@ int settle_durable(tail *it, run *durable, settling *given)
     it->traffic->produced_records += durable->next_offset - durable->base_offset;
     if (settle(it, durable, durable->next_offset > it->owner->high_watermark, given) < 0)
         return -1;
+    shed_answered(durable);
     if (!durable->unanswered)
         return 0;
-    shed_answered(durable);
-    return PyList_Append(it->waiting, (PyObject *)durable);
+    /* A run from Python's queue may be answered after a later one of the same frame. */
+    Py_ssize_t at = PyList_GET_SIZE(it->waiting);
+    while (at && ((run *)PyList_GET_ITEM(it->waiting, at - 1))->next_offset > durable->next_offset)
+        at--;
+    return PyList_Insert(it->waiting, at, (PyObject *)durable);
 }
 
-static int settle_waiting(tail *it, settling *given)
+int note_committed(tail *it, settling *given)
 {
+    if (show_committed(it) < 0)
+        return -1;
     Py_ssize_t count = 0;
     for (; count < PyList_GET_SIZE(it->waiting); count++) {
         run *each = (run *)PyList_GET_ITEM(it->waiting, count);
@@ -117,7 +123,7 @@ int advance(tail *it, settling *given)
     if (end_offset <= it->owner->high_watermark)
         return 0;
     it->owner->high_watermark = end_offset;
-    if (show_committed(it) < 0 || settle_waiting(it, given) < 0)
+    if (note_committed(it, given) < 0)
         return -1;
     EACH_FOLLOWER(each, it)
         if (note_due(it, each) < 0)

@@ -82,7 +82,7 @@ PyObject *tail_stop_leading(tail *self, PyObject *Py_UNUSED(none))
         Py_XDECREF(rows);
         return NULL;
     }
-    return Py_BuildValue("LNN", (long long)self->own_end, rows, take_all(self->waiting));
+    return Py_BuildValue("LN", (long long)self->own_end, rows);
 }
 
 PyObject *tails_lagging(tails *self, PyObject *since_ms)

@@ -111,9 +111,24 @@ static PyObject *tail_note_change(tail *self, PyObject *Py_UNUSED(none))
 
 static PyObject *tail_note_committed(tail *self, PyObject *Py_UNUSED(none))
 {
-    if (show_committed(self) < 0 || call_back(self->all) < 0)
+    settling given = {0};
+    note_committed(self, &given);
+    return end_settling(&given) < 0 || call_back(self->all) < 0 ? NULL : Py_NewRef(Py_None);
+}
+
+static PyObject *tail_settle(tail *self, PyObject *args)
+{
+    run *durable;
+    if (!PyArg_ParseTuple(args, "O!L", &run_type, &durable, &self->all->calendar_offset_ms))
         return NULL;
-    Py_RETURN_NONE;
+    settling given = {0};
+    settle_durable(self, durable, &given);
+    return end_settling(&given) < 0 ? NULL : Py_NewRef(Py_None);
+}
+
+static PyObject *tail_take_waiting(tail *self, PyObject *Py_UNUSED(none))
+{
+    return take_all(self->waiting);
 }
 
 static PyObject *tail_has_memory(tail *self, void *Py_UNUSED(closure))
@@ -162,6 +177,8 @@ static PyMethodDef tail_methods[] = {
     METHOD(append_copy, METH_VARARGS),
     METHOD(note_change, METH_NOARGS),
     METHOD(note_committed, METH_NOARGS),
+    METHOD(settle, METH_VARARGS),
+    METHOD(take_waiting, METH_NOARGS),
     METHOD(read, METH_VARARGS),
     METHOD(owed, METH_VARARGS),
     METHOD(note_written, METH_VARARGS),

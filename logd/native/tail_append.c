@@ -304,6 +304,7 @@ int append_gathered(tail *it, run *gathered, int is_journaled, PyObject *source)
     const span batches = {gathered->data.at, (Py_ssize_t)gathered->data.size};
     const int result = append_produced(it, batches, gathered->leader_epoch, is_journaled, source);
     if (result > 0) {
+        gathered->is_synced = (char)is_journaled;
         gathered->base_offset = it->appended_from;
         gathered->next_offset = it->next_offset;
         gathered->append_ms = it->end_segment->last_append_ms;

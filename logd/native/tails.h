@@ -321,7 +321,7 @@ int append_copied(tail *it, span batches, int64_t append_ms, int is_journaled, P
 
 /* publishing.c */
 /* The partition's high watermark has moved. */
-int show_committed(tail *it);
+int note_committed(tail *it, settling *given);
 /* Lists a tail, and has `on_first` called later if it is the only one. */
 int enlist(tail *it, PyObject *list, PyObject *on_first);
 /* Has a leader's follower get the records that it lacks, once it has reported its last chunk. */
@@ -330,7 +330,7 @@ int note_due(tail *it, follower *to);
 int note_shippable(tail *it);
 /* Moves a leader's high watermark as far as all replicas in sync have come. */
 int advance(tail *it, settling *given);
-/* A leader's run is durable here. */
+/* A leader's run is as durable here as its topic promises. */
 int settle_durable(tail *it, run *durable, settling *given);
 int note_watchers(tail *it);
 

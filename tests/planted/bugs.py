@@ -57,7 +57,7 @@ BUGS = (
         "logd/native/commit.c",
         "return note_shippable(it) < 0 ? -1 : 1;",
         "it->owner->high_watermark = it->next_offset;\n"
-        "    return note_shippable(it) < 0 || show_committed(it) < 0 ? -1 : 1;",
+        "    return note_shippable(it) < 0 || note_committed(it, &(settling){0}) < 0 ? -1 : 1;",
         tests("integration/gathering/test_commit.py", "no_reader"),
         "AssertionError: served before the sync",
     ),

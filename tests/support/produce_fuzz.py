@@ -214,7 +214,7 @@ class Rig:
         self._disturb()
         epoch = self.rng.choice([-1, *[LEADER_EPOCH] * 5])
         bytes_max = self.rng.choice([200, 1 << 20, 1 << 20])
-        return TailTerms(epoch, bytes_max, 10_000, False, -1, 0, 1)
+        return TailTerms(epoch, bytes_max, 10_000, False, -1, 0, 3)
 
     def _queue(self, partition, run, epochs):
         self.runs.append((partition, run))
@@ -247,6 +247,9 @@ class Rig:
             offset, start, time_ms = (rng.randrange(2 ** rng.randrange(62)) for _ in range(3))
             stamp_ms = rng.choice([-1, time_ms])
             first = ProduceOutcome(offset, 4, time_ms, True, 3, start, kind == 1, stamp_ms)
+            if kind == 2:
+                # What a tail makes of a run that it has not appended.
+                offset, first = 0, ProduceOutcome(0, run.leader_epoch, time_ms, False, 3, 0, False)
             for index, (batch, acks) in enumerate(batches):
                 result = first._replace(base_offset=offset, replicas=3 if acks == -1 else 1)
                 offset += read_header(batch).records_count
@@ -257,8 +260,11 @@ class Rig:
                 self.stored[partition.key].append((batch, acks, result))
             if kind == 2:
                 waiting = sum(acks == -1 for _, acks in batches)
-                assert run.settle_on_leader(first) == (waiting > 0) or self.is_hostile
+                partition.high_watermark = -1
+                partition.tail.settle(run, time_ms)
                 assert not run.size and len(run) <= 2 * waiting, "it keeps what no budget counts"
+                partition.high_watermark = 0
+                partition.tail.note_committed()
             assert kind != 1 or not (run.size or len(run))
             run.settle(_REFUSAL if kind == 0 else first)
         self.hub.flush()
