@@ -206,16 +206,6 @@ class PartitionLeader:
                 pass
         return self._advanced() + self._proposals(event.now_ms)
 
-    def commit_alone(self, end_offset: int) -> bool:
-        """A shortcut for an `OwnEnd` that moves the high watermark of the only replica to it.
-
-        False: that is not the case, and nothing has changed.
-        """
-        if self._followers or not self.may_acknowledge or end_offset <= self._end_offset:
-            return False
-        self._end_offset = self.high_watermark = end_offset
-        return True
-
     @property
     def end_offset(self) -> int:
         """The own end, as the machine has been told it."""

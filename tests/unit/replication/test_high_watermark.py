@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from logd.model.ids import NodeId
@@ -177,16 +175,3 @@ def test_what_a_process_had_promises_nothing_of_the_next_one() -> None:
     assert machine.replicated_end == -1
     machine.handle(at(3, 8, node_epoch=23))
     assert machine.replicated_end == 8
-
-
-@pytest.mark.parametrize("replicas", [(1,), (1, 2)])
-@pytest.mark.parametrize("min_isr", [1, 2])
-@pytest.mark.parametrize("end_offset", [9, 10, 11])
-def test_the_shortcut_of_an_only_replica_does_what_its_event_does(replicas, min_isr, end_offset):
-    given = replace(assignment(replicas, min_isr=min_isr), replicas=replicas)
-    ends = {"start_offset": 0, "end_offset": 10, "high_watermark": 10}
-    short, told = (PartitionLeader(LEADER, given, lag_ms_max=1, now_ms=0, **ends) for _ in "ab")
-    has_moved = told.handle(OwnEnd(end_offset, 0)) == [HighWatermarkMoved(end_offset)]
-    assert short.commit_alone(end_offset) == has_moved
-    assert short.high_watermark == told.high_watermark
-    assert short.replicated_end == told.replicated_end or not has_moved
