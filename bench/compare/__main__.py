@@ -14,6 +14,7 @@
     readers       a record that 100 readers of its partition get by Fetch v11
     producers     requests of one record, from 300 idempotent producers to 1 000 partitions
     send-3, lone-3, producers-3    the same on three nodes
+    catch-up      a batch of one record, which a new follower copies
     quiet         the p95 of a quiet client's waits, beside a producer that pipelines
 
 Prints the CPU time and the Python calls for each message, and for `quiet` the wait.

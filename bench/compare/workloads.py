@@ -50,5 +50,6 @@ WORKLOADS = {
     "producers": Workload("producers", 1_500, partitions=1_000, port="kafka"),
     "send-3": Workload("send", 3_000, nodes=3, partitions=12),
     "lone-3": Workload("lone", 12, nodes=3, partitions=3),
+    "catch-up": Workload("copy_small", 60_000, nodes=3, port="kafka"),
     "producers-3": Workload("producers", 1_500, nodes=3, partitions=1_000, port="kafka"),
 }

@@ -25,7 +25,7 @@ from bench.crowd.kafka_admin import places_of
 from bench.crowd.kafka_links import KafkaWriter
 from bench.crowd.load import Crowd, Values
 from bench.crowd.loads import add_readers
-from bench.drivers import amqp, bare_fetch, confluent, logd
+from bench.drivers import amqp, bare_fetch, catch_up, confluent, logd
 from bench.drivers.worker import STALLED_SECONDS, VALUE, check_count, until
 from bench.task import Task
 from logd.cli.benchmark.events import Deliveries, events
@@ -99,6 +99,10 @@ def fetch(task: Task, stack: ExitStack) -> Turn:
 
 def fetch_small(task: Task, stack: ExitStack) -> Turn:
     return bare_fetch.fetcher(task, stack, batch_records=10)
+
+
+def copy_small(task: Task, stack: ExitStack) -> Turn:
+    return catch_up.mover(task, stack.enter_context(Admin(sys.argv[1])))
 
 
 def lone(task: Task, stack: ExitStack) -> Turn:
@@ -292,7 +296,7 @@ _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
     each.__name__: each
     for each in (
         *(send, read, group, lone, commit, transaction, jobs, result, results, flow),
-        *(fetch, fetch_small, kafka, producers, readers, fanout, lookup),
+        *(fetch, fetch_small, copy_small, kafka, producers, readers, fanout, lookup),
     )
 }
 
