@@ -6,19 +6,20 @@ quarters of the bound are left. Active producers thus stay, as long as they fit 
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import repeat
 from typing import Final
 
+from logd_wire.errors import LogdError
+
 from logd.native import IS_COMPILED
 from logd.runtime.records.disk_driver import DiskDriver
 from logd.runtime.records.disk_operations import WrittenLog
 
-#: So many logs spill in one round. A round with a call needs the writer's thread, so the calls
-#: share few rounds. They sync nothing.
+#: So many logs spill in one call, which syncs nothing. A call for each log would take its gathered
+#: batches off the compiled path, and cost as much again as the spill.
 _STEP_LOGS: Final = 64
 #: The idlest producers are estimated from about so many.
 _SAMPLES: Final = 16_384
@@ -70,14 +71,18 @@ async def _spill_all(shares: list[tuple[WrittenLog, int]], driver: DiskDriver) -
     """Return the logs that could move none of their share."""
     stuck = []
     for first in range(0, len(shares), _STEP_LOGS):
-        step = [each for each in shares[first : first + _STEP_LOGS] if not each[0].log.closed]
-        calls = [driver.call(partial(_spill, target, count), target) for target, count in step]
-        # The writer reports its own failure.
-        results = await asyncio.gather(*calls, return_exceptions=True)
-        stuck += [each for (each, _), moved in zip(step, results, strict=True) if moved is not True]
+        step = shares[first : first + _STEP_LOGS]
+        try:
+            stuck += await driver.call(partial(_spill, step))
+        except LogdError:
+            # The writer reports its own failure.
+            stuck += [each for each, _ in step]
     return stuck
 
 
-def _spill(target: WrittenLog, count: int) -> bool:
-    log = target.log
-    return not (log.failed or log.closed) and log.producer_state.spill(count)
+def _spill(shares: list[tuple[WrittenLog, int]]) -> list[WrittenLog]:
+    return [
+        each
+        for each, count in shares
+        if each.log.failed or each.log.closed or not each.log.producer_state.spill(count)
+    ]

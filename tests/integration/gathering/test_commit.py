@@ -232,6 +232,9 @@ def test_first_batches_enter_the_tails_of_old_nodes_and_duplicates_are_known(con
 
     async def scenario(cluster):
         async def send(producer_id):
+            # What Python has queued shares the round of a spill, which has no compiled commit.
+            drivers = [each.node.broker.driver for each in cluster.processes.values()]
+            await until(lambda: not any(each.has_many_producers.is_set() for each in drivers))
             records = make_batch(producer=(producer_id, 0, 0))
             return await copy_on(cluster, leading(cluster)).append(
                 records, leader_epoch=-1, acks=-1
