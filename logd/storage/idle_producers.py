@@ -18,6 +18,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from itertools import accumulate
+from operator import sub
 from typing import Final
 
 from logd_wire.checksum import crc32c
@@ -60,18 +61,16 @@ class IdRanges:
 
     def add(self, producer_ids: Sequence[int]) -> None:
         # The two ends are sorted apart. A gap is where as many ranges have ended as have begun.
-        firsts, lasts = (
-            sorted([*self._firsts, *producer_ids]),
-            sorted([*self._lasts, *producer_ids]),
-        )
-        gaps = [
-            (min(first - last, _WIDE_GAP), last, first)
-            for last, first in zip(lasts, firsts[1:], strict=False)
-            if first - last > 1
-        ]
-        widest = sorted(gaps, reverse=True)[: RANGES_MAX - 1]
-        self._firsts = array("q", sorted([*firsts[:1], *(first for _, _, first in widest)]))
-        self._lasts = array("q", sorted([*lasts[-1:], *(last for _, last, _ in widest)]))
+        added = sorted(producer_ids)
+        firsts, lasts = sorted([*self._firsts, *added]), sorted([*self._lasts, *added])
+        widths = [*map(sub, firsts[1:], lasts)]
+        gaps = [at for at, width in enumerate(widths) if width >= _WIDE_GAP]
+        if len(gaps) < RANGES_MAX - 1:
+            gaps = [at for at, width in enumerate(widths) if width > 1]
+            gaps.sort(key=widths.__getitem__)
+        kept = sorted(gaps[1 - RANGES_MAX :])
+        self._firsts = array("q", [firsts[0], *[firsts[at + 1] for at in kept]])
+        self._lasts = array("q", [*[lasts[at] for at in kept], lasts[-1]])
 
 
 class ProducerBudget:
@@ -195,8 +194,10 @@ class IdleProducers:
 
     def _renew(self, count: int) -> None:
         """Copy what counts to a new file, with slots for more than `count` entries."""
+        # Empty slots are a hole in the file, so one that only grows gets more of them.
+        slots = count * (4 if 0 < self._used == self.count else 2)
         # Logs with the same producers would otherwise all do this at the same time.
-        slots = 2 * count - count * (crc32c(self._first_path.encode()) % 64) // 128
+        slots -= slots * (crc32c(self._first_path.encode()) % 64) // 256
         ids, places, entries = bytearray(), bytearray(), bytearray()
         for its_ids, its_places, its_entries in self._stretches():
             ids += its_ids
