@@ -429,6 +429,37 @@ static PyObject *table_remove(table *self, PyObject *entries)
     Py_RETURN_NONE;
 }
 
+static PyObject *table_index(PyObject *Py_UNUSED(none), PyObject *args)
+{
+    enum { ID_BYTES = 8, PLACE_BYTES = 16 };
+    PyObject *entries;
+    long long position;
+    if (!PyArg_ParseTuple(args, "O!L", &PyList_Type, &entries, &position))
+        return NULL;
+    const Py_ssize_t count = PyList_GET_SIZE(entries);
+    PyObject *ids = PyBytes_FromStringAndSize(NULL, count * ID_BYTES);
+    PyObject *places = ids ? PyBytes_FromStringAndSize(NULL, count * PLACE_BYTES) : NULL;
+    uint64_t at = (uint64_t)position;
+    for (Py_ssize_t i = 0; places != NULL && i < count; i++) {
+        PyObject *item = PyList_GET_ITEM(entries, i);
+        if (!PyBytes_Check(item) || PyBytes_GET_SIZE(item) < HEAD_BYTES) {
+            PyErr_SetString(PyExc_TypeError, "an entry is bytes, as a snapshot has them");
+            break;
+        }
+        const uint8_t *entry = (const uint8_t *)PyBytes_AS_STRING(item);
+        uint8_t *place = (uint8_t *)PyBytes_AS_STRING(places) + i * PLACE_BYTES;
+        memcpy(PyBytes_AS_STRING(ids) + i * ID_BYTES, entry, ID_BYTES);
+        put_be(place, at, 8);
+        put_be(place + 8, (uint64_t)PyBytes_GET_SIZE(item), 4);
+        put_be(place + 12, speed_short_crc(0, entry, PyBytes_GET_SIZE(item)), 4);
+        at += (uint64_t)PyBytes_GET_SIZE(item);
+    }
+    PyObject *both = PyErr_Occurred() ? NULL : PyTuple_Pack(2, ids, places);
+    Py_XDECREF(ids);
+    Py_XDECREF(places);
+    return both;
+}
+
 static PyObject *table_last_uses(table *self, PyObject *args)
 {
     Py_ssize_t skips, step;
@@ -575,6 +606,7 @@ static PyMethodDef table_methods[] = {
     METHOD(get, METH_O),
     METHOD(idlest, METH_VARARGS),
     METHOD(remove, METH_O),
+    METHOD(index, METH_VARARGS | METH_STATIC),
     METHOD(last_uses, METH_VARARGS),
     METHOD(set_spilled_ranges, METH_O),
     {NULL, NULL, 0, NULL},

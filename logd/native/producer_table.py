@@ -12,15 +12,19 @@ from __future__ import annotations
 import struct
 from collections import OrderedDict
 from collections.abc import Iterator
-from itertools import islice
+from itertools import accumulate, islice
 from typing import TYPE_CHECKING, Any, Final
+
+from logd_wire.checksum import crc32c
 
 from logd.native import IS_COMPILED
 
-__all__ = ["BATCH", "HEAD", "ProducerTable", "Sequenced", "split_entries"]
+__all__ = ["BATCH", "HEAD", "PLACE", "ProducerTable", "Sequenced", "split_entries"]
 
 HEAD: Final = struct.Struct(">qhqB")
 BATCH: Final = struct.Struct(">iiqq")
+#: Where an entry lies in a file: position, size and CRC-32C.
+PLACE: Final = struct.Struct(">QII")
 
 #: A batch with a sequence: producer id, producer epoch, and its `BATCH` for the producer's window.
 Sequenced = tuple[int, int, bytes]
@@ -98,6 +102,13 @@ class PureProducerTable:
         if 8 * len(entries) > len(self._entries):
             # A dictionary keeps its table when it loses keys.
             self._entries = OrderedDict(self._entries)
+
+    @staticmethod
+    def index(entries: list[bytes], position: int, /) -> tuple[bytes, bytes]:
+        """Return the joined ids of entries, and a `PLACE` for each as they lie from `position`."""
+        sizes = [*map(len, entries)]
+        places = map(PLACE.pack, accumulate(sizes, initial=position), sizes, map(crc32c, entries))
+        return b"".join([entry[:8] for entry in entries]), b"".join(places)
 
     def last_uses(self, first: int, step: int, /) -> list[int]:
         """Return the last ms of the entry at the index `first`, and of each `step` further on."""

@@ -17,20 +17,19 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from itertools import accumulate
 from operator import sub
 from typing import Final
 
 from logd_wire.checksum import crc32c
 
+from logd.native.producer_table import PLACE, ProducerTable
 from logd.storage.files import File, Files, is_no_space, join, pwrite_all, read_all
 from logd.storage.layout import TEMPORARY_SUFFIX
 from logd.storage.no_wait import THIS_THREAD, WouldWait
 
 FILE_NAME: Final = "idle-producers" + TEMPORARY_SUFFIX
 _ID: Final = struct.Struct(">q")
-_PLACE: Final = struct.Struct(">QII")
-_SLOT_BYTES: Final = _ID.size + _PLACE.size
+_SLOT_BYTES: Final = _ID.size + PLACE.size
 #: Inverted ids do not begin with zeros, so a search rarely matches across two of them.
 _INVERTED: Final = bytes(range(255, -1, -1))
 #: Each node hands out ids from a block of its own, so a log sees about one gap for each node.
@@ -139,29 +138,27 @@ class IdleProducers:
             return []
         data, start = read_all(self._files, self._path), self._slots * _ID.size
         ids = self._verified(data[: self._used * _ID.size], self._ids_crc)
-        places = self._verified(data[start : start + self._used * _PLACE.size], self._places_crc)
+        places = self._verified(data[start : start + self._used * PLACE.size], self._places_crc)
         self._verified(data[self._slots * _SLOT_BYTES : self._size], self._entries_crc)
         found = []
         for match in re.finditer("1+", f"{self._live:b}"[::-1]):
             first, end = match.span()
-            own = places[first * _PLACE.size : end * _PLACE.size]
-            last, size, _ = _PLACE.unpack_from(own, -_PLACE.size)
-            entries = data[_PLACE.unpack_from(own)[0] : last + size]
+            own = places[first * PLACE.size : end * PLACE.size]
+            last, size, _ = PLACE.unpack_from(own, -PLACE.size)
+            entries = data[PLACE.unpack_from(own)[0] : last + size]
             found.append((ids[first * _ID.size : end * _ID.size], own, entries))
         return found
 
-    def add(self, entries: Sequence[bytes]) -> bool:
+    def add(self, entries: list[bytes]) -> bool:
         """Append at least one entry. False: the disk has no room, and none was added."""
         data, fits = b"".join(entries), self._used + len(entries) <= self._slots
         needed = len(data) + 2 * _SLOT_BYTES * len(entries) + (0 if fits else 2 * self._size)
         if needed > self.budget.spare_bytes():
             return False
-        ids, sizes = b"".join([entry[: _ID.size] for entry in entries]), [*map(len, entries)]
         try:
             if not fits:
                 self._renew(self.count + len(entries))
-            positions = accumulate(sizes, initial=self._size)
-            places = b"".join(map(_PLACE.pack, positions, sizes, map(crc32c, entries)))
+            ids, places = ProducerTable.index(entries, self._size)
             parts = ids.translate(_INVERTED), places, data
             with closing(self._files.open(self._path)) as file:
                 _write(file, parts, self._slots, self._used, self._size)
@@ -222,8 +219,8 @@ class IdleProducers:
             self._files.unlink(path)
 
     def _entry(self, file: File, slot: int) -> bytes:
-        place = file.pread(_PLACE.size, self._slots * _ID.size + slot * _PLACE.size)
-        position, size, crc = _PLACE.unpack(place.ljust(_PLACE.size, b"\0"))
+        place = file.pread(PLACE.size, self._slots * _ID.size + slot * PLACE.size)
+        position, size, crc = PLACE.unpack(place.ljust(PLACE.size, b"\0"))
         entry = file.pread(size, position) if position + size <= self._size else b""
         return self._verified(entry, crc)
 
@@ -237,15 +234,15 @@ def _write(file: File, parts: _Parts, slots: int, first: int, position: int) -> 
     """Write entries at `position`, and their slots from `first` on."""
     ids, places, entries = parts
     pwrite_all(file, entries, position)
-    pwrite_all(file, places, slots * _ID.size + first * _PLACE.size)
+    pwrite_all(file, places, slots * _ID.size + first * PLACE.size)
     pwrite_all(file, ids, first * _ID.size)
 
 
 def _moved(places: bytes, position: int) -> bytes:
     """Return the places of adjacent entries, once the first lies at `position`."""
     # Read as one number, all of them move by one addition. No position overflows its field.
-    ones = int.from_bytes(_PLACE.pack(1, 0, 0) * (len(places) // _PLACE.size))
-    distance: int = position - _PLACE.unpack_from(places)[0]
+    ones = int.from_bytes(PLACE.pack(1, 0, 0) * (len(places) // PLACE.size))
+    distance: int = position - PLACE.unpack_from(places)[0]
     return (int.from_bytes(places) + distance * ones).to_bytes(len(places))
 
 

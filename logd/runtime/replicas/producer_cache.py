@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
-from itertools import repeat
 from typing import Final
 
 from logd_wire.errors import LogdError
@@ -56,14 +55,16 @@ def _count(logs: Sequence[WrittenLog]) -> int:
 def _idlest(logs: Sequence[WrittenLog], count: int) -> list[tuple[WrittenLog, int]]:
     """Return how many of the `count` idlest producers each log has, if it has any."""
     step, first = _count(logs) // _SAMPLES + 1, 0
-    samples: list[tuple[int, int]] = []
+    # A time and the number of its log make one number. Tuples take much longer to sort.
+    samples: list[int] = []
+    base = len(logs)
     for number, each in enumerate(logs):
         table = each.log.producer_state.by_id
-        samples += zip(table.last_uses(first, step), repeat(number))
+        samples += [last_ms * base + number for last_ms in table.last_uses(first, step)]
         # The steps go on in the next log, or logs with few producers would count too much.
         first = (first - len(table)) % step
     samples.sort()
-    shares = Counter(number for _, number in samples[: -(-count // step)])
+    shares = Counter([each % base for each in samples[: -(-count // step)]])
     return [(logs[number], share * step) for number, share in shares.items()]
 
 

@@ -75,3 +75,11 @@ def test_a_producer_takes_little_memory_and_gives_it_back(batches, bytes_max):
         tracemalloc.stop()
     assert full <= producers * bytes_max
     assert full not in sizes
+
+
+@compiled_only
+def test_both_index_entries_alike():
+    table = PureProducerTable(3)
+    table.remember([(each % 5 << 40, 0, bytes(BATCH.size)) for each in range(12)], 7)
+    entries = table.idlest(5, {})
+    assert ProducerTable.index(entries, 1 << 33) == PureProducerTable.index(entries, 1 << 33)
