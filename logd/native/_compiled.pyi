@@ -13,8 +13,8 @@ from logd.native.key_map import KeyMap as KeyMap
 from logd.native.produced import produced_header as produced_header
 from logd.native.producer_table import ProducerTable as ProducerTable
 from logd.native.pure_wide import remove_wide as remove_wide
-from logd.native.segment_runs import copied_run as copied_run
-from logd.native.segment_runs import stamp_run as stamp_run
+from logd.native.segment_runs import count_run as count_run
+from logd.native.segment_runs import verify_run as verify_run
 from logd.native.socket_calls import receive as receive
 from logd.native.socket_calls import receive_into as receive_into
 from logd.native.socket_calls import send as send

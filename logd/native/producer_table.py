@@ -4,7 +4,7 @@
             · count x {first i32 · last i32 · base offset i64 · append ms i64}
 
 An entry is a producer as a snapshot has it, the oldest batch first. The Python class is the
-definition. Its compiled twin, which `stamp_run` reads, needs a quarter of the memory or less.
+definition. Its compiled twin, which tails use, needs a quarter of the memory or less.
 """
 
 from __future__ import annotations

@@ -77,10 +77,6 @@ int is_producer_in(PyObject *dictionary, int64_t id);
 int remember_stamped(PyObject *producers, const uint8_t *stamped, int64_t append_ms,
                      int64_t ids_max, PyObject *kept);
 
-/* segment_runs.c */
-PyObject *native_stamp_run(PyObject *module, PyObject *args);
-PyObject *native_copied_run(PyObject *module, PyObject *args);
-
 /* socket_calls.c */
 PyObject *native_receive(PyObject *module, PyObject *args);
 PyObject *native_receive_into(PyObject *module, PyObject *args);

@@ -6,7 +6,6 @@
 #include "tails.h"
 
 enum {
-    TRANSACTIONAL_BIT = 0x10,
     CONTROL_BIT = 0x20,
     /* `STAGED_BYTES_MAX` of logd/storage/sync.py. More is cheaper to sync than to copy... */
     JOURNALED_BYTES_MAX = 32 * 1024,
@@ -52,21 +51,6 @@ static int arm(tail *it, int is_journaled)
 }
 
 /* ---- checking -------------------------------------------------------------------------------- */
-
-static int64_t size_of(const uint8_t *batch)
-{
-    return signed_at(batch + LENGTH_AT, 4) + LENGTH_PREFIX_BYTES;
-}
-
-static int64_t offsets_of(const uint8_t *batch)
-{
-    return signed_at(batch + LAST_DELTA_AT, 4) + 1;
-}
-
-static int has_sequence(const uint8_t *batch)
-{
-    return signed_at(batch + PRODUCER_AT, 8) >= 0 && signed_at(batch + SEQUENCE_AT, 4) >= 0;
-}
 
 /* A producer as the batches that have been checked leave it. It counts for one `check`. */
 typedef struct {
@@ -170,19 +154,6 @@ static int track(tail *it)
     return called(PyObject_CallOneArg(it->all->track, (PyObject *)it->owner));
 }
 
-static int add_index_entry(segment_counters *to, long long base_offset)
-{
-    PyObject *index = PyObject_GetAttr((PyObject *)to, names.index);
-    PyObject *add = index == NULL ? NULL : PyObject_GetAttr(index, names.add);
-    if (add != NULL)
-        called(PyObject_CallFunction(add, "LLLL", to->next_offset - base_offset, to->size,
-                                     to->max_timestamp, to->last_append_ms));
-    Py_XDECREF(add);
-    Py_XDECREF(index);
-    to->indexed_position = to->size;
-    return PyErr_Occurred() ? -1 : 0;
-}
-
 /* Copies the batches into memory, and stamps them there. Returns where they begin. */
 static const uint8_t *store(tail *it, span batches, int64_t append_ms)
 {
@@ -225,30 +196,15 @@ static int add_entry(tail *it, span stored, PyObject *source)
     return 0;
 }
 
-/* As `Segment.add` and `ProducerState.record`. Other threads may read the log meanwhile, so its
- * end moves last. None of them has this tail forget its memory, because it is not blocked. */
+/* Other threads may read the log meanwhile, so its end moves last. None of them has this tail
+ * forget its memory, because it is not blocked. */
 static int count_all(tail *it, span stored, int64_t append_ms)
 {
-    segment_counters *to = it->end_segment;
-    for (const uint8_t *batch = stored.at; batch < stored.at + stored.size;) {
-        const int is_indexed = (wide)to->size - to->indexed_position >= it->end.interval;
-        if ((is_indexed && add_index_entry(to, it->end.base_offset) < 0)
-            || (has_sequence(batch)
-                && remember_stamped(it->producers, batch, append_ms, it->end.producers_max,
-                                    it->open_transactions) < 0))
-            return -1;
-        to->max_timestamp = Py_MAX(to->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
-        to->last_append_ms = append_ms;
-        to->batches++;
-        to->header_crc = speed_short_crc((uint32_t)to->header_crc, batch, CRC_POSITION);
-        to->last_crc = (int64_t)get_be(batch + CRC_FIELD_POSITION, 4);
-        to->last_position = to->size;
-        to->size += size_of(batch);
-        to->next_offset += offsets_of(batch);
-        batch += size_of(batch);
-    }
-    to->sidecars_stale = 1;
-    it->log->written_end = to->next_offset;
+    const counting into = {it->end_segment,     it->producers,    it->open_transactions,
+                           it->end.base_offset, it->end.interval, it->end.producers_max};
+    if (count_batches(&into, stored, append_ms) < 0)
+        return -1;
+    it->log->written_end = into.segment->next_offset;
     count_change(it, it->log);
     return 0;
 }

@@ -215,6 +215,23 @@ struct cursor {
     char entry_bytes, is_forgotten;
 };
 
+enum { TRANSACTIONAL_BIT = 0x10 };
+
+static inline int64_t size_of(const uint8_t *batch)
+{
+    return signed_at(batch + LENGTH_AT, 4) + LENGTH_PREFIX_BYTES;
+}
+
+static inline int64_t offsets_of(const uint8_t *batch)
+{
+    return signed_at(batch + LAST_DELTA_AT, 4) + 1;
+}
+
+static inline int has_sequence(const uint8_t *batch)
+{
+    return signed_at(batch + PRODUCER_AT, 8) >= 0 && signed_at(batch + SEQUENCE_AT, 4) >= 0;
+}
+
 static inline Py_ssize_t marks_count(const tail *it)
 {
     return (Py_ssize_t)(it->marks.size / sizeof(mark));
@@ -278,6 +295,18 @@ static inline int require(int holds, const char *invariant)
         PyErr_SetString(PyExc_AssertionError, invariant);
     return holds ? 0 : -1;
 }
+
+/* segment_runs.c */
+/* Where batches are counted. The objects are borrowed, and `producers` may be NULL. */
+typedef struct {
+    segment_counters *segment;
+    PyObject *producers, *open_transactions;
+    int64_t base_offset, interval, producers_max;
+} counting;
+/* For verified batches that continue the segment and its epoch. */
+int count_batches(const counting *into, span stored, int64_t append_ms);
+PyObject *native_verify_run(PyObject *module, PyObject *args);
+PyObject *native_count_run(PyObject *module, PyObject *args);
 
 /* tail_memory.c */
 /* Makes room for so many bytes and batches of `end_segment`. 0: the budget has none. */

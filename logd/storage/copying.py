@@ -32,15 +32,13 @@ def append_copied(
         if earlier:
             _keep_times(log, earlier, append_ms, is_first=not position)
         time_ms, offset_max = _time_at(end, earlier, append_ms)
-        if runs_fit and (run := log.verify_copy(batches, position, time_ms, offset_max)):
-            try:
-                log.add_run(run)
-                position += len(run[0])
-            except StorageFullError:
-                # Its first batches may fit.
-                runs_fit = False
-            end = log.written_end
-            continue
+        try:
+            if runs_fit and (size := log.copy_run(batches, position, time_ms, offset_max)):
+                position, end = position + size, log.written_end
+                continue
+        except StorageFullError:
+            # Its first batches may fit.
+            runs_fit = False
         header = _verified(batches, position, end)
         behind, next_offset = position + header.size, header.next_offset
         if next_offset > end:

@@ -26,7 +26,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from logd_wire import BatchHeader
+from logd_wire import BatchHeader, Buffer
 from logd_wire.batch import APPEND_TIME_BIT, TRANSACTIONAL_BIT
 from logd_wire.errors import (
     ErrorCode,
@@ -37,10 +37,12 @@ from logd_wire.errors import (
 from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
 from logd.model.sequences import OvertakingError, UnknownProducerError
-from logd.native.producer_table import BATCH, HEAD, ProducerTable, Sequenced, split_entries
+from logd.native.producer_table import BATCH, HEAD, ProducerTable, split_entries
+from logd.native.segment_runs import count_run
 from logd.storage.files import Files, read_all
 from logd.storage.idle_producers import IdleProducers
 from logd.storage.open_transactions import OpenTransactions
+from logd.storage.segment import Segment
 from logd.storage.sequence_gaps import SEQUENCE_MASK, SequenceGaps
 from logd.storage.sidecar import (
     TRANSACTIONS_VERSION,
@@ -251,22 +253,18 @@ class ProducerState:
             self.transactions.add_batch(header, base_offset, append_time_ms)
         if self.idle and header.producer_id not in self.by_id:
             self.recall([header.producer_id])
-        self.remember([(header.producer_id, header.producer_epoch, batch)], append_time_ms)
+        sequenced = header.producer_id, header.producer_epoch, batch
+        if self.by_id.remember([sequenced], append_time_ms):
+            self._forget_idle(1)
+            if self.idle:
+                self.idle.budget.room -= 1
 
-    def remember(self, batches: list[Sequenced], append_time_ms: int) -> None:
-        """Put batches that were appended into the windows of their producers, after `recall`."""
-        table, idle = self.by_id, self.idle
-        if len(table) + len(batches) + table.spilled <= self.ids_max:
-            added = table.remember(batches, append_time_ms)
-        else:
-            # One at a time, so that what is forgotten does not depend on where runs end.
-            added = 0
-            for each in batches:
-                if table.remember([each], append_time_ms):
-                    added += 1
-                    self._forget_idle(1)
-        if added and idle:
-            idle.budget.room -= added
+    def count_run(self, segment: Segment, run: Buffer, append_ms: int, index_interval: int) -> None:
+        """As `Segment.add` and `record` for each batch of a verified run, after `recall`."""
+        before, own = self.cached, (self.by_id, self._open, max(self.ids_max, 0))
+        count_run(segment, run, append_ms, segment.base_offset, index_interval, *own)
+        if self.idle:
+            self.idle.budget.room -= self.cached - before
 
     def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
         """Remember a marker that was appended. An id without state stays without."""

@@ -8,7 +8,7 @@ from typing import Final
 from logd_wire import BatchHeader
 from logd_wire.control import is_marker
 
-from logd.native.segment_runs import SegmentEnd, copied_run
+from logd.native.segment_runs import count_run, verify_run
 from logd.storage.damage import Damage
 from logd.storage.log_context import LogContext
 from logd.storage.producers import ProducerState
@@ -67,24 +67,16 @@ class Scan:
             return False
         replays = segment.next_offset >= self.replay_from
         until = min(walker.run_end, self.end_offset, OFFSET_MAX if replays else self.replay_from)
-        end = SegmentEnd(
-            segment.next_offset,
-            until - 1,
-            segment.size,
-            OFFSET_MAX,
-            segment.indexed_position,
-            OFFSET_MAX if segment.index is None else context.index_interval,
-            segment.max_timestamp,
-            header.leader_epoch,
-            self.append_ms,
-            segment.header_crc,
-        )
-        if (run := copied_run(last.buffer, last.at + header.size, end)) is None:
+        start, bounds = last.at + header.size, (segment.next_offset, until - 1, OFFSET_MAX)
+        size, _ = verify_run(last.buffer, start, *bounds, header.leader_epoch, self.producers.by_id)
+        if not size:
             return False
-        data, _, sequenced, _, counts = run
-        segment.add_run(counts, len(data), segment.last_append_ms)
-        if replays and sequenced and self.producers.ids_max > 0:
-            self.producers.remember(sequenced, self.append_ms)
-        walker.position += len(data)
+        run = memoryview(last.buffer)[start : start + size]
+        interval = OFFSET_MAX if segment.index is None else context.index_interval
+        if replays and self.producers.ids_max > 0:
+            self.producers.count_run(segment, run, self.append_ms, interval)
+        else:
+            count_run(segment, run, self.append_ms, segment.base_offset, interval)
+        walker.position += size
         walker.expected = segment.next_offset
         return True

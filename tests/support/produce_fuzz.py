@@ -29,16 +29,15 @@ from logd_wire.limits import BATCH_RECORDS_MAX
 from logd.fairness import Account
 from logd.kafka.primitives import MalformedError
 from logd.kafka.produce_codec import PRODUCE, read_fields, read_request, write_success
-from logd.native import compiled, segment_runs
+from logd.native import compiled
 from logd.native.counters import PartitionCounters
-from logd.native.producer_table import BATCH, HEAD, ProducerTable, PureProducerTable
+from logd.native.producer_table import BATCH, ProducerTable, PureProducerTable
 from logd.observe import Traffic
 from logd.observe.histogram import BOUNDS_NS, Histogram
 from logd.rpc.produce import _response
 from logd.runtime.records.budget import ByteBudget, ConnectionBudget
 from logd.runtime.records.outcomes import ProduceOutcome
 from logd.runtime.records.tail_terms import TailTerms
-from logd.storage import Appended
 from tests.support.kafka import frame
 
 TOPIC_IDS = {"t": b"t" * 16, "n" * 200: b"n" * 16}
@@ -413,67 +412,12 @@ def _check_results(rig, data, owed):
     assert Counter(rig.refused) == refused
 
 
-def fuzz_stamping(rng, counts):
-    tables, oddness, batches, upcoming = _tables(32), rng.choice([0, 0.2]), [], {}
-    for producer in range(3):
-        last = number(rng, 32) % _SEQUENCES
-        upcoming[producer] = (last + 1) % _SEQUENCES
-        for table in tables:
-            table.remember([(producer, 0, BATCH.pack(last, last, 0, 0))], 0)
-    for _ in range(rng.randrange(1, 8)):
-        producer = rng.randrange(-1, 5)
-        sequence = upcoming.get(producer, rng.randrange(3) if oddness else 0)
-        fields = {"producer_id": producer, "producer_epoch": 0, "base_sequence": sequence}
-        batch = valid_batch(rng, **(fields if producer >= 0 else {}))
-        upcoming[producer] = (sequence + read_header(batch).records_count) % _SEQUENCES
-        batches.append(odd_batch(rng, batch) if rng.random() < oddness else batch)
-    numbers = (100, 2**40, 5_000, 2**30, 4_000, rng.choice([1, 4_096]), 50, 4, 77, 9)
-    odd = (number(rng, 32) % 2**31 if rng.random() < oddness / 4 else each for each in numbers)
-    end, opened = segment_runs.SegmentEnd(*odd), {4: None} if rng.random() < oddness else {}
-    batches = [each for each in batches if is_verified(each)]
-    run = segment_runs.stamp_run(batches, 0, end, tables[0], opened, Appended) if batches else None
-    assert run is not None or oddness or len(batches[0]) > 16_000, "ordinary batches are stamped"
-    if run is None:
-        return
-    counts["runs_stamped"] += 1
-    data, results, sequenced, _, totals = run
-    batches, places, expected = _stamped(b"".join(batches[: len(results)]), end, tables[1], opened)
-    assert (data, sequenced) == (b"".join(batches), expected)
-    assert (totals[0], totals[2]) == (len(batches), places[-1][1])
-    assert [each[:2] for each in results] == places
-
-
 def is_verified(batch):
     try:
         verify_produced_batch(batch)
     except LogdError:
         return False
     return True
-
-
-def _stamped(joined, end, table, opened):
-    """The batches as a log stores them, their places, and those with a sequence."""
-    batches, places, sequenced, offset = [], [], [], end.offset
-    assert end.position + len(joined) <= end.position_max
-    while joined:
-        header = read_header(joined)
-        size, delta = header.batch_length + 12, header.last_offset_delta
-        assert size <= len(joined) and offset + delta <= end.offset_max
-        if header.producer_id >= 0 and (first := header.base_sequence) >= 0:
-            assert header.producer_id not in opened
-            if known := table.get(header.producer_id):
-                assert HEAD.unpack_from(known)[1] == header.producer_epoch
-                assert (BATCH.unpack(known[-BATCH.size :])[1] + 1) % _SEQUENCES == first
-            assert known or first == 0
-            time_ms = header.max_timestamp if header.attributes & 8 else end.append_ms
-            window = BATCH.pack(first, (first + delta) % _SEQUENCES, offset, time_ms)
-            sequenced.append((header.producer_id, header.producer_epoch, window))
-            table.remember(sequenced[-1:], 0)
-        head = struct.pack(">qii", offset, header.batch_length, end.leader_epoch)
-        batches.append(head + joined[16:size])
-        places.append((offset, offset + delta + 1))
-        joined, offset = joined[size:], offset + delta + 1
-    return batches, places, sequenced
 
 
 def _tables(window):
@@ -512,7 +456,7 @@ def fuzz_table(rng, counts):
         both("encode")
 
 
-FUZZERS = (fuzz_kafka,) * 4 + (fuzz_stream,) * 3 + (fuzz_reader, fuzz_stamping, fuzz_table)
+FUZZERS = (fuzz_kafka,) * 4 + (fuzz_stream,) * 3 + (fuzz_reader, fuzz_table)
 
 
 def fuzz(fuzzers, seeds, cpu_seconds=float("inf")):

@@ -21,7 +21,7 @@ CPU_SECONDS = int(os.environ.get("FUZZ_CPU_SECONDS", "1800"))
 
 def test_a_sample_of_seeds():
     counts = fuzz(produce_fuzz.FUZZERS, range(1_000))
-    for kind in ("batches_taken", "inputs_left_to_python", "frames_read", "runs_stamped"):
+    for kind in ("batches_taken", "inputs_left_to_python", "frames_read"):
         assert counts[kind] > 50, kind
 
 

@@ -126,24 +126,23 @@ def test_a_copied_run_ends_before_a_batch_that_does_not_verify():
 
 
 @compiled_only
-def test_a_run_is_one_write():
+def test_a_copied_run_is_one_write():
     files, seen = MemoryFiles(), []
     log = create(files)
     append(log, make_batch())
     files.before = lambda operation, _: seen.append(operation)
-    append_run(log, [make_batch(producer=(number % 2, 0, number // 2)) for number in range(6)])
-    append_copied(log, b"".join(stamp(make_batch(), at, 0) for at in (7, 8, 9)), append_ms=NOW_MS)
-    assert (seen, log.written_end) == (["pwrite"] * 2, 10)
+    append_copied(log, b"".join(stamp(make_batch(), at, 0) for at in (1, 2, 3)), append_ms=NOW_MS)
+    assert (seen, log.written_end) == (["pwrite"], 4)
 
 
-@compiled_only
-@pytest.mark.parametrize("room", [0, 150])
-def test_a_full_disk_refuses_a_whole_run(room):
+@pytest.mark.parametrize("room", [0, 50])
+def test_a_batch_that_a_full_disk_refuses_is_not_passed_by_its_successor(room):
     files, batches = MemoryFiles(), [make_batch(producer=(7, 0, at)) for at in range(2)]
     log = create(files)
     append(log, make_batch())
     files.capacity += room - files.free_bytes()
-    assert append_run(log, batches) == [StorageFullError] * 2
+    refusals = append_run(log, batches)
+    assert refusals[0] is StorageFullError and issubclass(refusals[1], LogdError)
     assert files.size(f"{DIRECTORY}/{0:020d}.log") == len(make_batch())
     files.capacity += 1000
     assert append_run(log, batches) == [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False)]
