@@ -10,6 +10,7 @@ from logd.native.counters import PartitionCounters as PartitionCounters
 from logd.native.counters import SegmentCounters as SegmentCounters
 from logd.native.counters import TrafficCounters as TrafficCounters
 from logd.native.key_map import KeyMap as KeyMap
+from logd.native.ledger_lines import ledger_lines as ledger_lines
 from logd.native.produced import produced_header as produced_header
 from logd.native.producer_table import ProducerTable as ProducerTable
 from logd.native.pure_wide import remove_wide as remove_wide

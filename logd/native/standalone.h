@@ -55,6 +55,9 @@ PyObject *native_pass_visible(PyObject *module, PyObject *args);
 /* key_map.c */
 extern PyType_Spec key_map_spec;
 
+/* ledger_lines.c */
+PyObject *native_ledger_lines(PyObject *module, PyObject *ends);
+
 /* produced.c */
 /* Whether a producer may send a batch that `read_fixed_part` has passed. */
 int is_produced(const batch_fields *it);

@@ -27,11 +27,11 @@ from __future__ import annotations
 
 import errno
 import struct
-from collections.abc import Iterable, Mapping
 
 from logd_wire.checksum import crc32c
 from logd_wire.errors import ConfigError
 
+from logd.native.ledger_lines import LINE, ledger_lines
 from logd.storage.files import File, Files, is_no_space, pwrite_all, read_all, write_atomic
 
 LogKey = tuple[bytes, int]
@@ -40,10 +40,9 @@ LogKey = tuple[bytes, int]
 VERSION = 1
 FORGOTTEN = -1
 
-_LINE = struct.Struct(">16sIq")
 _HEADER = struct.Struct(">12sH14x")
 _CRC = struct.Struct(">I")
-_LINE_BYTES = _LINE.size + _CRC.size
+_LINE_BYTES = LINE.size + _CRC.size
 _MAGIC = b"logd-ledger\0"
 _FLOOR_BIT = 1 << 31
 #: The file is grown ahead by this much.
@@ -59,11 +58,6 @@ def partition_label(key: LogKey) -> str:
 
 def _sealed(body: bytes) -> bytes:
     return body + _CRC.pack(crc32c(body))
-
-
-def _lines(ends: Iterable[tuple[LogKey, int]]) -> bytes:
-    bodies = [_LINE.pack(*key, end_offset) for key, end_offset in ends]
-    return b"".join([body + _CRC.pack(crc32c(body)) for body in bodies])
 
 
 def _floor_key(key: LogKey) -> LogKey:
@@ -135,7 +129,7 @@ class Ledger:
             self.damaged_lines += bad
             bad = 0
             self._position = position + _LINE_BYTES
-            topic_id, partition, end_offset = _LINE.unpack_from(line)
+            topic_id, partition, end_offset = LINE.unpack_from(line)
             self._set((topic_id, partition), end_offset)
 
     def _set(self, key: LogKey, end_offset: int) -> None:
@@ -147,24 +141,31 @@ class Ledger:
         else:
             self.ends[key] = end_offset
 
-    def append(self, ends: Mapping[LogKey, int]) -> None:
+    def append(self, ends: dict[LogKey, int]) -> None:
         """Write lines; an end of `FORGOTTEN` drops the log. Durable after `sync`.
 
         Raises OSError; after ENOSPC the ledger is as before and usable.
         """
-        data = _lines(ends.items())
+        self._write(ends)
+        if FORGOTTEN in ends.values():
+            for key, end_offset in ends.items():
+                self._set(key, end_offset)
+        else:
+            self.ends.update(ends)
+
+    def _write(self, ends: dict[LogKey, int]) -> None:
+        data = ledger_lines(ends)
         if self._stale_lines() > _STALE_LINES_MAX:
             self._rewrite_if_room()
         file = self._opened()
         self._reserve(file, self._position + len(data))
         pwrite_all(file, data, self._position)
         self._position += len(data)
-        for key, end_offset in ends.items():
-            self._set(key, end_offset)
 
     def append_floor(self, key: LogKey, sequence: int) -> None:
         """As `append`, for the floor of a log."""
-        self.append({_floor_key(key): sequence})
+        self._write({_floor_key(key): sequence})
+        self._set(_floor_key(key), sequence)
 
     def drop_floors(self, sequence: int) -> None:
         """The journal has no frame below `sequence`: the next rewrite omits the floors up to it."""
@@ -216,7 +217,8 @@ class Ledger:
     def _rewrite(self) -> None:
         """Replace the file by one with a single line a log."""
         floors = {_floor_key(key): floor for key, floor in self.floors.items()}
-        data = _sealed(_HEADER.pack(_MAGIC, VERSION)) + _lines(sorted((self.ends | floors).items()))
+        lines = ledger_lines(dict(sorted((self.ends | floors).items())))
+        data = _sealed(_HEADER.pack(_MAGIC, VERSION)) + lines
         write_atomic(self._files, self._path, data)
         self._has_floor_lines = bool(self.floors)
         self.close()
