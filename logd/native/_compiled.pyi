@@ -8,7 +8,6 @@ from logd.native.chain import verify_chain as verify_chain
 from logd.native.counters import LogCounters as LogCounters
 from logd.native.counters import PartitionCounters as PartitionCounters
 from logd.native.counters import SegmentCounters as SegmentCounters
-from logd.native.counters import TrafficCounters as TrafficCounters
 from logd.native.key_map import KeyMap as KeyMap
 from logd.native.ledger_lines import ledger_lines as ledger_lines
 from logd.native.produced import produced_header as produced_header

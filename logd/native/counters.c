@@ -27,7 +27,3 @@ COUNTERS_TYPE(log, "LogCounters", NUMBER(log, written_end), NUMBER(log, durable_
 
 COUNTERS_TYPE(partition, "PartitionCounters", NUMBER(partition, high_watermark),
               NUMBER(partition, told_replicated_end), NUMBER(partition, appended_bytes));
-
-COUNTERS_TYPE(traffic, "TrafficCounters", NUMBER(traffic, produced_batches),
-              NUMBER(traffic, produced_bytes), NUMBER(traffic, produced_records),
-              NUMBER(traffic, fetched_bytes), NUMBER(traffic, fetched_records));

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from logd.native import IS_COMPILED
 
-__all__ = ["LogCounters", "PartitionCounters", "SegmentCounters", "TrafficCounters"]
+__all__ = ["LogCounters", "PartitionCounters", "SegmentCounters"]
 
 if TYPE_CHECKING or not IS_COMPILED:
 
@@ -41,18 +41,5 @@ if TYPE_CHECKING or not IS_COMPILED:
         told_replicated_end: int
         appended_bytes: int
 
-    @dataclass(slots=True, init=False, repr=False, eq=False)
-    class TrafficCounters:
-        produced_batches: int
-        produced_bytes: int
-        produced_records: int
-        fetched_bytes: int
-        fetched_records: int
-
 else:
-    from logd.native._compiled import (
-        LogCounters,
-        PartitionCounters,
-        SegmentCounters,
-        TrafficCounters,
-    )
+    from logd.native._compiled import LogCounters, PartitionCounters, SegmentCounters

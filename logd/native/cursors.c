@@ -52,13 +52,13 @@ int read_news(cursor *it, span *found)
     return found->size && first->offset >= of->plain_offset && next_offset == end;
 }
 
-void count_read(cursor *it, int64_t next_offset, int64_t size)
+int count_read(cursor *it, int64_t next_offset, int64_t size)
 {
     if (!size)
-        return;
+        return 0;
     it->tail->all->reads++;
-    it->tail->traffic->fetched_records += next_offset - it->offset;
-    it->tail->traffic->fetched_bytes += size;
+    add_number(it->tail->traffic, names.fetched_records, next_offset - it->offset);
+    return add_number(it->tail->traffic, names.fetched_bytes, size);
 }
 
 static int cursor_clear(cursor *self)

@@ -85,7 +85,8 @@ PyObject *reader_advance(tail_reader *self, PyObject *cursors)
         /* Sending may have ended the stream. */
         if (!Py_IS_TYPE(it, &cursor_type) || it->reader != self)
             continue;
-        count_read(it, it->next_offset, it->next_bytes);
+        if (count_read(it, it->next_offset, it->next_bytes) < 0)
+            return NULL;
         it->offset = it->told_end = it->next_offset;
         it->told_start = it->next_start;
     }

@@ -7,7 +7,7 @@ int need_terms(tail *it)
     if (it->has_terms)
         return 0;
     if (it->traffic == NULL
-        && (it->traffic = counters_in(it->owner, names.traffic, &traffic_counters_type)) == NULL)
+        && (it->traffic = PyObject_GetAttr((PyObject *)it->owner, names.traffic)) == NULL)
         return -1;
     PyObject *terms = PyObject_CallMethodNoArgs((PyObject *)it->owner, names.tail_terms);
     it->has_terms = terms != NULL && read_numbers(terms, &it->terms, sizeof it->terms) == 0;

@@ -131,8 +131,7 @@ struct tail {
     PyObject_HEAD
     tails *all;
     partition_counters *owner;
-    PyObject *key;
-    traffic_counters *traffic;
+    PyObject *key, *traffic;
     /* The gathered batches that no commit has taken, or the frame with a follower's chunk. */
     run *open;
     PyObject *chunk;
@@ -394,7 +393,7 @@ PyObject *reader_follow(tail_reader *self, PyObject *args);
 /* 1: `found` has all that a cursor lacks, which may be nothing; 0: Python has to read for it. */
 int read_news(cursor *it, span *found);
 /* Moves a cursor behind `size` bytes that end at `next_offset`. */
-void count_read(cursor *it, int64_t next_offset, int64_t size);
+int count_read(cursor *it, int64_t next_offset, int64_t size);
 
 /* kafka_fetch.c */
 PyObject *reader_take_fetch(tail_reader *self, PyObject *args);

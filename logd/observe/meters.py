@@ -12,7 +12,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from logd.native.counters import TrafficCounters
 from logd.observe.histogram import Histogram
 
 #: Where the traffic of topics without a place of their own is counted; no topic has this name.
@@ -20,10 +19,17 @@ OTHERS: Final = ""
 OK: Final = "NONE"
 
 
-class Traffic(TrafficCounters):
+class Traffic:
     """What went into and out of the partitions of one topic on this node."""
 
-    __slots__ = ("duplicates",)
+    __slots__ = (
+        "duplicates",
+        "fetched_bytes",
+        "fetched_records",
+        "produced_batches",
+        "produced_bytes",
+        "produced_records",
+    )
 
     def __init__(self) -> None:
         self.produced_batches = 0
