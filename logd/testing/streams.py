@@ -151,12 +151,12 @@ class ClientStream:
         )
 
     async def read(self) -> Message | None:
-        if (data := await self.read_bytes()) is None:
+        if (data := await self.read_unparsed()) is None:
             return None
         assert self._response_type is not None
         return self._response_type.FromString(data)
 
-    async def read_bytes(self) -> bytes | None:
+    async def read_unparsed(self) -> bytes | None:
         if (data := await self._inbox.get()) is not None:
             server, size = self._connection.server, len(data)
             self._connection.send_control(True, lambda: server.stream_credit(self._number, size))

@@ -51,7 +51,7 @@ class Piecewise(Stream, Protocol):
 class Unparsed(Stream, Protocol):
     """A stream whose messages can be had as they arrived."""
 
-    async def read_bytes(self) -> bytes | None:
+    async def read_unparsed(self) -> bytes | None:
         """As `read`."""
         ...
 

@@ -277,10 +277,10 @@ class Http2Stream:
             await connection.change(call)
 
     async def read(self) -> Message | None:
-        data = await self.read_bytes()
+        data = await self.read_unparsed()
         return None if data is None else self._channel.parse(self._method, data)
 
-    async def read_bytes(self) -> bytes | None:
+    async def read_unparsed(self) -> bytes | None:
         """See `Unparsed`."""
         call = self._call
         connection = self._connection or await self._start()

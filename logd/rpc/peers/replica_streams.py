@@ -62,7 +62,7 @@ class PeerReplicaStream:
         return frame
 
     async def read(self, sift: Sift | None = None) -> Sequence[ReplicaChunk] | None:
-        if (data := await self._stream.read_bytes()) is None:
+        if (data := await self._stream.read_unparsed()) is None:
             return None
         if sift is not None and not (data := sift(data)):
             return ()
