@@ -148,6 +148,7 @@ def job():
     """Never runs."""
 
 
+@pytest.mark.long
 def test_three_nodes_that_grew_from_one_outlive_it(tmp_path):
     with Growing(tmp_path, {}) as cluster:
         cluster.fill(3, 300)

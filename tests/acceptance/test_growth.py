@@ -114,6 +114,7 @@ async def _stall_producers(address: str, topic_id: bytes, count: int) -> list[gr
     return channels
 
 
+@pytest.mark.long
 async def test_slow_readers_and_stalled_producers_stay_within_the_budgets(
     tmp_path: Path, record_figure: RecordFigure, stopwatch
 ) -> None:

@@ -112,6 +112,7 @@ def test_an_alternating_disk_does_not_flap(tmp_path, record_figure):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.long
 def test_all_kinds_of_work_outlast_a_hung_disk_of_the_controller(tmp_path, record_figure):
     fault = "controller-hung-io"
     with cluster_for(tmp_path, fault) as (cluster, sick), mixed_load(cluster, sick) as load:

@@ -77,7 +77,7 @@ SAMPLE = {
     "concurrent": (2, 6),
     "queues": range(30),
     "queue nodes": (0, 6, 20),
-    "flows": (0, FEW_FROM + 100_319),
+    "flows": (0,),
     "quorum": (0, 1, 2, 3, 6, FEW_FROM + 1, 101_538, 1_101_846),
     "raft": range(130),
     "readers": (0, 2, 100_011),

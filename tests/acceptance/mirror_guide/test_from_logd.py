@@ -31,6 +31,7 @@ def operator(tmp_path, east, west):
         yield operator
 
 
+@pytest.mark.long
 def test_the_guide_moves_a_shop_through_kills(operator, east, west):
     operator.replacements["kafka:9093"] = east.cluster.kafka
     operator.replacements["source.properties"] = "east.properties"

@@ -1,4 +1,4 @@
-"""Seeds of real clients beside an operator, and a short one for CI."""
+"""Seeds of real clients beside an operator, and a short form."""
 
 import random
 import subprocess
@@ -40,6 +40,7 @@ def run(*arguments):
 @compiled_only
 @pytest.mark.acceptance
 @pytest.mark.timeout(900)
+@pytest.mark.long
 def test_the_short_form():
     operations = "kill,cut,transfer,reassign,drain,recreate,trim"
     report = run("--seeds=0", "--seconds=0", f"--operations={operations}")

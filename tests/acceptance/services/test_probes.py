@@ -5,6 +5,8 @@ A verdict takes seconds, so the kinds of service go through each test side by si
 
 import contextlib
 
+import pytest
+
 from tests.acceptance.services.deployment import Deployment
 from tests.support.quorum import RealCluster, wait_for
 
@@ -81,6 +83,7 @@ def test_a_stuck_handler_fails_liveness_until_it_returns(deploy):
         service.wait("/livez")
 
 
+@pytest.mark.long
 def test_waiting_is_not_being_stuck(deploy, sink):
     waiting = [deploy(**kind, waits=True) for kind in LIMITED]
     idle = [deploy(kind=kind, rebalance_timeout_ms=1_000) for kind in ("consumer", "loop")]

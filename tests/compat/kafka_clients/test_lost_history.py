@@ -21,6 +21,7 @@ from logd.storage import RealFiles
 from tests.compat.kafka_clients import running_members
 from tests.compat.kafka_clients.running_members import MEMBERS, READERS
 from tests.support.nodes import RealNode, environment
+from tests.support.samples import long_case
 
 
 def logd(node, *words):
@@ -65,7 +66,7 @@ def recover(node, backups):
     node.start()
 
 
-@pytest.mark.parametrize("restore", [restore_topic, restore_cluster, recover])
+@pytest.mark.parametrize("restore", [long_case(restore_topic), long_case(restore_cluster), recover])
 def test_running_members_skip_no_new_record(tmp_path, restore):
     def seen(group):
         (tmp_path / group).touch()

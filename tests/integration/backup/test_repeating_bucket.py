@@ -22,6 +22,7 @@ def command(s3, tmp_path):  # noqa: F811
         yield BackupProcess(s3.url(), "1s", environ, tmp_path / "backup.log")
 
 
+@pytest.mark.long
 def test_it_waits_for_a_stalled_bucket_but_not_for_a_wrong_one(s3, command):  # noqa: F811
     shell = Shell(command.environ.copy())
     command.environ["AWS_TIMEOUT"] = "2s"

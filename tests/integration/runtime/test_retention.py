@@ -130,6 +130,7 @@ def test_a_disk_without_room_for_a_name_is_made_room_on() -> None:
     run(scenario, config=CHECKS)
 
 
+@pytest.mark.long
 def test_what_cannot_go_for_want_of_room_goes_later() -> None:
     """Some file systems need room to write over what is there, and to give a file another name."""
 
