@@ -1,7 +1,8 @@
 """The objects that make up the tier of one partition, found in a listing of its folder.
 
 Each name has the id of its parent, and the metadata has that of the last object. What is not on
-this chain is an orphan: an upload that was never committed.
+this chain is an orphan: an upload that was never committed. A *replacement* is on no chain of
+parents. It takes the place of whatever has its offsets.
 """
 
 from __future__ import annotations
@@ -10,11 +11,30 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from operator import attrgetter
 
 from logd_wire.batch import INT64_MAX
 from logd_wire.time_range import TimeRange
 
 from logd.storage.tier_objects import TierObject, object_named
+
+
+class _Part(TierObject):
+    """What a replacement leaves of an object, with its share of the size."""
+
+    of: TierObject
+
+    @property
+    def whole(self) -> TierObject:
+        return self.of
+
+
+def _part(whole: TierObject, base_offset: int, end_offset: int) -> _Part:
+    share = whole.size * (end_offset - base_offset) // (whole.end_offset - whole.base_offset)
+    size = whole.size and max(share, 1)
+    part = _Part._make(whole._replace(base_offset=base_offset, end_offset=end_offset, size=size))
+    part.of = whole
+    return part
 
 
 class _Rows:
@@ -53,13 +73,20 @@ class _Rows:
 class Listing(_Rows):
     """All objects that one or more listings of a folder have shown."""
 
+    def __init__(self) -> None:
+        super().__init__()
+        #: By id. They are not among the rows.
+        self.replacements: dict[int, TierObject] = {}
+
     def add(self, page: Iterable[tuple[str, int]], end_offset: int = INT64_MAX) -> None:
         """Take the keys and sizes of objects up to an end, except those that no node has made."""
         for key, size in page:
             named = object_named(key.rpartition("/")[2], size)
             if named is None or named.end_offset > end_offset:
                 continue
-            if (at := self._place_of(named.object_id, named.end_offset)) is None:
+            if named.is_replacement:
+                self.replacements[named.object_id] = named
+            elif (at := self._place_of(named.object_id, named.end_offset)) is None:
                 self._insert(bisect_right(self._ends, named.end_offset), named)
             else:
                 self._sizes[at] = size
@@ -80,6 +107,29 @@ class Chain(_Rows):
         super().__init__()
         self.end_offset = end_offset
         self.is_exact = True
+        #: By end.
+        self._parts: dict[int, _Part] = {}
+
+    def _row(self, at: int) -> TierObject:
+        return self._parts.get(self._ends[at]) or super()._row(at)
+
+    def replace(self, new: TierObject) -> None:
+        """Let an object have its offsets, of which the chain has at least the last."""
+        first = bisect_right(self._ends, new.base_offset)
+        last = bisect_left(self._ends, new.end_offset)
+        head, tail, rows = self._row(first), self._row(last), [new]
+        if head.base_offset < new.base_offset:
+            rows.insert(0, _part(head.whole, head.base_offset, new.base_offset))
+        if new.end_offset < tail.end_offset:
+            rows.append(_part(tail.whole, new.end_offset, tail.end_offset))
+        for end_offset in self._ends[first : last + 1]:
+            self._parts.pop(end_offset, None)
+        for column in self._columns:
+            del column[first : last + 1]
+        for at, row in enumerate(rows, first):
+            self._insert(at, row)
+            if isinstance(row, _Part):
+                self._parts[row.end_offset] = row
 
     def append(self, added: TierObject) -> None:
         self._insert(len(self), added)
@@ -133,6 +183,15 @@ class Chain(_Rows):
 
 
 def chain_of(objects: Listing, offsets: range, last_id: int, now_ms: int) -> Chain:
+    """What readers use: the linked objects, and over them the replacements, the latest on top."""
+    chain = linked(objects, offsets, last_id, now_ms)
+    for each in sorted(objects.replacements.values(), key=attrgetter("append_ms", "object_id")):
+        if each.size and each.end_offset - 1 in offsets:
+            chain.replace(each)
+    return chain
+
+
+def linked(objects: Listing, offsets: range, last_id: int, now_ms: int) -> Chain:
     """Follow the parents back from the last object until `offsets` are covered.
 
     Behind a missing link the chain resumes at the highest end. Any leader's upload holds committed

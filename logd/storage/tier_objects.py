@@ -62,7 +62,17 @@ class TierObject(NamedTuple):
 
     @property
     def name(self) -> str:
-        return "{:019}-{:019}-{}-{}-{}-{:016x}-{:016x}".format(*self)
+        return "{:019}-{:019}-{}-{}-{}-{:016x}-{:016x}".format(*self.whole)
+
+    @property
+    def whole(self) -> TierObject:
+        """As the bucket has it. A chain may use only a part."""
+        return self
+
+    @property
+    def is_replacement(self) -> bool:
+        """It has records of a lost object, uploaded again, and is marked as its own parent."""
+        return self.parent_id == self.object_id != 0
 
 
 def object_named(name: str, size: int) -> TierObject | None:
@@ -106,11 +116,18 @@ class Extent(NamedTuple):
 
 
 def build_object(
-    view: LogView, offsets: range, extent: Extent, ids: tuple[int, int], now_ms: int
+    view: LogView,
+    offsets: range,
+    extent: Extent,
+    ids: tuple[int, int],
+    now_ms: int,
+    *,
+    earliest_ms: int = 0,
 ) -> Upload:
     """Make an object of the first batches of `offsets`, which end at or below a stable end.
 
-    `ids` are its own and its parent's. Raises what `LogView.read` raises.
+    `ids` are its own and its parent's, and its append time is at least `earliest_ms`.
+    Raises what `LogView.read` raises.
     """
     # Joining the blocks at the end would keep all of them twice, in pages that must be faulted in.
     content = io.BytesIO()
@@ -131,9 +148,8 @@ def build_object(
     highest_ms = max(each.highest_ms for each in entries)
     append_ms = view.append_time_at(offset - 1)
     times = max(min(lowest_ms, highest_ms), 0), max(highest_ms, 0)
-    named = TierObject(
-        offsets.start, offset, *times, now_ms if append_ms < 0 else append_ms, *ids, 0
-    )
+    append_ms = max(now_ms if append_ms < 0 else append_ms, earliest_ms)
+    named = TierObject(offsets.start, offset, *times, append_ms, *ids, 0)
     index = b"".join(_ENTRY.pack(*each) for each in entries)
     trailer = _TRAILER.pack(len(entries), crc32c(named.name.encode() + index), _MAGIC)
     content.write(index + trailer)

@@ -64,8 +64,8 @@ class Loss(NamedTuple):
     end_offset: int
     #: Which object, and what is wrong with it.
     cause: str
-    #: The offsets of the whole object.
-    covered: range
+    #: The object, or the gap in the chain.
+    stored: TierObject
     found_ms: int
     #: The bucket has the object, and refuses to send it. Readers wait for that.
     is_refused: bool = False
@@ -112,7 +112,7 @@ class Downloads:
         return f"{self._folder_of(stored)}/{stored.name}"
 
     def _folder_of(self, stored: TierObject) -> str:
-        return self._folders.holding(self._partition.id.partition, stored.end_offset)
+        return self._folders.holding(self._partition.id.partition, stored.whole.end_offset)
 
     def losses(self) -> list[Loss]:
         """Those that are known, within the partition."""
@@ -121,7 +121,8 @@ class Downloads:
 
     def kept_for(self, loss: Loss) -> range:
         """The offsets of its object that the local log has, perhaps as the last copy."""
-        return range(max(loss.covered.start, self._partition.log.start_offset), loss.covered.stop)
+        stored = loss.stored
+        return range(max(stored.base_offset, self._partition.log.start_offset), stored.end_offset)
 
     def last_copies(self) -> Iterator[int]:
         """The first local offset of each object that is lost, or may turn out to be."""
@@ -140,7 +141,7 @@ class Downloads:
         if kept := self.kept_for(loss):
             words += (
                 f"; the nodes still have offsets {kept[0]} to {kept[-1]} of {name}, and local "
-                "retention waits until the object is back and verified"
+                "retention waits until they are uploaded again"
             )
         return words
 
@@ -183,10 +184,11 @@ class Downloads:
             self._start([_CHAIN], self.list)
             return None
         key = stored.object_id, _INDEX
-        found = self._context.cache.index(stored.object_id) or self._recent_loss(key)
-        if found is None:
+        if index := self._context.cache.index(stored.object_id):
+            return _blocks_of(stored, index)
+        if (loss := self._recent_loss(stored, _INDEX)) is None:
             self._start([key], partial(self._load_index, stored))
-        return found
+        return loss
 
     def block_at(self, offset: int) -> Found | Loss | None:
         if (chain := self.chain_to(offset + 1)) is None:
@@ -198,7 +200,8 @@ class Downloads:
         key = stored.object_id, entry.position
         if (view := self._context.cache.get(key)) is not None:
             return Found(stored, entry, view)
-        if (loss := self._recent_loss(key)) is None and key not in self._under_way:
+        loss = self._recent_loss(stored, entry.position)
+        if loss is None and key not in self._under_way:
             self._read_ahead(entry.base_offset)
             self._start([key], partial(self._load_block, stored, entry))
         return loss
@@ -210,9 +213,10 @@ class Downloads:
         self._read_ahead(found.entry.base_offset)
         cache.note_stream(self._stream, found.entry)
 
-    def _recent_loss(self, key: tuple[int, int]) -> Loss | None:
+    def _recent_loss(self, stored: TierObject, position: int) -> Loss | None:
         """A refusal is none, so that its readers wait for the next download."""
-        if (loss := self._losses.get(key)) is None or loss.is_refused:
+        loss = self._losses.get((stored.object_id, position))
+        if loss is None or loss.is_refused or loss.stored.end_offset != stored.end_offset:
             return None
         return loss if self._context.clock.monotonic_ms() - loss.found_ms < _LOSS_MS else None
 
@@ -313,28 +317,33 @@ class Downloads:
         for gap in self._gaps:
             if gap.cause not in known:
                 _logger.error("%s", self.in_words(gap))
-        # A stand-in may have taken the place of an object that a read has missed.
         self._losses = {
-            key: loss
-            for key, loss in self._losses.items()
-            if self._pointer().start_offset < loss.end_offset <= chain.end_offset
-            and (stored := chain.at(loss.end_offset - 1)).size
-            and stored.object_id == key[0]
+            key: left for key, loss in self._losses.items() if (left := self._left_of(loss, chain))
         }
         return chain, objects
+
+    def _left_of(self, loss: Loss, chain: Chain) -> Loss | None:
+        """A stand-in or a replacement may have taken the place of its object, or of a part."""
+        first = max(loss.base_offset, self._pointer().start_offset)
+        if first >= min(loss.end_offset, chain.end_offset):
+            return None
+        stored = chain.at(first)
+        if not stored.size or stored.object_id != loss.stored.object_id:
+            return None
+        return loss._replace(end_offset=min(loss.end_offset, stored.end_offset), stored=stored)
 
     async def read_index(self, bucket: Requests, stored: TierObject) -> Sequence[BlockEntry] | Loss:
         """Download an index. Raises LogdError."""
         if not stored.size:
             return self._gap(stored)
-        size = min(stored.size, INDEX_BYTES_MAX)
-        decode = partial(_index_of, stored)
-        [index], fault = await self._read(bucket, stored, (stored.size - size, size), decode)
+        whole = stored.whole
+        size, decode = min(whole.size, INDEX_BYTES_MAX), partial(_index_of, whole)
+        [index], fault = await self._read(bucket, stored, (whole.size - size, size), decode)
         if index is None:
             return self._lose(stored, None, fault)
         self._losses.pop((stored.object_id, _INDEX), None)
         self._context.cache.add_index(stored.object_id, index)
-        return index
+        return _blocks_of(stored, index)
 
     async def _load_index(self, stored: TierObject, bucket: Requests) -> None:
         found = await self.read_index(bucket, stored)
@@ -429,9 +438,8 @@ class Downloads:
             )
 
     def _gap(self, stored: TierObject) -> Loss:
-        name = f"*-{stored.end_offset:019}-*" + f"-{stored.object_id:016x}-*" * bool(
-            stored.object_id
-        )
+        end_offset, object_id = stored.whole.end_offset, stored.object_id
+        name = f"*-{end_offset:019}-*" + f"-{object_id:016x}-*" * bool(object_id)
         return self._loss(stored, stored, f"{self._folder_of(stored)}/{name} {_MISSING}")
 
     def _lose(self, stored: TierObject, entry: BlockEntry | None, fault: str) -> Loss:
@@ -448,9 +456,11 @@ class Downloads:
 
     def _loss(self, stored: TierObject, lost: TierObject | BlockEntry, what: str) -> Loss:
         cause = f"{self._context.config.tier.location}/{what}"
-        covered = range(stored.base_offset, stored.end_offset)
-        now_ms = self._context.clock.monotonic_ms()
-        return Loss(lost.base_offset, lost.end_offset, cause, covered, now_ms)
+        base, end = (
+            max(lost.base_offset, stored.base_offset),
+            min(lost.end_offset, stored.end_offset),
+        )
+        return Loss(base, end, cause, stored, self._context.clock.monotonic_ms())
 
 
 def _extend(chain: Chain, added: Sequence[TierObject], start: int) -> None:
@@ -460,6 +470,14 @@ def _extend(chain: Chain, added: Sequence[TierObject], start: int) -> None:
         if each.base_offset == chain.end_offset:
             chain.append(each)
     chain.trim(start)
+
+
+def _blocks_of(stored: TierObject, index: Sequence[BlockEntry]) -> Sequence[BlockEntry]:
+    """Without those that a replacement has taken over."""
+    if stored.whole is stored:
+        return index
+    base, end = stored.base_offset, stored.end_offset
+    return [each for each in index if each.end_offset > base and each.base_offset < end]
 
 
 def _index_of(stored: TierObject, tail: memoryview) -> list[tuple[BlockEntry, ...] | None]:

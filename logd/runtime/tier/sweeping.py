@@ -24,7 +24,7 @@ from logd.runtime.tier.folders import Folders, folders_of
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.tiered_log import TieredLog
-from logd.storage.tier_chain import Listing, chain_of
+from logd.storage.tier_chain import Listing, linked
 from logd.storage.tier_objects import TierObject, object_named
 
 _logger = logging.getLogger("logd.tier")
@@ -54,13 +54,14 @@ async def sweep_partition(context: TierContext, log: TieredLog, ownership: Owner
 
 def dead_objects(objects: Listing, pointer: TierPointer) -> Iterator[TierObject]:
     """Those that no later pointer can reach. `objects` were listed after its commit."""
-    chain = chain_of(objects, range(pointer.marked_start, pointer.end_offset), pointer.last_id, 0)
+    chain = linked(objects, range(pointer.marked_start, pointer.end_offset), pointer.last_id, 0)
     for each in objects:
         # Beside a missing link, an orphan may be the only copy.
         is_orphan = chain.is_exact and chain.find(each.object_id, each.end_offset) is None
         is_expired = each.end_offset <= pointer.marked_start
         if is_expired or (is_orphan and each.base_offset < pointer.marked_end):
             yield each
+    yield from (it for it in objects.replacements.values() if it.end_offset <= pointer.marked_start)
 
 
 def _marked_anew(swept_ms: int, now_ms: int, pointer: TierPointer) -> TierPointer:

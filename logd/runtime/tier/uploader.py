@@ -24,6 +24,7 @@ from logd.model.tier_settings import AS_RETENTION, TierConfig
 from logd.runtime.records.partition import Partition
 from logd.runtime.records.refusals import end_unknown
 from logd.runtime.tier.context import RETRY_MS, RETRY_MS_MAX, TierContext
+from logd.runtime.tier.downloads import Loss
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.sweeping import sweep_partition
@@ -46,7 +47,7 @@ class _Put(NamedTuple):
 
 
 class Uploader:
-    """Uploads, retention and sweeps of one partition. None of the three waits for another."""
+    """Uploads, replacements, retention and sweeps of one partition. None waits for another."""
 
     def __init__(self, context: TierContext, log: TieredLog, ownership: Ownership) -> None:
         self._context = context
@@ -93,6 +94,10 @@ class Uploader:
             self._run(self._upload_all)
         else:
             self.failures.pop(self._upload_all, None)
+        if self._replaceable():
+            self._run(self._replace)
+        else:
+            self.failures.pop(self._replace, None)
         if self._is_sweep_due:
             self._run(self._sweep)
 
@@ -129,11 +134,15 @@ class Uploader:
 
     # --- uploads -----------------------------------------------------------------------------
 
+    def _may_upload(self) -> bool:
+        tier = self._partition.config.tier
+        return bool(self._leads() and tier and tier.uploads and self._is_owned)
+
     def _is_upload_due(self, base: int = 0) -> bool:
         """Whether an object should begin at `base`; 0: at the end of the tier."""
-        partition, tier = self._partition, self._partition.config.tier
-        if not (self._leads() and tier and tier.uploads and self._is_owned):
+        if not self._may_upload():
             return False
+        partition = self._partition
         view, stable_end = partition.view, partition.readable_end(True)
         base = base or self.log.pointer.end_offset or view.start_offset
         if not view.start_offset <= base < stable_end:
@@ -181,18 +190,24 @@ class Uploader:
                 base, parent_id = upload.named.end_offset, upload.named.object_id
             return await asyncio.gather(*puts, return_exceptions=True)
 
-    async def _build(self, base: int, parent_id: int) -> Upload:
+    async def _build(self, base: int, before: int | TierObject) -> Upload:
+        """`before` is the parent's id, or the lost object whose records it takes."""
         context, partition = self._context, self._partition
         # In this order, the view knows the outcome of every transaction below the stable end.
         stable_end, view = partition.readable_end(True), partition.view
-        offsets = range(base or view.start_offset, stable_end)
-        ids = int.from_bytes(context.rng.randbytes(8)) >> 1 or 1, parent_id
+        own_id = int.from_bytes(context.rng.randbytes(8)) >> 1 or 1
+        if isinstance(before, int):
+            ids, end, earliest_ms = (own_id, before), stable_end, 0
+        else:
+            # Of two replacements, the one with the later time counts.
+            ids, end = (own_id, own_id), before.end_offset
+            earliest_ms = before.append_ms + 1 if before.is_replacement else 0
+        offsets = range(base or view.start_offset, end)
         # An object expires as a whole, so it may span no more time than a segment.
         extent = Extent(context.uplink.object_share, partition.log.config.segment_ms)
+        build = partial(build_object, view, offsets, extent, ids, context.steady.wall_ms())
         try:
-            return await context.disk.read(
-                partial(build_object, view, offsets, extent, ids, context.steady.wall_ms())
-            )
+            return await context.disk.read(partial(build, earliest_ms=earliest_ms))
         except LogdError as error:
             raise partition.read_failed(error) from error
 
@@ -212,6 +227,37 @@ class Uploader:
                 if not (error.retriable or isinstance(error, OutcomeUnknownError)):
                     raise
             await self._context.clock.sleep_ms(RETRY_MS)
+
+    # --- replacements ------------------------------------------------------------------------
+
+    def _replaceable(self) -> Loss | None:
+        """A loss of whose object the local log has records, perhaps as the last copy."""
+        downloads = self.log.downloads
+        for loss in downloads.losses():
+            kept = downloads.kept_for(loss)
+            if kept and self._may_upload() and kept.stop <= self._partition.readable_end(True):
+                return loss
+        return None
+
+    async def _replace(self) -> None:
+        """Upload those records again. Only a listing that has them ends the wait of retention."""
+        downloads, bucket = self.log.downloads, self._context.bucket
+        if bucket is None or (loss := self._replaceable()) is None:
+            return
+        kept = downloads.kept_for(loss)
+        base, ids = kept.start, set[int]()
+        while base < kept.stop:
+            async with self._context.uplink.slot():
+                if not self._may_upload():
+                    return
+                put = await self._put(bucket, await self._build(base, loss.stored))
+            base = put.named.end_offset
+            ids.add(put.named.object_id)
+        words = "%s: offsets %d to %d are uploaded again, because %s"
+        _logger.warning(words, self._partition.name, kept[0], kept[-1], loss.cause)
+        _, listed = await downloads.list(bucket, is_expected=lambda it: ids <= {*it.replacements})
+        if not ids <= {*listed.replacements}:
+            raise OffsetNotAvailableError("the bucket does not list what was uploaded again")
 
     # --- retention ---------------------------------------------------------------------------
 

@@ -219,7 +219,7 @@ def test_a_refused_deletion_keeps_the_alert_on_between_its_tries():
 
 
 def test_an_upload_that_fails_on_the_node_is_reported(monkeypatch):
-    def unreadable(*_):
+    def unreadable(*_, **__):
         raise LogdError("a segment cannot be read")
 
     async def scenario(cluster):

@@ -8,6 +8,7 @@ from logd_wire.errors import DataLossError, InvalidConfigError, OffsetNotAvailab
 from logd.reports.retention import DELETING_SETTINGS, TopicPreview
 from tests.integration.backup.rig import image_of, partition_of, write
 from tests.integration.tier.rig import (
+    DELAY_S,
     NODES,
     PLACE,
     TIERED,
@@ -43,13 +44,21 @@ async def half_local_object(cluster):
 
 
 @pytest.mark.parametrize("is_missing", [True, False])
-@pytest.mark.parametrize("remedy", ["object", "trim", "retention"])
+@pytest.mark.parametrize("remedy", ["upload", "object", "trim", "retention"])
 def test_local_retention_keeps_the_last_copy_of_a_lost_object_s_records(is_missing, remedy):
     async def scenario(cluster):
         key, admin = await half_local_object(cluster), cluster.admin()
         content, kept = cluster.bucket.objects.pop(key), local_start(cluster)
         if not is_missing:
             cluster.bucket.objects[key] = b"?" * 100 + content[100:]
+        put, may_upload = cluster.bucket.put, asyncio.Event()
+
+        async def slow_put(name, data):
+            if offsets_of(name).start == kept:
+                await may_upload.wait()
+            await put(name, data)
+
+        cluster.bucket.put = slow_put
         verifying = asyncio.ensure_future(admin.verify_tier("t", 0, kept))
         await asyncio.sleep(0.5)
         # The node is still asking again.
@@ -58,7 +67,11 @@ def test_local_retention_keeps_the_last_copy_of_a_lost_object_s_records(is_missi
         await asyncio.sleep(30)
         assert local_start(cluster) == kept
         assert "local retention waits" in (await reported(cluster))["tier_damaged"]
-        if remedy == "object":
+        if remedy == "upload":
+            may_upload.set()
+            await until(lambda: local_start(cluster) > 100)
+            await admin.delete_records("t", {0: kept})
+        elif remedy == "object":
             cluster.bucket.objects[key] = content
             await admin.verify_tier("t", 0)
             await admin.verify_tier("t", 0, kept)
@@ -69,6 +82,56 @@ def test_local_retention_keeps_the_last_copy_of_a_lost_object_s_records(is_missi
         await until(lambda: local_start(cluster) > 100)
         start = partition_of(cluster, "t").start_offset
         assert await values(cluster) == (VALUES * 2)[start:] and await reported(cluster) == {}
+
+    tiered(scenario)
+
+
+def spoil(bucket, key, fault):
+    content = bucket.objects.pop(key)
+    if fault != "missing":
+        bucket.objects[key] = b"?" * len(content) if fault == "all" else flipped(content)
+
+
+def flipped(content):
+    """With a wrong byte in the last block."""
+    at = content.rindex(VALUES[0][-8:])
+    return content[:at] + b"?" + content[at + 1 :]
+
+
+async def verified(cluster):
+    offset, damage = 0, []
+    while (found := await cluster.admin().verify_tier("t", 0, offset)).offsets:
+        offset, damage = found.offsets.stop, [*damage, *found.damage]
+    return damage
+
+
+@pytest.mark.parametrize("fault", ["missing", "all", "last block"])
+def test_local_records_of_lost_objects_are_uploaded_again_and_outlast_the_leader(fault):
+    async def scenario(cluster):
+        half, admin = await half_local_object(cluster), cluster.admin()
+        kept, before = local_start(cluster), objects(cluster)
+        for key in before[before.index(half) :][:2]:
+            spoil(cluster.bucket, key, fault)
+        assert await verified(cluster)
+        await asyncio.sleep(40)
+        # A replacement is replaced too.
+        for key in set(objects(cluster)).difference(before):
+            spoil(cluster.bucket, key, "all")
+        assert await verified(cluster)
+        await asyncio.sleep(40)
+        await cluster.restart()
+        await admin.alter_topic_config("t", {"local.retention.bytes": "0"})
+        await until(lambda: local_start(cluster) == 100)
+        await asyncio.sleep(6 * DELAY_S)
+        first = offsets_of(half).start
+        if fault != "last block":
+            [words] = await verified(cluster)
+            assert f"offsets {first} to {kept - 1} of t-0 are lost" in words
+            await admin.delete_records("t", {0: (first := kept)})
+        assert (await values(cluster))[first - 100 :] == VALUES[first:]
+        assert not await verified(cluster) and await reported(cluster) == {}
+        await admin.delete_records("t", {0: 100})
+        await until(lambda: not objects(cluster))
 
     tiered(scenario)
 
