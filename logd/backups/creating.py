@@ -73,6 +73,8 @@ class FoundedAnewError(LogdError):
 class Created(NamedTuple):
     backup: Backup
     copied_bytes: int
+    #: Whether it lacks damaged records whose loss no operator has accepted.
+    has_open_holes: bool = False
 
 
 class _LogCopy:
@@ -111,6 +113,8 @@ class _LogCopy:
         #: Set if the earlier backup has records that the log has lost by accident.
         self.loss: LossKind | None = None
         self._holes = list(earlier.holes(self.name))
+        #: What the cluster has answered for without records, when it was asked for a hole again.
+        self._given_up: list[range] = []
         self._has_new_holes = self._has_written = self._has_begun_anew = self._has_filled = False
         #: Whether the copy met cleaned batches, and its end was therefore moved beyond the cut.
         self._is_later = False
@@ -170,6 +174,14 @@ class _LogCopy:
         log = self.result()
         holes = self._earlier.holes(self.name) if self.outage else self._holes
         return tuple(each for each in holes if log.start_offset < each[1] <= log.end_offset)
+
+    @property
+    def has_open_holes(self) -> bool:
+        """Whether it lacks offsets that no operator has given up or trimmed."""
+        holes = list(self.holes)
+        for offsets in (range(self.result().start_offset), *self._given_up):
+            holes = without(holes, offsets)
+        return bool(holes)
 
     @property
     def leaves_chunks(self) -> bool:
@@ -308,6 +320,10 @@ class _LogCopy:
                 if header.records_count and begins and header.next_offset <= end:
                     verify_batch(batches, position)
                     yield header, batches[position : position + header.size]
+                # Compaction may have removed the empty batch.
+                empty_end = header.base_offset if header.records_count else header.next_offset
+                if offset < min(empty_end, end):
+                    self._given_up.append(range(offset, empty_end))
                 offset = header.next_offset
 
     async def _fill(self, offsets: range, batches: bytes, progress: Progress) -> None:
@@ -591,4 +607,4 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         (progress.warn if loss.kind.is_accident else progress.say)(str(loss))
     await calls.blocking(folder.commit, backup)
     await calls.blocking(earlier.finish)
-    return Created(backup, copied_bytes)
+    return Created(backup, copied_bytes, any(each.has_open_holes for each in copies))

@@ -68,7 +68,8 @@ CREATE_HELP = """Add a backup of the cluster to TARGET. It needs a super user.
 The backup has everything that was acknowledged before the command began: topics, group offsets,
 jobs with their states, exchanges, users and rules. Only what TARGET lacks is copied, so the same
 command also continues after an interruption. If a partition is unavailable, the others are saved,
-the backup is marked as incomplete, and the exit code is 1.
+the backup is marked as incomplete, and the exit code is 1. It is also 1 while the backup lacks
+records that are damaged in the cluster, until they are repaired, given up or trimmed.
 
 With --every it runs until Ctrl-C or SIGTERM, and waits for a cluster or a bucket that is down. It
 exits on an error that a retry cannot fix, such as a wrong access key.
@@ -135,7 +136,7 @@ def create(
     ):
         created = series.add(admin, progress)
     show_backup(invocation, created.backup, copied_bytes=created.copied_bytes)
-    if created.backup.lacking:
+    if created.backup.lacking or created.has_open_holes:
         raise typer.Exit(ExitCode.FAILED)
 
 

@@ -1,17 +1,22 @@
 """A cluster that has lost records costs the backup none of them, and the backup says so."""
 
 import asyncio
+from contextlib import nullcontext
 
 import pytest
 from logd_wire.errors import TopicExistsError
 from logd_wire.platform.clock import wall_ms
+from typer.testing import CliRunner
 
 from logd.backups import loss_marks
 from logd.backups.creating import Created, FoundedAnewError
 from logd.backups.losses import Loss, LossKind
 from logd.backups.omissions import Omission, omissions_of
 from logd.backups.repeating import ContinuousBackup
+from logd.backups.series import BackupSeries
 from logd.cli.actions.backup_port import BackupEndpoints
+from logd.cli.connection import connect
+from logd.cli.main import app
 from logd.testing import run
 from tests.integration.backup.rig import Interrupted, at_call, new_cluster, numbered, stored, write
 from tests.integration.backup.test_logs import COMPACT, forget_tombstones, reads_records
@@ -132,6 +137,25 @@ def test_damage_that_was_never_saved_is_named_until_it_is_trimmed(backups):
         assert accidents(backups) == []
 
     run(scenario, config=UNSCRUBBED)
+
+
+@pytest.mark.parametrize("remedy", ["give up", "trim"])
+def test_create_fails_for_a_hole_until_an_operator_accepts_the_loss(backups, remedy, monkeypatch):
+    async def scenario(old):
+        await old.create_topic("t")
+        await write(old, "t", numbered(3))
+        damage(old, 1, 2)
+        made = [await backups.create(old) for _ in range(2)]
+        await (give_up(old) if remedy == "give up" else old.admin().delete_records("t", {0: 3}))
+        return made + [await backups.create(old) for _ in range(2)]
+
+    made = run(scenario, config=UNSCRUBBED)
+    assert bool(made[-1].backup.holes) == (remedy == "give up")
+    # The command cannot reach a simulated cluster.
+    monkeypatch.setattr(connect, "open_admin", nullcontext)
+    monkeypatch.setattr(BackupSeries, "add", lambda *_: made.pop(0))
+    words = ["backup", "create", str(backups.path)]
+    assert [CliRunner().invoke(app, words).exit_code for _ in range(4)] == [1, 1, 0, 0]
 
 
 def test_an_empty_cluster_with_the_same_id_is_restored_before_it_is_backed_up(backups):
