@@ -18,7 +18,6 @@ from itertools import chain, islice
 from typing import Final, TypeVar
 
 from logd.model.clocks import CONFIRM_MS, certain_ms
-from logd.model.delay_queues import DELAY_SUFFIX
 from logd.model.queue_config import QueueConfig
 from logd.model.removal import KEEP_ALL, parse_rule
 from logd.model.work import (
@@ -61,6 +60,9 @@ _AT_ONCE_MAX: Final = 10_000
 LAZY_MS: Final = 1_000
 #: With this many full turns that cannot be written, reports of progress are dropped.
 _BACKLOG_TURNS: Final = 8
+#: The pauses between the searches for expired jobs behind the head, and between the steps of one.
+_SWEEP_MS: Final = 1_000
+_SWEEP_STEP_MS: Final = 100
 #: A job may start this long after its ttl, if it has waited only for the next turn.
 _TTL_SLACK_MS: Final = 1_000
 
@@ -78,6 +80,10 @@ class Queue(Decisions):
         self.is_cut_short = False
         #: Wall time of the first arrival since `advance`: a ttl of 0 gets one chance.
         self._arrived_ms: int | None = None
+        #: Jobs that were revived since `advance`, and get that one chance too.
+        self._revived: list[int] = []
+        #: Where and when the search for expired jobs behind a head without a ttl goes on.
+        self._sweep_offset = self._sweep_ms = 0
         #: Times that may not have come yet. Deadlines among them wait for `CONFIRM_MS` more.
         self.doubted = range(0)
         #: Dead letters without a target that this leader has dropped. The log has them as moved.
@@ -402,9 +408,9 @@ class Queue(Decisions):
         found = tuple(each for each in sorted(offsets) if self.state.state_of(each) in states)
         if found:
             self._do(steps.Revived(wall_ms, found, self._states_of(found)))
-        if found and self.config.name.endswith(DELAY_SUFFIX):
-            # A revived job has no ttl. Nobody consumes here, so it would hold up all behind it.
-            self._fail([JobFailure(each, "expired", "it is due") for each in found], wall_ms)
+        if self.config.ttl_ms == 0 and self.config.dead_letter_exchange is not None:
+            # Such a queue passes on what nobody takes at once, and may never have a consumer.
+            self._revived += found
         return len(found)
 
     def retry(self, offsets: Iterable[int], states: Collection[JobState], wall_ms: int) -> int:
@@ -511,8 +517,8 @@ class Queue(Decisions):
             self.throttle(0, wall_ms)
         judged_ms, self._arrived_ms = self._arrived_ms or wall_ms, None
         self._dispatch(now_ms, wall_ms, max(judged_ms, wall_ms - _TTL_SLACK_MS))
-        if self.state.expiries.chunks and 0 < self._next_expiry_ms() <= wall_ms:
-            self._expire_head(wall_ms)
+        if self.state.expiries.chunks or self._revived:
+            self._expire_waiting(now_ms, wall_ms)
         if not self.state.frozen and (excess := overflow(self.state, self.config, _AT_ONCE_MAX)):
             self._fail(_too_many(excess), wall_ms)
         self._drop_surplus(wall_ms)
@@ -555,10 +561,31 @@ class Queue(Decisions):
             and not state.frozen
         )
 
+    def _expire_waiting(self, now_ms: int, wall_ms: int) -> None:
+        if 0 < self._next_expiry_ms() <= wall_ms:
+            self._expire_head(wall_ms)
+        if self._revived and not self.state.frozen:
+            left = [each for each in dict.fromkeys(self._revived) if each in self.state.waiting]
+            self._revived = []
+            self._fail([JobFailure(each, "expired", "nobody took it") for each in left], wall_ms)
+        if self._sweep_ms <= now_ms and self._is_head_lasting():
+            offset = self.expire_from(self._sweep_offset, wall_ms)
+            self._sweep_offset = offset or 0
+            self._sweep_ms = now_ms + (_SWEEP_MS if offset is None else _SWEEP_STEP_MS)
+
     def _next_expiry_ms(self) -> int:
         state = self.state
         head = state.waiting.first(1)
         return state.expiries.get(head[0]) if head and not state.frozen else 0
+
+    def _is_head_lasting(self) -> bool:
+        """Whether jobs wait behind one without a ttl, as a revived one, in a queue that has a ttl.
+
+        In other queues such a head holds up the expiry of those behind it, as on RabbitMQ.
+        """
+        if self.config.ttl_ms < 0 or self.state.frozen or len(self.state.waiting) < 2:
+            return False
+        return not self._next_expiry_ms()
 
     def _expire_head(self, wall_ms: int) -> None:
         count = 1
@@ -611,6 +638,7 @@ class Queue(Decisions):
             wall.append(state.schedules.due_ms)
         if state.expiries.chunks:
             wall.append(self._next_expiry_ms() or None)
+            monotonic.append(self._sweep_ms if self._is_head_lasting() else None)
         for _, ended, keep in kept_jobs(self.state, self.config):
             if keep.age_ms >= 0 and (oldest_ms := ended.oldest_ms) is not None:
                 wall.append(oldest_ms + keep.age_ms)

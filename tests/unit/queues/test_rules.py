@@ -11,6 +11,7 @@ from logd.model.work import JobFailure, JobRetry, WorkAttach, WorkRequest
 from logd.queues.arrivals import Options
 from logd.queues.queue import BULK_MAX, LAZY_MS
 from logd.queues.rate import START_MS
+from logd.queues.steps import JobState
 from logd.queues.timers import CHUNK_MAX
 from tests.unit.queues.rig import Rig
 
@@ -37,6 +38,36 @@ def test_a_ttl_of_zero_survives_a_late_turn_but_not_an_outage(stall_ms, state):
     rig.add({"ttl": 0})
     rig.turn(stall_ms)
     assert states(rig) == [state]
+
+
+def revive(rig, offsets):
+    assert rig.queue.revive(offsets, [JobState.FAILED], rig.wall_ms) == len(offsets)
+    rig.turn()
+
+
+@pytest.mark.parametrize(("ttl_ms", "behind"), [(5_000, "failed"), (-1, "waiting")])
+def test_jobs_expire_behind_a_revived_one_if_their_queue_has_a_ttl(ttl_ms, behind):
+    rig = Rig(ttl_ms=ttl_ms)
+    first = rig.add({"ttl": 5_000})
+    rig.turn(5_001)
+    revive(rig, first)
+    rig.add({"ttl": 5_000}, {"ttl": 5_000})
+    end_ms = rig.now_ms + 6_001
+    rig.turn()
+    while 0 < (wait_ms := rig.queue.wait_ms(rig.now_ms, rig.wall_ms) or 0) <= end_ms - rig.now_ms:
+        rig.turn(wait_ms)
+    assert states(rig) == ["waiting", behind, behind]
+
+
+@pytest.mark.parametrize(("exchange", "state"), [("x", JobState.FAILED), (None, JobState.WAITING)])
+def test_a_queue_that_passes_on_what_nobody_takes_does_so_with_a_revived_job(exchange, state):
+    rig = Rig(ttl_ms=0, dead_letter_exchange=exchange)
+    queue, jobs = rig.queue, rig.add({}, {})
+    queue.advance(rig.now_ms, rig.wall_ms + 2_000)
+    assert queue.revive(jobs, [JobState.FAILED], rig.wall_ms) == 2
+    rig.attach(1, window=1)
+    queue.advance(rig.now_ms, rig.wall_ms + 2_000)
+    assert [*map(queue.state.state_of, jobs)] == [JobState.LEASED, state]
 
 
 def test_the_rate_counts_from_the_commit_if_the_worker_says_nothing():
