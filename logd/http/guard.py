@@ -20,7 +20,6 @@ from logd.node.caller import Caller
 from logd.node.logins.origin import LoginPolicy, Origin
 from logd.node.logins.service import LoginService
 
-_NO_DNS_NAME: Final = r"(?i)(localhost\.?|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 #: No public name server can point these at loopback. Docker's name for its host is `.internal`.
 _LOCAL_HOST: Final = r"(?i)((.*\.)?localhost\.?|.*\.internal|[0-9.]*|\[[0-9a-f:.]+\])(:[0-9]*)?"
 FOREIGN_HOST: Final = "without a login, Host has to be localhost or an IP address"
@@ -37,10 +36,14 @@ def challenges(
     return tuple(("WWW-Authenticate", each) for each in offers)
 
 
+def _is_foreign(request: Request) -> bool:
+    return not re.fullmatch(_LOCAL_HOST, request.host)
+
+
 def may_be_rebound(request: Request, origin: Origin, caller: Caller) -> bool:
     """Whether the request may be from a web page that has pointed its own name at loopback."""
     is_stranger = caller.principal == ANONYMOUS and not origin.private
-    return is_stranger and not re.fullmatch(_LOCAL_HOST, request.host)
+    return is_stranger and _is_foreign(request)
 
 
 class Guard:
@@ -66,16 +69,15 @@ class Guard:
         return not self._on_loopback and self._enforces
 
     def host_refusal(self, request: Request) -> Response | None:
-        if self._on_loopback and self._enforces and not re.fullmatch(_NO_DNS_NAME, request.host):
-            return text_response(403, "the Host header has to be localhost or an IP address")
+        """Metrics name topics, so they are guarded in every mode."""
+        has_names = request.path == "/metrics" and not self._watch.config.security.insecure
+        if self._on_loopback and (has_names or self._enforces) and _is_foreign(request):
+            return text_response(403, f"{FOREIGN_HOST}; have a proxy send Host: localhost")
         return None
 
     async def metrics_refusal(self, request: Request) -> Response | None:
         if self._on_loopback:
-            is_local = re.fullmatch(_LOCAL_HOST, request.host)
-            if is_local or self._watch.config.security.insecure:
-                return None
-            return text_response(403, f"{FOREIGN_HOST}; have a proxy send Host: localhost")
+            return None
         if (services := self._watch.services) is None:
             starting = text_response(503, "the node is starting, and cannot check logins yet")
             return starting if self._enforces else None

@@ -45,6 +45,11 @@ async def test_on_loopback_metrics_refuse_a_foreign_host(tmp_path):
         assert await status(node, "/metrics", Host="page.example") == 403
         assert await status(node, "/metrics", Host="host.docker.internal") == 200
         assert await status(node, "/livez", Host="proxy.example") == 200
+        await set_mode(node, "enforced")
+        for path in ("/metrics", "/livez"):
+            assert await status(node, path, Host="page.example") == 403
+            for host in ("host.docker.internal", "node.localhost:1"):
+                assert await status(node, path, Host=host) == 200
 
 
 async def test_beyond_loopback_metrics_need_a_right_and_probes_do_not(tmp_path):
