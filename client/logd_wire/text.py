@@ -57,7 +57,12 @@ def decoded(chunks: Iterable[bytes]) -> Iterator[str]:
             # Each of several joined files begins with a mark.
             text = (last + text).replace("\n\ufeff", "\n")[1:]
         if text:
-            line, characters, last = line + text.count("\n"), characters + len(text), text[-1]
+            if encoding == "utf-8" and decoder.newlines in (None, "\n"):
+                # `count` looks at each character in turn, and would cost more than all the rest.
+                line += len(chunk) - len(chunk.replace(b"\n", b""))
+            else:
+                line += text.count("\n")
+            characters, last = characters + len(text), text[-1]
             yield text
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import select
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
 from typing import BinaryIO
 
 from logd_wire.errors import RecordTooLargeError
-from logd_wire.text import decoded
+from logd_wire.text import decoded, text_of
 
 _READ_BYTES = 128 * 1024
 
@@ -50,11 +51,23 @@ def text_chunks(stream: BinaryIO) -> Iterator[bytes]:
     file = getattr(stream, "raw", stream)
     if file.seekable() and not file.isatty():
         start = file.tell()
-        is_unchanged = _checked(stream)
-        file.seek(start)
-        if is_unchanged:
-            return read_chunks(stream)
+        for is_unchanged in (_is_plain_ascii, _checked):
+            found = is_unchanged(stream)
+            file.seek(start)
+            if found:
+                return read_chunks(stream)
     return map(str.encode, decoded(read_chunks(stream)))
+
+
+def _is_plain_ascii(stream: BinaryIO) -> bool:
+    """Whether it is ASCII without NUL and CR, of which only the head needs more checks."""
+    chunks = read_chunks(stream)
+    if (head := next(chunks, b"")).isascii():
+        text_of(head)
+    return all(
+        chunk.isascii() and b"\0" not in chunk and b"\r" not in chunk
+        for chunk in chain([head], chunks)
+    )
 
 
 def _checked(stream: BinaryIO) -> bool:

@@ -15,7 +15,7 @@ from logd_wire.errors import RecordTooLargeError
 from logd_wire.limits import BASE_RECORD_BYTES_MAX
 from logd_wire.text import NotText
 
-from logd.cli.input.lines import read_chunks, split
+from logd.cli.input.lines import read_chunks, split, text_chunks
 from logd.cli.input.record_parser import BadLine, Parser, Recipe, parse_header
 from logd.cli.input.template import InputTemplate
 
@@ -185,6 +185,20 @@ def test_binary_data_needs_a_delimiter_and_then_keeps_every_byte(data: bytes) ->
         assert [b":".join([r.key, r.value]) if r.key is not None else r.value for r in records] == (
             pieces_of(data)
         )
+
+
+@pytest.mark.parametrize(
+    ("before", "odd"), [(0, b"\x08"), (300, b"\0"), (300, b"\xff")], ids=["head", "NUL", "Latin-1"]
+)
+def test_a_file_of_ascii_is_refused_for_one_byte(before: int, odd: bytes) -> None:
+    data = (b"a" * 999 + b"\n") * before + odd + b"\n"
+    with pytest.raises(NotText, match=f"line {before + 1} "):
+        text_chunks(io.BytesIO(data))
+
+
+def test_a_late_cr_ends_a_line_of_ascii() -> None:
+    start = b"a" * 300_000
+    assert b"".join(text_chunks(io.BytesIO(start + b"\r\n"))) == start + b"\n"
 
 
 def test_what_a_format_asks_for_is_not_removed() -> None:

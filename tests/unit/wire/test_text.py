@@ -53,6 +53,16 @@ def test_anything_else_is_refused_with_its_line_and_without_its_content(data, sa
         assert "s3cret" not in str(raised.value)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_lines_are_counted_wherever_their_chunks_end(encoding, end):
+    # In UTF-16, both bytes of this letter are those of LF.
+    data = f"one\n\u0a0a{end}{end}four\n\0".encode(encoding)
+    for step in range(1, len(data)):
+        with pytest.raises(NotText, match="line 5 has"):
+            list(decoded(data[at : at + step] for at in range(0, len(data), step)))
+
+
 def test_a_file_has_a_limit():
     assert read_text(io.BytesIO(b"abc"), 3) == "abc"
     with pytest.raises(NotText, match="longer than 3 bytes"):
