@@ -6,6 +6,7 @@ import base64
 import json
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+import orjson
 from logd_wire import exact_json
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ def read_envelope(
     Raises ValueError.
     """
     try:
-        document = json.loads(line, **EXACT) if encode_key or encode_value else json.loads(line)
+        document = json.loads(line, **EXACT) if encode_key or encode_value else _loads(line)
     except (ValueError, RecursionError) as error:
         why = str(error)
         if line.strip() in (b"{", b"["):
@@ -75,6 +76,14 @@ def read_envelope(
     return value, key, headers, partition, document.get("ts")
 
 
+def _loads(line: bytes) -> Any:
+    try:
+        return orjson.loads(line)
+    except orjson.JSONDecodeError:
+        # The standard library takes more, such as NaN, and words the errors for both parsers.
+        return json.loads(line)
+
+
 def _refuse_unknown(document: dict[str, Any]) -> None:
     for name in sorted(document.keys() - _ENVELOPE_FIELDS):
         if document[name] is not None:
@@ -99,8 +108,6 @@ def _headers(document: dict[str, Any]) -> Headers:
 
 def letter_in(line: bytes, topic: str) -> DeadLetter | None:
     """None for any other line, and for a dead letter that was read from `topic` itself."""
-    if b"dlq" not in line:
-        return None
     from logd_client import Record
 
     from logd.reports.dead_letters import dead_letter_of

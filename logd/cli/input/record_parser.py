@@ -15,7 +15,6 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import RECORD_BYTES_MAX
 from logd_wire.words import counted
 
-from logd.cli.input.envelopes import letter_in, read_envelope
 from logd.cli.input.lines import read_chunks, split, text_chunks
 from logd.cli.input.template import InputTemplate
 from logd.model.share_letters import WHY_BARE
@@ -177,10 +176,14 @@ class Parser:
             raise BadLine(number, InvalidRecordError(problem, hint=hint))
 
     def _letter_in(self, line: bytes) -> DeadLetter | None:
-        return None if self.recipe.copies_letters else letter_in(line, self._topic)
+        if self.recipe.copies_letters or b"dlq" not in line:
+            return None
+        from logd.cli.input.envelopes import letter_in
+
+        return letter_in(line, self._topic)
 
     def _is_wanted(self, line: bytes) -> bool:
-        if b"dlq" not in line or (letter := self._letter_in(line)) is None:
+        if (letter := self._letter_in(line)) is None:
             return True
         if letter.topic != self._topic:
             self.foreign_letters[letter.topic] += 1
@@ -233,6 +236,8 @@ class Parser:
                 yield ProducerRecord(line or empty, key, headers, partition)
 
     def _enveloped(self, lines: list[bytes]) -> Iterator[Record]:
+        from logd.cli.input.envelopes import read_envelope
+
         recipe, key = self.recipe, self.recipe.key
         if key is not None and recipe.encode_key is not None:
             key = recipe.encode_key(key)
