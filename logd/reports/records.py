@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 #: kcat's word for a timestamp that the producer has set.
@@ -25,9 +25,9 @@ def envelope(record: Any, *, with_value: bool = True) -> dict[str, Any]:
         "ts": record.timestamp_ms,
         "headers": [item for header in record.headers for item in _header(*header)],
     }
-    if any(_text_of(value) is None for _, value in record.headers if value is not None):
+    if has_binary_header(record.headers):
         document["headers_base64"] = [
-            item for name, value in record.headers for item in (name, _base64_of(value))
+            item for name, value in record.headers for item in (name, base64_of(value))
         ]
     _put_bytes(document, "key", record.key)
     if with_value:
@@ -37,17 +37,27 @@ def envelope(record: Any, *, with_value: bool = True) -> dict[str, Any]:
     return document
 
 
+def has_binary_header(headers: Iterable[tuple[str, bytes | None]]) -> bool:
+    """Whether a value is not UTF-8."""
+    return any(text_of(value) is None for _, value in headers if value is not None)
+
+
+def readable(value: bytes) -> str:
+    """With escapes for what is not UTF-8."""
+    return value.decode("utf-8", "backslashreplace")
+
+
 def _header(name: str, value: bytes | None) -> tuple[str, str | None]:
-    return name, None if value is None else value.decode("utf-8", "backslashreplace")
+    return name, None if value is None else readable(value)
 
 
 def _put_bytes(document: dict[str, Any], name: str, value: bytes | None) -> None:
-    document[name] = None if value is None else _text_of(value)
+    document[name] = None if value is None else text_of(value)
     if value is not None and document[name] is None:
-        document[f"{name}_base64"] = _base64_of(value)
+        document[f"{name}_base64"] = base64_of(value)
 
 
-def _text_of(value: bytes) -> str | None:
+def text_of(value: bytes) -> str | None:
     """None: it is not UTF-8."""
     try:
         return value.decode()
@@ -55,5 +65,5 @@ def _text_of(value: bytes) -> str | None:
         return None
 
 
-def _base64_of(value: bytes | None) -> str | None:
+def base64_of(value: bytes | None) -> str | None:
     return None if value is None else base64.b64encode(value).decode()

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 
+from logd.cli.actions.range_reader import RECORDS_PER_POLL, joined
 from logd.cli.exits import UsageProblem
 from logd.reports.places import NAMED, START
 
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 _POLL_SECONDS = 0.5
 #: The end shows after an empty poll, so with an end polls start this short and then double.
 _FIRST_POLL_SECONDS = 0.01
-_RECORDS_PER_POLL = 5_000
 
 
 def reset_of(offset: str) -> str:
@@ -70,14 +70,9 @@ def read_as_member(
     left = number
     seconds = shortest = _POLL_SECONDS if ends is None else _FIRST_POLL_SECONDS
     while (left is None or left > 0) and not stopped():
-        count = _RECORDS_PER_POLL if left is None else min(left, _RECORDS_PER_POLL)
+        count = RECORDS_PER_POLL if left is None else min(left, RECORDS_PER_POLL)
         batches = consumer.getmany(timeout=seconds, max_records=count)
-        records = [
-            record
-            for found in batches.values()
-            for record in found
-            if wanted is None or wanted(record)
-        ]
+        records = joined(batches.values(), wanted)
         yield records
         if left is not None:
             left -= len(records)

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
 _POLL_SECONDS = 0.5
-_RECORDS_PER_POLL = 5_000
+
+#: The client refills the objects of two such polls, and they stay in the processor's cache.
+RECORDS_PER_POLL = 500
 _FIRST_STEP_BACK = 4_096
 
 
@@ -124,17 +126,14 @@ def read_ranges(
         consumer.seek(partition, ranges[partition].position)
     consumer.resume(*active)
     while active:
-        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=_RECORDS_PER_POLL)
-        yield [
-            record
-            for partition, records in batches.items()
-            if partition in active
-            for record in _inside(records, ranges[partition])
-            if wanted is None or wanted(record)
-        ]
+        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=RECORDS_PER_POLL)
+        parts = (_inside(batches[each], ranges[each]) for each in batches if each in active)
+        yield joined(parts, wanted)
+        # Markers move a position too, but asking for all after each poll is slow on a wide topic.
+        is_busy = sum(map(len, batches.values())) == RECORDS_PER_POLL
         done = {
             partition
-            for partition in active
+            for partition in (active.intersection(batches) if is_busy else active)
             if (until := ranges[partition].until) is not None
             and consumer.position(partition) >= until
         }
@@ -180,13 +179,16 @@ def follow_topics(
     if added := consumer.assignment() - ranges.keys():
         consumer.seek_to_beginning(*added)
     while True:
-        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=_RECORDS_PER_POLL)
-        yield [
-            record
-            for partition, records in batches.items()
-            for record in _inside(records, ranges.get(partition))
-            if wanted is None or wanted(record)
-        ]
+        batches = consumer.getmany(timeout=_POLL_SECONDS, max_records=RECORDS_PER_POLL)
+        yield joined((_inside(batches[each], ranges.get(each)) for each in batches), wanted)
+
+
+def joined(parts: Iterable[list[Any]], wanted: Callable[[Any], bool] | None) -> list[Any]:
+    """The wanted records of all parts."""
+    records: list[Any] = []
+    for part in parts:
+        records += part if wanted is None else filter(wanted, part)
+    return records
 
 
 def is_at_end(consumer: Consumer[bytes, bytes]) -> bool:

@@ -302,7 +302,6 @@ def _renderer(
     meta: bool,
 ) -> Render:
     from logd.cli.views.record_view import as_json, by_template, for_stdout, raw, timestamp_types
-    from logd.reports.records import envelope
 
     refuse_list_formats(invocation, "consume prints values, -J or -f FORMAT")
     as_documents = json_lines or pretty or meta or invocation.format is Format.JSON
@@ -320,9 +319,9 @@ def _renderer(
             indent=2 if pretty else None,
             with_value=not meta,
             tstype=timestamp_types(invocation),
-            document_of=decoder.envelope if decoder else envelope,
+            decoded=decoder.envelope if decoder else None,
         )
-    return for_stdout(decoder.value if decoder else raw)
+    return for_stdout(decoder.values if decoder else raw)
 
 
 def _filter(grep: str | None, decoder: Decoder | None) -> Callable[[Any], bool] | None:
@@ -405,7 +404,7 @@ def _print_all(
     for records in found:
         shown = records if left is None else records[:left]
         if shown:
-            out.write(b"".join([render(record) for record in shown]))
+            out.write(render(shown))
             out.flush()
             count += len(shown)
         else:

@@ -152,7 +152,6 @@ def _print(
     decode: bool,
 ) -> None:
     from logd.cli.views.record_view import Render, as_json, for_stdout, raw
-    from logd.reports.records import envelope
 
     with contextlib.ExitStack() as stack:
         decoder = None
@@ -160,15 +159,15 @@ def _print(
             from logd.cli.views.decoded_view import open_decoder
 
             decoder = stack.enter_context(open_decoder(invocation))
-        render: Render = for_stdout(decoder.value if decoder else raw)
+        render: Render = for_stdout(decoder.values if decoder else raw)
         if as_document:
             render = as_json(
                 indent=None,
                 with_value=True,
                 tstype=lambda _: tstype,
-                document_of=decoder.envelope if decoder else envelope,
+                decoded=decoder.envelope if decoder else None,
             )
-        sys.stdout.buffer.write(render(record))
+        sys.stdout.buffer.write(render([record]))
 
 
 def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPartition]:

@@ -8,13 +8,17 @@ r"""Format strings: `consume -f` writes with them, `produce -f` reads with them.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 _ESCAPES = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
 _TOKENS_OUT = "tpokvshTKS"
+_NUMBERS = "poTKS"
 _TOKENS_IN = "pkvshT"
+
+
+Headers = Sequence[tuple[str, bytes | None]]
 
 
 class Shown(Protocol):
@@ -30,9 +34,10 @@ class Shown(Protocol):
     def key(self) -> bytes | None: ...
     @property
     def value(self) -> bytes | None: ...
-
-
-Headers = Sequence[tuple[str, bytes | None]]
+    @property
+    def headers(self) -> Headers: ...
+    @property
+    def timestamp_ms(self) -> int: ...
 
 
 class Parsed(NamedTuple):
@@ -87,24 +92,46 @@ def _escape(text: str, position: int) -> tuple[bytes, int]:
 def headers_bytes(headers: Headers) -> bytes:
     """`k=v,k=v`; a null value is written as nothing behind its name."""
     return b",".join(
-        name.encode() + (b"" if value is None else b"=" + value) for name, value in headers
+        [
+            name.encode() if value is None else name.encode() + b"=" + value
+            for name, value in headers
+        ]
     )
+
+
+def sizes(column: Iterable[bytes | None]) -> list[int]:
+    """A null has the size -1."""
+    return [-1 if data is None else len(data) for data in column]
+
+
+def filled(form: bytes, count: int, columns: Sequence[Iterable[object]]) -> bytes:
+    """`form` for each of `count` records. Each of its `%` fields has a column."""
+    fields: list[object] = [None] * (count * len(columns))
+    for at, column in enumerate(columns):
+        fields[at :: len(columns)] = column
+    return form * count % tuple(fields)
 
 
 def compile_output(
     text: str, escape: Callable[[bytes], bytes] | None = None
-) -> Callable[[Shown, Headers, int], bytes]:
-    """A function (record, headers, timestamp in ms) -> bytes. Raises ValueError.
+) -> Callable[[Sequence[Shown]], bytes]:
+    """A function from a batch of records to their bytes. Raises ValueError.
 
     `escape` is applied to the fields, and not to the template's own text.
     """
-    pieces = parse_template(text, _TOKENS_OUT).pieces
-    makers = [_maker(piece, escape) for piece in pieces]
+    form, tokens = b"", []
+    for piece in parse_template(text, _TOKENS_OUT).pieces:
+        if isinstance(piece, bytes):
+            form += piece.replace(b"%", b"%%")
+        else:
+            form += b"%d" if piece in _NUMBERS else b"%b"
+            tokens.append(piece)
 
-    def render(record: Shown, headers: Headers, timestamp_ms: int) -> bytes:
-        return b"".join([make(record, headers, timestamp_ms) for make in makers])
+    def column(token: str, records: Sequence[Shown]) -> Iterable[object]:
+        found = _COLUMNS[token](records)
+        return found if escape is None or token in _NUMBERS else map(escape, found)
 
-    return render
+    return lambda records: filled(form, len(records), [column(each, records) for each in tokens])
 
 
 def output_tokens(text: str) -> set[str]:
@@ -112,27 +139,16 @@ def output_tokens(text: str) -> set[str]:
     return {piece for piece in parse_template(text, _TOKENS_OUT).pieces if isinstance(piece, str)}
 
 
-def _maker(
-    piece: bytes | str, escape: Callable[[bytes], bytes] | None
-) -> Callable[[Shown, Headers, int], bytes]:
-    if isinstance(piece, bytes):
-        literal = piece
-        return lambda _record, _headers, _timestamp: literal
-    make = _OUTPUT_TOKENS[piece]
-    return make if escape is None else lambda *fields: escape(make(*fields))
-
-
-_OUTPUT_TOKENS: dict[str, Callable[[Shown, Headers, int], bytes]] = {
-    "t": lambda record, _h, _t: record.topic.encode(),
-    "p": lambda record, _h, _t: b"%d" % record.partition,
-    "o": lambda record, _h, _t: b"%d" % record.offset,
-    "k": lambda record, _h, _t: record.key or b"",
-    "v": lambda record, _h, _t: record.value or b"",
-    "s": lambda record, _h, _t: record.value or b"",
-    "h": lambda _record, headers, _t: headers_bytes(headers),
-    "T": lambda _record, _h, timestamp_ms: b"%d" % timestamp_ms,
-    "K": lambda record, _h, _t: b"%d" % (-1 if record.key is None else len(record.key)),
-    "S": lambda record, _h, _t: b"%d" % (-1 if record.value is None else len(record.value)),
+_COLUMNS: dict[str, Callable[[Sequence[Shown]], list[Any]]] = {
+    "t": lambda records: [record.topic.encode() for record in records],
+    "p": lambda records: [record.partition for record in records],
+    "o": lambda records: [record.offset for record in records],
+    "k": lambda records: [record.key or b"" for record in records],
+    **dict.fromkeys("vs", lambda records: [record.value or b"" for record in records]),
+    "h": lambda records: [headers_bytes(record.headers) for record in records],
+    "T": lambda records: [record.timestamp_ms for record in records],
+    "K": lambda records: sizes([record.key for record in records]),
+    "S": lambda records: sizes([record.value for record in records]),
 }
 
 

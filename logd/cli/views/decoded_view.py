@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -54,20 +54,22 @@ class Decoder:
         self._failures: Counter[str] = Counter()
         self._losses = 0
 
-    def value(self, record: Any) -> bytes:
-        """The value, and a newline."""
-        return (self._text(record, "value", record.value) or b"") + b"\n"
+    def values(self, records: Sequence[Any]) -> bytes:
+        """Each value, and a newline."""
+        return b"".join([(self._text(it, "value", it.value) or b"") + b"\n" for it in records])
 
     def by_template(self, text: str) -> Render:
         """What `-f` makes of a record. Only what the template shows is decoded."""
         render, tokens = by_template(text), output_tokens(text)
         with_key, with_value = bool(tokens & set("kK")), bool(tokens & set("vsS"))
-        return lambda record: render(
-            record._replace(
+
+        def decoded(record: Any) -> Any:
+            return record._replace(
                 key=self._text(record, "key", record.key) if with_key else None,
                 value=self._text(record, "value", record.value) if with_value else None,
             )
-        )
+
+        return lambda records: render(list(map(decoded, records)))
 
     def envelope(self, record: Any, *, with_value: bool) -> dict[str, Any]:
         """The document of `-J`, with JSON values and the ids of their schemas, as kcat has them."""

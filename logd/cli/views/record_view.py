@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Callable
-from functools import cache
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import exact_json
@@ -17,7 +17,8 @@ from logd.reports.records import CREATE_TIME, envelope, timestamp_type
 if TYPE_CHECKING:
     from logd.cli.options import Invocation
 
-Render = Callable[[Any], bytes]
+#: From a batch of records to all of their output.
+Render = Callable[[Sequence[Any]], bytes]
 
 #: Control characters other than tabs and line ends, and those that reverse the direction of text.
 _STEERING: Final = re.compile(r"(?!\r\n)[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -28,14 +29,20 @@ def _escaped(data: bytes) -> bytes:
     return _STEERING.sub(lambda found: ascii(found[0])[1:-1], text).encode()
 
 
+def _escaped_json(data: bytes) -> bytes:
+    return _STEERING.sub(lambda found: f"\\u{ord(found[0]):04x}", data.decode()).encode()
+
+
 def for_stdout(render: Render) -> Render:
     """A pipe gets the exact bytes, and a terminal escapes for all that could steer it."""
-    return (lambda record: _escaped(render(record))) if sys.stdout.isatty() else render
+    return (lambda records: _escaped(render(records))) if sys.stdout.isatty() else render
 
 
-def raw(record: Any) -> bytes:
-    """The value unchanged, and a newline."""
-    return (record.value or b"") + b"\n"
+def raw(records: Sequence[Any]) -> bytes:
+    """Each value unchanged, and a newline."""
+    lines = [record.value or b"" for record in records]
+    lines.append(b"")
+    return b"\n".join(lines)
 
 
 def by_template(text: str) -> Render:
@@ -43,10 +50,9 @@ def by_template(text: str) -> Render:
     from logd.cli.input.template import compile_output
 
     try:
-        render = compile_output(text, _escaped if sys.stdout.isatty() else None)
+        return compile_output(text, _escaped if sys.stdout.isatty() else None)
     except ValueError as error:
         raise UsageProblem(f"-f: {error}") from None
-    return lambda record: render(record, record.headers, record.timestamp_ms)
 
 
 def timestamp_types(invocation: Invocation) -> Callable[[str], str]:
@@ -68,19 +74,25 @@ def as_json(
     *,
     indent: int | None,
     with_value: bool,
-    tstype: Callable[[str], str] | None = None,
-    document_of: Callable[..., dict[str, Any]] = envelope,
+    tstype: Callable[[str], str],
+    decoded: Callable[..., dict[str, Any]] | None = None,
 ) -> Render:
-    """One JSON document a record: kcat's keys, and `…_base64` where bytes are not UTF-8."""
-    is_terminal = sys.stdout.isatty()
+    """One JSON document a record: kcat's keys, and `…_base64` where bytes are not UTF-8.
 
-    def render(record: Any) -> bytes:
-        document = document_of(record, with_value=with_value)
-        if tstype is not None:
+    `decoded` takes the place of `envelope`. Its numbers keep their digits, which orjson's do not.
+    """
+
+    def documents(records: Sequence[Any]) -> bytes:
+        lines = []
+        for record in records:
+            document = (decoded or envelope)(record, with_value=with_value)
             document["tstype"] = tstype(record.topic)
-        text = exact_json.dumps(document, indent=indent, ensure_ascii=False)
-        if is_terminal:
-            text = _STEERING.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
-        return text.encode("utf-8", "backslashreplace") + b"\n"
+            lines.append(exact_json.dumps(document, indent=indent, ensure_ascii=False) + "\n")
+        return "".join(lines).encode("utf-8", "backslashreplace")
 
-    return render
+    render: Render = documents
+    if indent is None and decoded is None:
+        from logd.cli.views.json_lines import json_lines
+
+        render = partial(json_lines, tstype=tstype, with_value=with_value)
+    return (lambda records: _escaped_json(render(records))) if sys.stdout.isatty() else render

@@ -17,13 +17,12 @@ class Shown(NamedTuple):
     offset: int = 41
     key: bytes | None = b"k"
     value: bytes | None = b"v"
-
-
-HEADERS = (("a", b"1"), ("b", None), ("a", b""))
+    headers: tuple = (("a", b"1"), ("b", None), ("a", b""))
+    timestamp_ms: int = 1_700_000_000_123
 
 
 def rendered(template: str, record: Shown) -> bytes:
-    return compile_output(template)(record, HEADERS, 1_700_000_000_123)
+    return compile_output(template)([record])
 
 
 @pytest.mark.parametrize(
