@@ -20,7 +20,7 @@ from tools.processes import Processes, kill_group
 #: Measures once.
 Round = Callable[[], Figures]
 
-_PATIENCE_S = 300
+PATIENCE_S = 300
 _CHECK_S = 0.5
 
 
@@ -81,11 +81,11 @@ class Child:
     def line(self, check: Callable[[], None] = lambda: None) -> str:
         """`check` can end the wait by raising: a client may wait for a dead server without end."""
         assert self._process.stdout is not None
-        deadline = time.monotonic() + _PATIENCE_S
+        deadline = time.monotonic() + PATIENCE_S
         while not select.select([self._process.stdout], [], [], _CHECK_S)[0]:
             check()
             if time.monotonic() > deadline:
-                raise RunError(f"a client has not answered within {_PATIENCE_S} s")
+                raise RunError(f"a client has not answered within {PATIENCE_S} s")
         if line := self._process.stdout.readline():
             return line.decode()
         self._errors.seek(0)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from bench import clients
+from bench import clients, commands
 from bench.bullmq.rig import bullmq
 from bench.crowd import loads
 from bench.fleet import Setup
@@ -55,6 +55,7 @@ class Workload:
 _PEERS = {
     "Kafka": Setup("kafka"),
     "Kafka, synced": Setup("kafka", durability="sync"),
+    "kcat": Setup("logd"),
     "RabbitMQ": Setup("rabbitmq"),
     "Redis, synced": Setup("redis", durability="sync"),
     "dramatiq on RabbitMQ": Setup("rabbitmq"),
@@ -96,6 +97,18 @@ def _jobs(what: str, broker: str, send: str, senders: int = 1) -> Workload:
     return _beside(f"dramatiq on {broker}", ours, Row(what), theirs=theirs)
 
 
+def _command(
+    verb: str, load: Callable[..., AbstractContextManager[Round]], forms: Iterable[str]
+) -> Workload:
+    rows = (
+        Row(f"`logd {verb}`, {form}: records{unit}", form + figure)
+        for form in forms
+        for unit, figure in (("", ""), (" for a CPU second", " by CPU"))
+    )
+    ours, theirs = (partial(load, each) for each in ("logd", "kcat"))
+    return _beside("kcat", ours, *rows, theirs=theirs)
+
+
 WORKLOADS = {
     "stream": _stream("a stream", "logd"),
     "confluent": _stream("confluent-kafka on both", "confluent"),
@@ -118,6 +131,8 @@ WORKLOADS = {
     "quiet-crowd": _quiet("500 producers", "crowd"),
     "lone": _lone("one record at a time: median, ms", 1),
     "lone-3": _lone("one record at a time on three nodes: median, ms", 3),
+    "consume": _command("consume", commands.consume, commands.CONSUME_FORMS),
+    "produce": _command("produce", commands.produce, commands.PRODUCE_FORMS),
     "amqp": _beside(
         "RabbitMQ",
         clients.amqp,
