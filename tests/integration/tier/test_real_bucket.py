@@ -141,6 +141,8 @@ def test_the_commands_list_the_bucket_and_undo_a_deletion(server, tmp_path):
     with RealNode(tmp_path / "kept", settings=settings) as site.node:
         shell.environ["LOGD_BOOTSTRAP"] = site.node.address
         site.fill()
+        # A cluster describes its topics a moment after its very first upload.
+        wait_for("it is described", lambda: site.json("tier", "list"))
         shell.out("topic", "delete", "orders")
         shell.out("topic", "create", "orders", "-cremote.storage.enable=true")
         wait_for("both are described", lambda: len(site.json("tier", "list")) == 2)
