@@ -117,7 +117,7 @@ async def test_remembered_answers_equal_those_of_a_new_connection(kafka, version
 )
 async def test_idle_partitions_are_not_looked_at(kafka, monkeypatch, has_session, by_tails):
     if not by_tails:
-        monkeypatch.setattr("logd.kafka.fetch.FIRST_VERSION", 99)
+        monkeypatch.setattr("logd.kafka.fetch._Fetching._hand_over", lambda *_: None)
     broker, writer, reader = kafka.node.broker, await kafka.connect(), await kafka.connect()
     await broker.topics.create_topic("wide", partitions=50)
     await writer.call("Produce", 9, **producing("wide", *[batch(b"a")] * 50))
