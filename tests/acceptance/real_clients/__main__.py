@@ -42,7 +42,10 @@ def parse_arguments():
     nodes = parser.add_mutually_exclusive_group()
     nodes.add_argument("--commit", help="install this commit, and run its nodes")
     nodes.add_argument("--python", type=Path, help="run the nodes that this Python has installed")
+    add("--mixed", action="store_true", help="with either of these: only node 1 runs it")
     arguments = parser.parse_args()
+    if arguments.mixed and not (arguments.commit or arguments.python):
+        parser.error("--mixed needs --commit or --python")
     arguments.operations = tuple(arguments.operations.split(","))
     if unknown := set(arguments.operations) - set(OPERATIONS):
         parser.error(f"unknown operations: {', '.join(sorted(unknown))}")
@@ -99,7 +102,7 @@ def run_in_children(arguments, python):
     command = [sys.executable, "-m", __package__, f"--seconds={arguments.seconds}"]
     command += [f"--operations={','.join(arguments.operations)}"]
     command += [f"--evidence={arguments.evidence}", *([f"--python={python}"] if python else [])]
-    command += ["--tiered"] * arguments.tiered
+    command += ["--tiered"] * arguments.tiered + ["--mixed"] * arguments.mixed
     children = []
 
     def has_failed(seed):
@@ -137,7 +140,12 @@ def main():
     if len(arguments.seeds) > 1:
         return run_in_children(arguments, python)
     plan = Plan(
-        arguments.seeds[0], arguments.seconds, arguments.operations, python, arguments.tiered
+        arguments.seeds[0],
+        arguments.seconds,
+        arguments.operations,
+        python,
+        arguments.tiered,
+        arguments.mixed,
     )
     return run_here(plan, arguments.evidence)
 

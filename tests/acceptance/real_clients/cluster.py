@@ -44,8 +44,10 @@ _LOG = logging.getLogger("operator")
 class Cluster:
     """The processes, their network, and the ways to ask and command them."""
 
-    def __init__(self, folder, *, tls, isolated, python=None, tiered=False):
-        """`isolated`: each node has a network of its own. `python`: of another installation."""
+    def __init__(self, folder, *, tls, isolated, python=None, tiered=False, mixed=False):
+        """`isolated`: each node has a network of its own. `python`: of another installation, which
+        only node 1 runs if `mixed`."""
+        self._is_mixed = mixed
         self.folder, self.is_tiered, self._bucket = folder, tiered, {}
         self.nodes, self.ca, self.bridge = {}, None, None
         self._tls, self._isolated, self._python = tls, isolated, python
@@ -90,7 +92,8 @@ class Cluster:
             listed = ",".join(f"{each}@{peers[each]}" for each in sorted({*VOTERS, number}))
             own = settings | {"LOGD__CLUSTER__PEERS": listed}
             node = real_node(self.folder, number, peer=peers[number], settings=own)
-            node.with_kafka().with_metrics().installation = self._python
+            is_ours = self._is_mixed and number != 1
+            node.with_kafka().with_metrics().installation = None if is_ours else self._python
             self.nodes[number] = node.traced(*self.bridge.command(number)) if self.bridge else node
         self.kafka = ",".join(node.kafka for node in self.nodes.values())
         self.login = self.login_at(*NODES)

@@ -43,6 +43,8 @@ class Plan:
     python: Path | None = None
     #: Whether the topics keep their older records in the bucket of a real S3 server.
     tiered: bool = False
+    #: Only node 1 runs `python`.
+    mixed: bool = False
 
     @property
     def traits(self):
@@ -90,7 +92,14 @@ def _run(plan, folder, result):
     java.command()
     with ExitStack() as stack:
         cluster = stack.enter_context(
-            Cluster(folder, tls=tls, isolated=isolated, python=plan.python, tiered=plan.tiered)
+            Cluster(
+                folder,
+                tls=tls,
+                isolated=isolated,
+                python=plan.python,
+                tiered=plan.tiered,
+                mixed=plan.mixed,
+            )
         )
         libraries = []
         for kind in LIBRARIES:
