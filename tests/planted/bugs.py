@@ -54,10 +54,9 @@ BUGS = (
     ),
     Bug(
         "a-tail-serves-its-readers-before-the-sync",
-        "logd/native/commit.c",
-        "return note_shippable(it) < 0 ? -1 : 1;",
-        "it->owner->high_watermark = it->next_offset;\n"
-        "    return note_shippable(it) < 0 || note_committed(it, &(settling){0}) < 0 ? -1 : 1;",
+        "logd/native/cursors.c",
+        "const int64_t end = of->owner->high_watermark;",
+        "const int64_t end = of->next_offset;",
         tests("integration/gathering/test_commit.py", "no_reader"),
         "AssertionError: served before the sync",
     ),

@@ -51,12 +51,13 @@ async def test_no_reader_is_served_before_the_sync(tmp_path, monkeypatch):
         sync(file)
 
     async with node_with_topic(tmp_path) as kafka:
-        writer, reader = await lent(kafka), await kafka.connect()
+        writer, reader, late = await lent(kafka), await kafka.connect(), await kafka.connect()
         tails, partition = kafka.node.broker.driver.tails, partition_of(kafka.node, "t")
         for offset in range(3, 8):
-            reader.send("Fetch", 12, **fetching("t", offset, max_wait_ms=60_000))
+            for each in (reader, late):
+                each.send("Fetch", 12, **fetching("t", offset, max_wait_ms=60_000))
             await send_lent(writer)
-            await asyncio.gather(writer.receive(), reader.receive())
+            await asyncio.gather(writer.receive(), reader.receive(), late.receive())
         assert (reads := tails.reads), "the tail serves this reader"
         reader.send("Fetch", 12, **fetching("t", 8, max_wait_ms=60_000))
         # The compiled writer's syncs cannot be held back, so a Python thread executes its lists.
@@ -65,11 +66,13 @@ async def test_no_reader_is_served_before_the_sync(tmp_path, monkeypatch):
         try:
             await send_lent(writer)
             await until(lambda: is_syncing.is_set() and partition.log.written_end == 9)
+            # The tail looks at a reader when it asks, and otherwise only at a commit.
+            late.send("Fetch", 12, **fetching("t", 8, max_wait_ms=60_000))
             other = await (await kafka.connect()).call("Fetch", 12, **fetching("t", 8))
             assert (tails.reads, records_of(other)) == (reads, b""), "served before the sync"
         finally:
             go_on.set()
-        assert records_of(await reader.receive())
+        assert records_of(await reader.receive()) and records_of(await late.receive())
         assert produced(await writer.receive()) == [(0, 8)]
 
 
