@@ -35,7 +35,7 @@ MAINTENANCE_SETTINGS: Final[tuple[tuple[str, Setting], ...]] = (
             Kind.SIZE,
             "128MiB",
             "Memory for the keys of one compaction pass, about 26 bytes each with the compiled "
-            "codec. Remaining keys wait for the next pass.",
+            "produce path. Remaining keys wait for the next pass.",
             minimum=64 * KIB,
             maximum=64 * 1024 * MIB,
         ),
