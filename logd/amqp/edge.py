@@ -27,9 +27,9 @@ from logd.node.client_warnings import Warnings
 from logd.node.messages import MessageSession
 from logd.node.scheduler import Share
 from logd.node.services import Services
+from logd.runtime.budget import Tally
 from logd.runtime.ports import Clock
 from logd.runtime.rates import Throttle
-from logd.runtime.records.budget import Tally
 
 #: The pseudo-queue of direct reply-to. A reply address is the prefix and the name of a real queue.
 REPLY_TO: Final = "amq.rabbitmq.reply-to"

@@ -35,8 +35,8 @@ from logd.rpc.methods import SERVICES, build_methods
 from logd.rpc.peers.gate import NodesOnly
 from logd.rpc.peers.handlers import PEER_LIMITS, PEER_SERVICES, build_peer_methods
 from logd.rpc.server import RpcServer
+from logd.runtime.budget import OWN_BYTES
 from logd.runtime.quorum.voters import voters_of
-from logd.runtime.records.budget import OWN_BYTES
 
 _logger = logging.getLogger("logd.node")
 

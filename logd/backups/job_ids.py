@@ -12,7 +12,7 @@ from logd.backups.folder import Backup, BackupTooNewError, Folder, log_name
 from logd.metadata import TopicImage
 from logd.model.queue_config import is_queue
 from logd.reports.errors import NotFound
-from logd.runtime.records.id_gaps import end_after_restore
+from logd.runtime.replicas.id_gaps import end_after_restore
 
 #: Assumed of a log that no backup could read.
 _UNKNOWN_AGE_MS: Final = 14 * 86_400_000

@@ -11,8 +11,8 @@ from logd_wire import BatchHeader, decode_batch
 
 from logd.backups.losses import LossKind
 from logd.model.queue_config import Keep
-from logd.runtime.records.control_types import QUEUE_TURN
-from logd.runtime.records.id_gaps import is_id_gap
+from logd.runtime.replicas.id_gaps import is_id_gap
+from logd.runtime.writer.control_types import QUEUE_TURN
 
 
 @dataclass

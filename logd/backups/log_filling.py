@@ -21,7 +21,7 @@ from logd.metadata import TopicImage
 from logd.model.ids import TopicId
 from logd.runtime.groups.driver import GROUP_RECORDS
 from logd.runtime.machines.log import encode_decision
-from logd.runtime.records.id_gaps import id_gap
+from logd.runtime.replicas.id_gaps import id_gap
 
 #: What a restore takes from the groups' topic.
 Saved = OffsetCommitted | ShareGroupKept | WindowKept

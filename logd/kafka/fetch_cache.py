@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 from logd_wire.limits import MIB
 
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.budget import ByteBudget
 
 #: Partitions and topics of all connections, which take about `_ENTRIES_BYTES`.
 ENTRIES_MAX: Final = 100_000

@@ -23,7 +23,7 @@ from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
 from logd.node.poller import PositionReader
 from logd.runtime.pacing import Pausing
-from logd.runtime.records.fetch_positions import Terms
+from logd.runtime.readers.fetch_positions import Terms
 
 #: Larger requests name many partitions, and are seldom equal.
 _SHARED_BYTES_MAX: Final = 1_024

@@ -17,8 +17,8 @@ from logd_wire.limits import NAME_CHARACTERS_MAX
 from logd.kafka.fetch_codec import FetchLayout, RequestedTopic
 from logd.node.poller import PositionReader
 from logd.runtime.pacing import Pausing, pause_if_due
-from logd.runtime.records.fetch_positions import Position
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.fetch_positions import Position
+from logd.runtime.replicas.partition import Partition
 
 
 class Row(Position):

@@ -14,7 +14,7 @@ from logd.node.checks import check_count
 from logd.node.limits import OFFSET_QUERIES_MAX
 from logd.node.new_partitions import PartitionWait
 from logd.runtime.pacing import Pacer
-from logd.runtime.records.offset_lookup import OffsetTarget
+from logd.runtime.readers.offset_lookup import OffsetTarget
 
 _PLACES: Final[dict[int, OffsetTarget]] = {
     -1: "latest",

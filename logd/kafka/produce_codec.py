@@ -18,7 +18,7 @@ from logd.kafka.primitives import INT16, INT32, encoded_length
 from logd.kafka.schema import SCHEMAS
 from logd.model.transactions import Transactional
 from logd.native import IS_COMPILED, compiled
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome
 
 PRODUCE: Final = SCHEMAS["Produce"]
 _SIZE_AND_ID: Final = Struct(">ii")

@@ -17,9 +17,9 @@ from logd.kafka.fetch_table import FetchTable, Row, is_zstd
 from logd.native import compiled
 from logd.node import limits
 from logd.node.poller import PositionReader
-from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES
-from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX
-from logd.runtime.records.waiting_readers import BYTES_PER_US, NEXT_REQUEST_US
+from logd.runtime.budget import OWN_BYTES, RESERVE_BYTES
+from logd.runtime.readers.fetch_once import RESPONSE_BYTES_MAX
+from logd.runtime.readers.waiting_readers import BYTES_PER_US, NEXT_REQUEST_US
 
 
 class Requester(Protocol):

@@ -17,7 +17,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, BATCH_RECORDS_MAX, MIB
 
 from logd.backups.log_writer import empty_batches
 from logd.mirror.source_types import Fetched
-from logd.runtime.records.id_gaps import id_gap
+from logd.runtime.replicas.id_gaps import id_gap
 
 #: The same in all formats.
 _MAGIC_POSITION: Final = STAMP.size

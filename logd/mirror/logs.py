@@ -21,7 +21,7 @@ from logd.mirror.copied_topic import CopiedTopic
 from logd.mirror.fetcher import RESPONSE_BYTES, Fetcher
 from logd.mirror.source_errors import OutOfRange, SourceUnavailable
 from logd.mirror.source_types import Fetched, Offsets
-from logd.runtime.records.id_gaps import headers_around_gaps
+from logd.runtime.replicas.id_gaps import headers_around_gaps
 
 if TYPE_CHECKING:
     from logd.mirror.target import Target

@@ -9,7 +9,7 @@
 #include "native.h"
 
 enum {
-    /* `RUN_BYTES_MAX` of logd/runtime/records/disk_operations.py. */
+    /* `RUN_BYTES_MAX` of logd/runtime/writer/disk_operations.py. */
     RUN_BYTES_MAX = 256 * 1024,
     /* `ENTRY` of logd/storage/journal_format.py begins with the key. */
     KEY_BYTES = 20,
@@ -32,7 +32,7 @@ typedef struct {
     int64_t roll_at_ms, ahead_ms_max, producers_max, stamps_time;
 } log_end;
 
-/* `TailTerms` of logd/runtime/records/tail_terms.py, in its order. */
+/* `TailTerms` of logd/runtime/replicas/tail_terms.py, in its order. */
 typedef struct {
     int64_t write_epoch, batch_bytes_max, ahead_ms_max, checks_records, read_epoch;
     int64_t start_offset, in_sync;

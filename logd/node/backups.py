@@ -37,10 +37,10 @@ from logd.node.checks import (
     check_range,
     check_topic_id,
 )
+from logd.runtime.partitions.log_copies import LogPart
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.log_copies import LogPart
+from logd.runtime.replicas.partition import Partition
 
 READ_BYTES_MAX: Final = 4 * MIB
 _READ: Final = "read a backup or the state of a mirror"

@@ -48,10 +48,13 @@ from logd.node.log_maintenance import LogMaintenance
 from logd.node.reader_memory import ReaderMemory
 from logd.node.topic_commands import TopicCommands
 from logd.observe import Meters
+from logd.runtime.budget import OWN_BYTES, ByteBudget, ConnectionBudget, ResponseMemory
 from logd.runtime.cluster.stall import Stall
+from logd.runtime.compaction.cleaner import Cleaner
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.messages import Messages
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.peers import A, Call, ask_node
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.queues.coordinator import QueueCoordinator
@@ -61,20 +64,16 @@ from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.quotas.cleaning import QuotaCleaning
 from logd.runtime.quotas.keeper import QuotaKeeper
-from logd.runtime.records.budget import OWN_BYTES, ByteBudget, ConnectionBudget, ResponseMemory
-from logd.runtime.records.compressor import Compressor
-from logd.runtime.records.disk_operations import reply_to
-from logd.runtime.records.fetch_once import OnceFetcher
-from logd.runtime.records.fetch_session import FetchSession
-from logd.runtime.records.offset_lookup import OffsetLookup
-from logd.runtime.records.outcomes import Chunk, OnOutcome, ProduceOutcome
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.read_once import read_once, wait_for_records
-from logd.runtime.records.waiting_readers import WaitingReaders
+from logd.runtime.readers.fetch_once import OnceFetcher
+from logd.runtime.readers.fetch_session import FetchSession
+from logd.runtime.readers.offset_lookup import OffsetLookup
+from logd.runtime.readers.read_once import read_once, wait_for_records
+from logd.runtime.readers.waiting_readers import WaitingReaders
 from logd.runtime.repair.repairs import Repairs
-from logd.runtime.replicas.cleaner import Cleaner
-from logd.runtime.replicas.partitions import Partitions
-from logd.runtime.replicas.previews import LogPreviews
+from logd.runtime.replicas.compressor import Compressor
+from logd.runtime.replicas.outcomes import Chunk, OnOutcome, ProduceOutcome
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.retention.previews import LogPreviews
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.shares import Shares
 from logd.runtime.steady_clock import SteadyClock
@@ -82,6 +81,7 @@ from logd.runtime.tier.keeper import TierKeeper
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.transactions.gate import TransactionGate
 from logd.runtime.transactions.led_logs import LedLogs
+from logd.runtime.writer.disk_operations import reply_to
 
 R = TypeVar("R", bound=Reply)
 

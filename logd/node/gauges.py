@@ -24,13 +24,13 @@ from logd.node.transaction_gauges import TransactionGauges, measure_transactions
 from logd.observe import NodeFacts, NodePhase, QuorumStatus
 from logd.runtime.groups.watch import GroupGauges
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pausing, slices
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.queues.watch import QueueGauges
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.shares import ShareGauges
 from logd.runtime.tier.keeper import TierGauges
+from logd.runtime.writer.disk_driver import DiskDriver
 
 _COUNTED_AT_ONCE: Final = 1_000
 _MEMORY_QUEUES_SHOWN: Final = 10

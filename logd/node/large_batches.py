@@ -14,7 +14,7 @@ from logd.model.ids import TopicId
 from logd.model.topic_config import TopicConfig
 from logd.model.topology import QueueRef
 from logd.node.broker import Broker
-from logd.runtime.records.batch_checks import check_size, size_of
+from logd.runtime.replicas.batch_checks import check_size, size_of
 
 #: The default of `max.message.bytes`: a record of 1 MiB with room for its framing.
 _USUAL_BATCH_BYTES: Final = BASE_RECORD_BYTES_MAX + 16 * KIB

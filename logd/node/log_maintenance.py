@@ -13,14 +13,14 @@ from logd_wire.errors import LogdError
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NodeId, TopicId, TopicPartitionId
+from logd.runtime.compaction.cleaner import Cleaner, CompactionOutcome
 from logd.runtime.pacing import Pacer, gather_paced
+from logd.runtime.partitions.partition_stats import PartitionStats
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.records.partition import Partition
 from logd.runtime.repair.repairs import RepairOutcome, Repairs
-from logd.runtime.replicas.cleaner import Cleaner, CompactionOutcome
-from logd.runtime.replicas.partition_stats import PartitionStats
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.partition import Partition
 from logd.storage.producers import KnownProducer
 
 

@@ -46,31 +46,31 @@ from logd.runtime.cluster.lineage import check_standing
 from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.cluster.timekeeper import Timekeeper
+from logd.runtime.compaction.cleaner import Cleaner
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.pacing import Pausing, unpaced
+from logd.runtime.partitions.damage_reports import DamageReports
+from logd.runtime.partitions.partitions import Partitions
+from logd.runtime.partitions.recovery_points import RecoveryPoints
 from logd.runtime.peers import PeerIdentity
 from logd.runtime.ports import Ports
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.queues.loading import offsets_to_keep
-from logd.runtime.records.compressor import Compressor
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.journal_checkpoints import replay_journal
-from logd.runtime.records.partition import Partition, PartitionContext
 from logd.runtime.repair.log_repair import RepairContext
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.repair.scrubber import Scrubber
-from logd.runtime.replicas.cleaner import Cleaner
-from logd.runtime.replicas.damage_reports import DamageReports
-from logd.runtime.replicas.isr_proposals import IsrProposals
-from logd.runtime.replicas.partitions import Partitions
-from logd.runtime.replicas.recovery_points import RecoveryPoints
-from logd.runtime.replicas.replica_fetcher import FollowerContext, ReplicaFetcher
+from logd.runtime.replicas.compressor import Compressor
+from logd.runtime.replicas.partition import Partition, PartitionContext
+from logd.runtime.replication.isr_proposals import IsrProposals
+from logd.runtime.replication.replica_fetcher import FollowerContext, ReplicaFetcher
 from logd.runtime.signal import ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.keeper import Standing, TierKeeper
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.waiting import Waiting
+from logd.runtime.writer.disk_driver import DiskDriver
+from logd.runtime.writer.journal_checkpoints import replay_journal
 from logd.storage import MARKER_BYTES, DataDirectory, HandleBudget, Journal, Ledger, is_no_space
 
 _logger = logging.getLogger("logd.node")

@@ -16,8 +16,8 @@ from logd_wire.records import Headers, WireRecord
 
 from logd.model.messages import ranked
 from logd.model.topology import QueueRef
+from logd.runtime.budget import ConnectionBudget
 from logd.runtime.messages.producer import Parcel, Sender, is_overflow
-from logd.runtime.records.budget import ConnectionBudget
 from logd.runtime.signal import Signal
 
 #: Later messages join a parcel up to this size.

@@ -27,6 +27,7 @@ from logd.queues.listing import Counts, JobDescription
 from logd.queues.minutes import MINUTES_MAX, Minutes
 from logd.queues.steps import UNCHANGED, JobState
 from logd.queues.workers import WorkerDescription
+from logd.runtime.budget import ConnectionBudget
 from logd.runtime.queues.children import JobChild
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.event_reader import NOW, EventPage
@@ -35,8 +36,7 @@ from logd.runtime.queues.key_purge import KeyPurge
 from logd.runtime.queues.link import FRAME_BYTES, Budget
 from logd.runtime.queues.moved import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
-from logd.runtime.records.budget import ConnectionBudget
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 PAGE_JOBS: Final = 100
 PAGE_JOBS_MAX: Final = 1_000

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from weakref import WeakKeyDictionary
 
-from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.fetch_session import FetchSession
-from logd.runtime.records.waiting_readers import WaitingReaders
+from logd.runtime.budget import ByteBudget
+from logd.runtime.readers.fetch_session import FetchSession
+from logd.runtime.readers.waiting_readers import WaitingReaders
 
 
 class ReaderMemory:

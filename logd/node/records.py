@@ -49,17 +49,17 @@ from logd.node.new_partitions import PartitionWait
 from logd.node.poller import PositionReader
 from logd.node.writer import Answer, Writer
 from logd.observe import ApiMeter
+from logd.runtime.budget import ByteBudget, Tally
 from logd.runtime.callbacks import ANSWERS, CallbackQueue
 from logd.runtime.pacing import Pacer, gather_paced
 from logd.runtime.ports import Clock
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.rates import Throttle
-from logd.runtime.records.budget import ByteBudget, Tally
-from logd.runtime.records.fetch_frames import FetchFrame
-from logd.runtime.records.fetch_session import FetchSession
-from logd.runtime.records.offset_lookup import OffsetLookup
-from logd.runtime.records.outcomes import Chunk, ProduceOutcome
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.fetch_frames import FetchFrame
+from logd.runtime.readers.fetch_session import FetchSession
+from logd.runtime.readers.offset_lookup import OffsetLookup
+from logd.runtime.replicas.outcomes import Chunk, ProduceOutcome
+from logd.runtime.replicas.partition import Partition
 from logd.storage.producers import KnownProducer
 
 T = TypeVar("T")

@@ -24,8 +24,8 @@ from logd.node.audit import Audit, listed
 from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_count, check_range, check_text, is_topic_name
-from logd.runtime.records.budget import ResponseMemory
-from logd.runtime.records.partition import Partition
+from logd.runtime.budget import ResponseMemory
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.session import Deliveries, ShareSession, ShareTerms
 from logd.runtime.shares.shares import CLOSING, OPENING, SessionKey
 

@@ -18,7 +18,7 @@ from logd.model.units import rough_size
 from logd.node.broker import Broker
 from logd.observe import Reason
 from logd.runtime.pacing import Pausing
-from logd.runtime.replicas.disk_holders import DiskHolders, disk_holders
+from logd.runtime.retention.disk_holders import DiskHolders, disk_holders
 
 #: A topic is refused whole, so refusals begin while some partitions would still fit.
 _FEW_REPLICAS: Final = 32

@@ -82,11 +82,11 @@ from logd.node.topic_checks import (
 )
 from logd.node.topic_finder import FoundTopic, TopicFinder
 from logd.node.topology_rights import check_queue_settings
+from logd.runtime.compaction.cleaner import CompactionOutcome
 from logd.runtime.pacing import Pacer
+from logd.runtime.partitions.partition_stats import PartitionStats
 from logd.runtime.ports import Clock
 from logd.runtime.repair.repairs import GIVEN_UP_MAX, RepairOutcome
-from logd.runtime.replicas.cleaner import CompactionOutcome
-from logd.runtime.replicas.partition_stats import PartitionStats
 
 #: Partitions that are described without a pause: all other requests wait.
 DESCRIBED_AT_ONCE: Final = 50

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from logd.node.broker import Broker
 from logd.runtime.pacing import Pausing, slices
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 _PARTITIONS_AT_ONCE: Final = 500
 

@@ -28,7 +28,7 @@ from logd.node.topics import Move
 from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
-from logd.runtime.replicas.cleaner import CompactionOutcome
+from logd.runtime.compaction.cleaner import CompactionOutcome
 
 DESCRIBE: Final = "/logd.v1.Admin/DescribeTopics"
 TRIM: Final = "/logd.v1.Admin/TrimTopic"

@@ -20,8 +20,8 @@ from logd.node.incidents import presentable
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
-from logd.runtime.records.fetch_frames import FetchFrame
-from logd.runtime.records.fetch_session import PUSHED_FRAMES_MAX
+from logd.runtime.readers.fetch_frames import FetchFrame
+from logd.runtime.readers.fetch_session import PUSHED_FRAMES_MAX
 from logd.runtime.signal import until_either_ends
 
 METHOD: Final = "/logd.v1.Log/Fetch"

@@ -21,7 +21,7 @@ from typing import Final
 from logd_wire.limits import KIB, MIB
 
 from logd.platform.heap import limit_heaps, map_large_buffers, trim_heaps
-from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX
+from logd.runtime.readers.fetch_once import RESPONSE_BYTES_MAX
 
 #: Free memory at the end of a heap beyond this goes back. It exceeds a full Fetch response, whose
 #: pages would otherwise be returned, faulted in and zeroed for each request of a replay.

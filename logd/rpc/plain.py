@@ -27,7 +27,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 from logd.node.caller import Caller
 from logd.node.records import PlainRecords
 from logd.rpc.edge import Edge
-from logd.runtime.records.outcomes import Chunk
+from logd.runtime.replicas.outcomes import Chunk
 
 READ_RECORDS_DEFAULT: Final = 100
 #: Plain bytes after which one Read stops; at least one record is answered.

@@ -18,7 +18,7 @@ from logd_wire.limits import PART_BYTES
 from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS
 from logd.node.writer import Batch, Writer
 from logd.rpc.api import ServerStream
-from logd.runtime.records.budget import ByteBudget
+from logd.runtime.budget import ByteBudget
 
 #: For one part, while other batches wait for the room.
 PART_TIMEOUT_MS: Final = 2 * CONTENDED_TIMEOUT_MS

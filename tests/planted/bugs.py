@@ -46,7 +46,7 @@ BUGS = (
     ),
     Bug(
         "a-commit-is-published-before-the-sync-of-its-frame",
-        "logd/runtime/records/disk_rounds.py",
+        "logd/runtime/writer/disk_rounds.py",
         "        growth = frame.growth()\n",
         "        growth = frame.growth()\n        commit.publish(self._context.ledger_due())\n",
         tests("integration/gathering/test_lent_sockets.py", "precedes_the_sync"),
@@ -78,7 +78,7 @@ BUGS = (
     ),
     Bug(
         "a-start-does-not-replay-the-journal",
-        "logd/runtime/records/journal_checkpoints.py",
+        "logd/runtime/writer/journal_checkpoints.py",
         "list(replay.logs)",
         "[]",
         simulation("run", "0:12", "power_loss"),
@@ -110,7 +110,7 @@ BUGS = (
     ),
     Bug(
         "retention-goes-by-the-wall-clock",
-        "logd/runtime/replicas/reclaimer.py",
+        "logd/runtime/retention/reclaimer.py",
         "clear()\n        moment = self._steady.check()\n",
         "clear()\n        moment = Moment(self._clock.wall_ms())\n",
         simulation("run", "0:12", "wall_jump"),
@@ -148,7 +148,7 @@ BUGS = (
     ),
     Bug(
         "a-shipment-from-an-old-epoch-is-accepted",
-        "logd/runtime/replicas/replica_fetcher.py",
+        "logd/runtime/replication/replica_fetcher.py",
         "and copying.leader_epoch == leader_epoch",
         "and (copying.leader_epoch == leader_epoch or partition.tail.has_memory)",
         simulation("replicas.run", "1000000:1000010", "transfer,stall"),
@@ -297,7 +297,7 @@ BUGS = (
     ),
     Bug(
         "readers-are-not-told-of-aborts",
-        "logd/runtime/records/fetch_session.py",
+        "logd/runtime/readers/fetch_session.py",
         "view.aborted(offset, next_offset) if subscription.committed else ()",
         "()",
         simulation("transactions.run", "1000015:1000065", "reset"),
@@ -330,7 +330,7 @@ BUGS = (
     ),
     Bug(
         "a-read-is-shared-across-ends",
-        "logd/runtime/records/shared_reads.py",
+        "logd/runtime/readers/shared_reads.py",
         "key = view, offset, end",
         "key = view, offset",
         simulation("readers.run", "0:12", "revoke"),
@@ -338,7 +338,7 @@ BUGS = (
     ),
     Bug(
         "a-read-is-shared-across-partitions",
-        "logd/runtime/records/shared_reads.py",
+        "logd/runtime/readers/shared_reads.py",
         "key = view, offset, end",
         "key = partition.topic, offset, end",
         simulation("readers.run", "0:12", "recreate"),
@@ -504,7 +504,7 @@ BUGS = (
     ),
     Bug(
         "tails-serve-no-reader",
-        "logd/runtime/records/partition.py",
+        "logd/runtime/replicas/partition.py",
         "epoch if may_read and is_served and not self.config.is_restoring else -1,",
         "-1,",
         tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),

@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, LogdError
 from logd.metadata import SetUser
 from logd.node.writer import Batch
 from logd.observe import RequestMeters
-from logd.runtime.records.fetch_positions import Position, Terms
+from logd.runtime.readers.fetch_positions import Position, Terms
 from logd.testing import run
 from tests.support.kafka import batch
 from tests.support.rights import ANN, BOB, PASSWORD, ROOT, errors_in, rpc, rule, secure, services_of

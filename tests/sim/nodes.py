@@ -11,7 +11,7 @@ from logd_client._engine.cluster import ClusterConfig
 from logd_wire.errors import LogdError
 
 from logd.model.node_config import load_node_config
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage.memory_files import MemoryFiles
 from logd.testing.clock import SimClock
 from logd.testing.cluster import addresses_of, peers_of

@@ -13,9 +13,9 @@ from logd_wire.errors import InvalidRecordError, LogdError
 from logd.native.counters import PartitionCounters
 from logd.runtime.adapters import TaskSpawn
 from logd.runtime.ports import WriteJob
-from logd.runtime.records.control_types import QUEUE_TURN
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.disk_operations import QueuedAppend, reply_to
+from logd.runtime.writer.control_types import QUEUE_TURN
+from logd.runtime.writer.disk_driver import DiskDriver
+from logd.runtime.writer.disk_operations import QueuedAppend, reply_to
 from logd.storage import HandleBudget
 from tests.support.loops import settle
 

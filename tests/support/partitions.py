@@ -13,8 +13,8 @@ from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
 from logd.model.topic_config import parse_topic_config
 from logd.observe import Traffic
 from logd.replication import ProposeIsr
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.partition import Partition, PartitionContext
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.partition import Partition, PartitionContext
 from logd.storage import Ledger, LogConfig, MemoryFiles, create_log
 from tests.support.driver_bench import Bench
 from tests.support.loops import settle

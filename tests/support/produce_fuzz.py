@@ -35,9 +35,9 @@ from logd.native.producer_table import BATCH, ProducerTable, PureProducerTable
 from logd.observe import Traffic
 from logd.observe.histogram import BOUNDS_NS, Histogram
 from logd.rpc.produce import _response
-from logd.runtime.records.budget import ByteBudget, ConnectionBudget
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.tail_terms import TailTerms
+from logd.runtime.budget import ByteBudget, ConnectionBudget
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.tail_terms import TailTerms
 from tests.support.kafka import frame
 
 TOPIC_IDS = {"t": b"t" * 16, "n" * 200: b"n" * 16}

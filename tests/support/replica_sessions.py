@@ -10,10 +10,10 @@ from typing import Any, TypeVar
 from logd_wire import iter_headers
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.runtime.records.partition import Partition
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
-from logd.runtime.replicas.move_limit import MoveLimit
-from logd.runtime.replicas.replica_server import ReplicaService, ReplicaSession
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replication.move_limit import MoveLimit
+from logd.runtime.replication.replica_server import ReplicaService, ReplicaSession
 from tests.support.loops import settle
 from tests.support.partitions import ReplicatedBench
 

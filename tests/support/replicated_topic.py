@@ -8,7 +8,7 @@ from functools import partial
 from logd_wire import iter_headers
 
 from logd.model.ids import NO_NODE
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.testing import MemoryCluster
 from logd.testing.clients import MemoryConsumer, MemoryProducer
 from tests.sim.watch import read_segments

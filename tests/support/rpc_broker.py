@@ -35,14 +35,14 @@ from logd.model.node_config import load_node_config
 from logd.model.topic_config import TopicConfig, parse_topic_config
 from logd.node.log_maintenance import CopyStats
 from logd.runtime.adapters import SystemClock
+from logd.runtime.budget import ByteBudget, ConnectionBudget
 from logd.runtime.cluster.stall import Stall
+from logd.runtime.compaction.cleaner import CompactionOutcome
 from logd.runtime.quorum.consensus_driver import ConsensusStatus
 from logd.runtime.quorum.raft_reading import StoredEntry
 from logd.runtime.quotas.keeper import QuotaKeeper
-from logd.runtime.records.budget import ByteBudget, ConnectionBudget
-from logd.runtime.records.compressor import Compressor
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.replicas.cleaner import CompactionOutcome
+from logd.runtime.replicas.compressor import Compressor
+from logd.runtime.replicas.outcomes import ProduceOutcome
 from tests.support.rpc_groups import FakeGroups
 from tests.support.rpc_quorum import CLUSTER_ID, FakeQuorum, directory_of
 

@@ -26,8 +26,8 @@ from logd.native import compiled
 from logd.native.counters import PartitionCounters
 from logd.observe import Traffic
 from logd.rpc.peers import replica_codec
-from logd.runtime.records.tail_terms import TailTerms
 from logd.runtime.replica_frames import EpochEnd, Hole, ReplicaChunk, ReplicaPosition
+from logd.runtime.replicas.tail_terms import TailTerms
 from logd.storage import LogConfig, create_log
 from logd.storage.idle_producers import IdleProducers, ProducerBudget
 from logd.storage.journal_format import ENTRY

@@ -12,7 +12,7 @@ from logd.node.incidents import presentable
 from logd.rpc.errors import to_proto
 from logd.rpc.peers import values
 from logd.runtime.peers import AskBounds, Bounds, BoundsAnswer, BoundsQuery, BoundsTold
-from logd.runtime.records.log_bounds import QUERIES_MAX
+from logd.runtime.readers.log_bounds import QUERIES_MAX
 
 
 def encode_call(sender: pb.PeerSender, call: AskBounds) -> pb.AskBoundsRequest:

@@ -45,6 +45,7 @@ from logd.runtime.cluster.rollback import RollbackCheck
 from logd.runtime.cluster.session_keeper import SessionKeeper
 from logd.runtime.cluster.store_opening import EmptiedStoreError, open_store
 from logd.runtime.cluster.timekeeper import Timekeeper
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.peers import Identified, PeerIdentity
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.consensus_driver import ConsensusDriver
@@ -54,11 +55,10 @@ from logd.runtime.quorum.leader_calls import LeaderCalls
 from logd.runtime.quorum.log_member import LogMember
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quorum.raft_store import RaftStore, StoredRaftState
-from logd.runtime.records.log_bounds import LogBounds
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.move_limit import MoveLimit
-from logd.runtime.replicas.partitions import Partitions
-from logd.runtime.replicas.replica_server import ReplicaService
+from logd.runtime.readers.log_bounds import LogBounds
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replication.move_limit import MoveLimit
+from logd.runtime.replication.replica_server import ReplicaService
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.waiting import Waiting
 from logd.storage import DataDirectory

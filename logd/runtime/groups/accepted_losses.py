@@ -17,7 +17,7 @@ from logd.model.ids import TopicPartitionId
 from logd.runtime.groups.driver import GroupDriver
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import LogBounds
+from logd.runtime.readers.log_bounds import LogBounds
 
 _RETRY_MS: Final = 200
 

@@ -62,8 +62,8 @@ from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing, paced, slices
 from logd.runtime.peers import Bounds, BoundsQuery, WindowsKept
 from logd.runtime.ports import Clock, Disk, Rng, Spawn
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.records.log_bounds import LogBounds
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.log_bounds import LogBounds
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.steady_clock import SteadyClock
 

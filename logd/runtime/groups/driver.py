@@ -28,7 +28,7 @@ from logd.runtime.groups.shared_timers import SharedTimers
 from logd.runtime.groups.waiting_members import WaitingMembers
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.signal import Signal, wait_until
 
 T = TypeVar("T")

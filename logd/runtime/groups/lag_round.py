@@ -15,7 +15,7 @@ from logd.runtime.groups.losses import Losses
 from logd.runtime.pacing import Pacer, paced, slices
 from logd.runtime.peers import Bounds, BoundsQuery
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import QUERIES_MAX, LogBounds
+from logd.runtime.readers.log_bounds import QUERIES_MAX, LogBounds
 
 #: Compaction or an abort can change the first unread record, and an extent does not show that. So
 #: each round measures about this many unchanged offsets again, those that have waited longest.

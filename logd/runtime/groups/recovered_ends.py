@@ -12,8 +12,8 @@ from logd.metadata.recovery import LEADER_EPOCHS_SKIPPED
 from logd.model.ids import NodeId, TopicPartitionId
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import LogBounds
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.log_bounds import LogBounds
+from logd.runtime.replicas.partition import Partition
 
 _logger = logging.getLogger("logd.groups")
 

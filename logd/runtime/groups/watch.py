@@ -17,7 +17,7 @@ from logd.runtime.groups.lag_table import LagTable, at_least
 from logd.runtime.groups.losses import Losses
 from logd.runtime.pacing import ITEMS_AT_ONCE, Pacer, Pausing
 from logd.runtime.ports import Clock
-from logd.runtime.records.log_bounds import LogBounds
+from logd.runtime.readers.log_bounds import LogBounds
 from logd.runtime.steady_clock import SteadyClock
 
 #: How often leaders are asked.

@@ -36,8 +36,8 @@ from logd_wire.shield import wake
 from logd.model.machines import Decision, InconsistentLogError, LoggedMachine
 from logd.runtime.machines.log import RecordFormat, encode_decision, load
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.signal import Signal
 from logd.runtime.steady_clock import SteadyClock
 

@@ -16,7 +16,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
 from logd.runtime.ports import Disk
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage import LogView
 
 #: Keys and values of one batch, about; a single record may exceed it.

@@ -40,8 +40,8 @@ from logd.runtime.queues.fields import Fields
 from logd.runtime.queues.flows import Address, FlowContext
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.roles import MOVED_AT_ONCE
-from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Append
+from logd.runtime.replicas.partition import Partition
 
 _logger = logging.getLogger("logd.jobs")
 

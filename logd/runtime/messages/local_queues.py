@@ -18,15 +18,15 @@ from logd.model.room import Room
 from logd.queues.lengths import room_in
 from logd.queues.steps import JobState
 from logd.runtime import relay_frames as calls
+from logd.runtime.budget import ByteBudget
 from logd.runtime.messages.memory import MemoryQueue
 from logd.runtime.ports import Spawn
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.quotas.memory import VhostMemory
 from logd.runtime.quotas.topics import TopicUse
-from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Done
+from logd.runtime.replicas.partition import Partition
 
 #: The calls that wait for something, and then have one answer.
 WaitingCall = calls.AskRoom | calls.Count | calls.Purge | calls.Follow

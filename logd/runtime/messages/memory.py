@@ -23,7 +23,7 @@ from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.link import FRAME_BYTES, Frame
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.turns import TurnScheduler
-from logd.runtime.records.disk_driver import ClockNow
+from logd.runtime.writer.disk_driver import ClockNow
 from logd.storage.producers import ProducerState
 
 #: What the interpreter needs for a record, and for each header, beside their bytes.

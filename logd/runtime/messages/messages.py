@@ -45,8 +45,8 @@ from logd.runtime.queues.clock import QueueClock
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.quorum.metadata_driver import MetadataDriver
 from logd.runtime.quotas.keeper import QuotaKeeper
-from logd.runtime.records.partition import Partition
 from logd.runtime.relay_frames import Count, Done, Follow, Purge, RelaySource
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.steady_clock import SteadyClock
 
 #: How long `wait_propagated` waits for each node.

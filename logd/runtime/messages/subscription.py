@@ -31,9 +31,9 @@ from logd.model.work import (
     WorkRequest,
     WorkResponse,
 )
+from logd.runtime.budget import Account, ByteBudget
 from logd.runtime.messages.relay import RETRY_TIMEOUT_MS, Relay, RelayChannel, backoff_ms, error_of
 from logd.runtime.messages.relay_server import CREDIT_BYTES
-from logd.runtime.records.budget import Account, ByteBudget
 from logd.runtime.relay_frames import Attach, RelayAnswer, Say
 from logd.runtime.signal import Signal, Wake
 

@@ -18,7 +18,7 @@ from logd.model.machines import InconsistentLogError
 from logd.queues.columns import Piece
 from logd.queues.steps import ClockMark, Step, Turn
 from logd.runtime.by_type import OneOf, Schema, snake_case_names
-from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
+from logd.runtime.writer.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
 
 #: A part ends with the piece that takes it beyond this size, and no piece is larger.
 PART_BYTES: Final = 256 * KIB

@@ -45,9 +45,9 @@ from logd.runtime.queues.roles import (
 from logd.runtime.queues.state_budget import UNLIMITED, StateBudget, expected_bytes
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
-from logd.runtime.records.outcomes import Duplicates, OnOutcome, ProduceOutcome
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import appended_then, not_open_yet
+from logd.runtime.replicas.outcomes import Duplicates, OnOutcome, ProduceOutcome
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.refusals import appended_then, not_open_yet
 
 #: How long a call waits for a queue that this node is about to run, and how often it looks.
 LOAD_WAIT_MS: Final = 2_000

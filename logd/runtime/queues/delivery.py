@@ -28,7 +28,7 @@ from logd.queues.revisions import Revision
 from logd.runtime.ports import Disk
 from logd.runtime.queues.link import FRAME_BYTES, LARGE_BYTES, Frame, frame_of
 from logd.runtime.queues.revised import revised
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage import LogView
 
 #: What lies this near to the end of the log is taken to be in the page cache.

@@ -32,7 +32,7 @@ from logd.queues.work import Reply
 from logd.runtime.queues.link import Budget, Frame, Link
 from logd.runtime.queues.listeners import QueueListener
 from logd.runtime.queues.turns import SETTLED_DELAY_MS, TurnScheduler
-from logd.runtime.records.disk_driver import ClockNow
+from logd.runtime.writer.disk_driver import ClockNow
 
 #: How long a busy worker may gather settlements that nothing waits for.
 LINGER_MS: Final = 10

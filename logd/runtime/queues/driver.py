@@ -45,11 +45,11 @@ from logd.runtime.queues.link import Frame
 from logd.runtime.queues.roles import stored_options
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
-from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
-from logd.runtime.records.disk_operations import Decide
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import too_few_in_sync
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.refusals import too_few_in_sync
+from logd.runtime.writer.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
+from logd.runtime.writer.disk_operations import Decide
 from logd.storage import Appended, LogView
 
 #: A checkpoint is due after this much work, which is roughly the microseconds of a replay; after

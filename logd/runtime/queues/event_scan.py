@@ -18,7 +18,7 @@ from logd.runtime.queues.codec import decode_turn
 from logd.runtime.queues.inspection import PAGE_BYTES
 from logd.runtime.queues.link import UNREADABLE
 from logd.runtime.queues.loading import CHUNK_BYTES
-from logd.runtime.records.id_gaps import is_id_gap
+from logd.runtime.replicas.id_gaps import is_id_gap
 from logd.storage import LogView
 
 #: One page reads about so much of the log for its turns, and as much again for its records.

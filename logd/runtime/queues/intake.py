@@ -10,8 +10,8 @@ from logd_wire.errors import LogdError, ShuttingDownError
 
 from logd.queues.arrivals import Options
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.records.outcomes import OnOutcome
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.outcomes import OnOutcome
+from logd.runtime.replicas.partition import Partition
 
 #: Batches that are written together arrive in one step of the loop, and indexing a job takes about
 #: 10 microseconds. A batch with jobs to index therefore waits while so many are being written.

@@ -26,10 +26,10 @@ from logd_wire.limits import BASE_BATCH_BYTES_MAX, BATCH_BYTES_MAX, KIB
 from logd.model.work import LEASES_MAX, WorkRequest, WorkResponse
 from logd.queues.sessions import Session
 from logd.queues.work import Reply
+from logd.runtime.budget import Account, ByteBudget, ConnectionBudget
 from logd.runtime.rates import Throttle
-from logd.runtime.records.budget import Account, ByteBudget, ConnectionBudget
-from logd.runtime.records.disk_driver import ClockNow
 from logd.runtime.signal import Wake
+from logd.runtime.writer.disk_driver import ClockNow
 
 #: A single record may be larger.
 FRAME_BYTES: Final = 256 * KIB

@@ -21,7 +21,7 @@ from logd.queues.steps import ClockMark, Paused, Turn
 from logd.runtime.queues.codec import decode_checkpoint, decode_turn
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.roles import stored_options
-from logd.runtime.records.id_gaps import headers_around_gaps
+from logd.runtime.replicas.id_gaps import headers_around_gaps
 from logd.storage import LogView, PinnedOffsets
 
 __all__ = ["Needed", "catch_up", "needed", "offsets_to_keep", "read_turns", "replay"]

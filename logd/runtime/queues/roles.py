@@ -19,7 +19,7 @@ from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.job_terms import TERM_HEADERS, read_terms
 from logd.runtime.queues.options import options_of
 from logd.runtime.queues.schedules import declaration_of, with_first_tick
-from logd.runtime.records.batch_checks import size_of
+from logd.runtime.replicas.batch_checks import size_of
 
 #: They mean something in one partition only, so a dead letter leaves them behind.
 ROLE_HEADERS: Final = (

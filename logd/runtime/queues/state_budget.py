@@ -23,8 +23,8 @@ from logd.queues.steps import JobState
 from logd.queues.urgency import Urgency, urgency_of
 from logd.runtime.ports import Clock
 from logd.runtime.queues.small_reserve import SmallReserve
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import not_open_yet
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.refusals import not_open_yet
 
 _logger = logging.getLogger("logd.queues")
 

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from logd.runtime.callbacks import TURNS, CallbackQueue
-from logd.runtime.records.disk_driver import ClockNow
+from logd.runtime.writer.disk_driver import ClockNow
 
 #: A queue is busy if its last turn was more work than this. `State.work` counts as microseconds.
 BUSY_WORK: Final = 300

@@ -18,7 +18,7 @@ from logd.queues.listing import counts
 from logd.queues.queue import Queue
 from logd.runtime.ports import Clock, Spawn
 from logd.runtime.queues.state_budget import StateBudget
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 #: How often the age of the oldest waiting job is read from the log of a queue that changes.
 INTERVAL_MS: Final = 5_000

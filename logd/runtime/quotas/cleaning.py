@@ -15,11 +15,11 @@ from typing import Final
 from logd_wire.errors import LogdError
 from logd_wire.limits import MIB
 
+from logd.runtime.compaction.cleaner import Cleaner
 from logd.runtime.pacing import Pacer
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Clock
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.cleaner import Cleaner
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.partition import Partition
 
 #: From this share of a quota on. Retention needs the other half to take the first closed segment.
 _SHORT_SHARE: Final = 0.5

@@ -24,7 +24,7 @@ from logd.runtime.quotas.holders import Holders
 from logd.runtime.quotas.memory import VhostMemory
 from logd.runtime.quotas.topics import TopicUse
 from logd.runtime.rates import Rates
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 #: The pause between two measurements, and how long one waits for a node.
 INTERVAL_MS: Final = 1_000

@@ -19,7 +19,7 @@ from logd.queues.containers.offsets import OffsetSet
 from logd.runtime.peers import UseTold
 from logd.runtime.queues.coordinator import QueueCoordinator
 from logd.runtime.quotas.reserve import Claim, claim_of, reserve_of
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage import LogView
 
 #: Their senders cannot go on without them, so beyond the reserve they get a retriable refusal.

@@ -24,9 +24,9 @@ from logd_wire.errors import LogdError, StorageFullError
 from logd.observe.meters import RepairMeters
 from logd.runtime.peers import RangeRead
 from logd.runtime.ports import Disk, Rng
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.partition import Partition
 from logd.runtime.repair.ranges import Sources
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.writer.disk_driver import DiskDriver
 from logd.storage import Damage
 from logd.storage.rebuilding import SegmentRebuild
 from logd.storage.segment import Segment

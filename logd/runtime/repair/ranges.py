@@ -15,7 +15,7 @@ from logd_wire.limits import MIB
 
 from logd.model.ids import NodeId
 from logd.runtime.peers import RangeRead, ReadRange
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage import PartitionLog
 
 READ_BYTES: Final = MIB

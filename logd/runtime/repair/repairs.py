@@ -15,13 +15,13 @@ from logd_wire.shield import shield
 
 from logd.metadata import ClusterImage
 from logd.model.ids import NodeId
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.peers import RangeRead, ReadRange, ask_node
 from logd.runtime.ports import Ports, Spawn
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.replica import Replica
 from logd.runtime.repair.log_repair import LogRepair, RepairContext, Span
 from logd.runtime.repair.ranges import Sources, read_range
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.replica import Replica
 from logd.runtime.signal import take_wake
 from logd.storage import Damage
 

@@ -13,7 +13,7 @@ from logd_wire.limits import KIB
 from logd.model.node_config import ScrubSection
 from logd.observe.meters import RepairMeters
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 _logger = logging.getLogger("logd.repair")
 

@@ -19,8 +19,8 @@ from logd.observe.meters import OTHERS
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.peers import A, Call
 from logd.runtime.ports import Ports, Spawn
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.readers.shared_reads import SharedReads
+from logd.runtime.replicas.outcomes import ProduceOutcome
 
 _logger = logging.getLogger("logd.groups")
 

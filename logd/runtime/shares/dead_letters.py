@@ -29,7 +29,7 @@ from logd.model.share_letters import DEAD_LETTER_HEADER
 from logd.model.share_settings import DEAD_LETTER_COPY, DEAD_LETTER_TARGET, ShareConfig
 from logd.model.share_windows import RecordState
 from logd.runtime.peers import AppendDeadLetters, DeadLettersAppended
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.reading import Place, read_batches
 

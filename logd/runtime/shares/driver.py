@@ -22,8 +22,8 @@ from logd_wire.shield import wake
 from logd.groups.share.window import Acknowledgement, Demand, Found, Run, Verdict, Window, not_held
 from logd.model.share_settings import reset_age_ms
 from logd.model.share_windows import RecordState, WindowAnswer, WindowChange, cut_at
-from logd.runtime.records.offset_lookup import OffsetLookup
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.offset_lookup import OffsetLookup
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.dead_letters import DeadLetters
 from logd.runtime.shares.keeper import WindowKeeper

@@ -13,10 +13,10 @@ from logd_wire.batch import CONTROL_BIT, LENGTH_PREFIX_BYTES
 from logd_wire.isolation import AbortedBatches
 
 from logd.groups.share.window import Found
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.shared_reads import SharedReads
-from logd.runtime.records.tier_reads import ReadView
-from logd.runtime.records.visible_batches import read_visible
+from logd.runtime.readers.shared_reads import SharedReads
+from logd.runtime.readers.visible_batches import read_visible
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.tier_reads import ReadView
 from logd.storage.no_wait import THIS_THREAD, WouldWait
 
 #: Of a batch's header: the base offset, the length, the low byte of the attributes, the last

@@ -16,9 +16,9 @@ from logd_wire.errors import ErrorCode, LogdError, OffsetOutOfRangeError
 
 from logd.groups.share.window import Acknowledgement, Demand, Run, not_held
 from logd.model.ids import TopicPartitionId
-from logd.runtime.records.budget import RESERVE_BYTES, ResponseMemory
-from logd.runtime.records.fetch_once import RESPONSE_BYTES_MAX, STEP_POSITIONS
-from logd.runtime.records.partition import Partition
+from logd.runtime.budget import RESERVE_BYTES, ResponseMemory
+from logd.runtime.readers.fetch_once import RESPONSE_BYTES_MAX, STEP_POSITIONS
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.driver import WindowDriver
 from logd.runtime.shares.keeper import WindowKeeper

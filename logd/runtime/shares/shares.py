@@ -13,7 +13,7 @@ from logd.groups.share.refusals import SessionEpochError, SessionLimitError, Ses
 from logd.model.ids import TopicPartitionId
 from logd.model.units import INT32_MAX
 from logd.runtime.peers import KeepWindows, PeerAnswer, ShareCall
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.shares.context import ShareContext
 from logd.runtime.shares.dead_letters import DeadLetters
 from logd.runtime.shares.driver import WindowDriver

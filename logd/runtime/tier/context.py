@@ -13,9 +13,9 @@ from logd.metadata import ClusterImage
 from logd.metadata.tier_image import TierImage
 from logd.model.ids import TopicId, format_id
 from logd.model.node_config import NodeConfig
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Clock, Disk, Rng
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.replicas.partitions import Partitions
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.cache import BlockCache
 from logd.runtime.tier.requests import Requests

@@ -20,8 +20,8 @@ from typing import Final, NamedTuple, TypeVar
 from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.metadata.tier_records import TierPointer
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.tier_reads import TierLossError
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.tier_reads import TierLossError
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import RETRY_MS, TierContext, owner_key
 from logd.runtime.tier.folders import Folders

@@ -25,10 +25,10 @@ from logd.model.tier_settings import (
 from logd.model.units import rough_size
 from logd.observe import Reason
 from logd.runtime.pacing import Pacer
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Ports, Spawn, Task
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.signal import Signal, ended
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.tier.attaching import Attacher

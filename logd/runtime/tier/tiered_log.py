@@ -29,8 +29,8 @@ from logd.metadata.tier import MoveTier
 from logd.metadata.tier_records import TierPointer
 from logd.model.ids import LeaderEpoch
 from logd.runtime.pacing import slices
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.tier_reads import ReadView, TierStats
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.tier_reads import ReadView, TierStats
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.tier.cache import cost_of
 from logd.runtime.tier.context import TierContext, owner_key, wrong_location

@@ -21,8 +21,8 @@ from logd_wire.errors import LogdError, NotLeaderError, OffsetNotAvailableError,
 
 from logd.metadata.tier_records import TierPointer
 from logd.model.tier_settings import AS_RETENTION, TierConfig
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import end_unknown
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.refusals import end_unknown
 from logd.runtime.tier.context import RETRY_MS, RETRY_MS_MAX, TierContext
 from logd.runtime.tier.downloads import Loss
 from logd.runtime.tier.ownership import Ownership

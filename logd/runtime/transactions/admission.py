@@ -21,10 +21,10 @@ from logd_wire.errors import ErrorCode, LogdError, NotCoordinatorError
 
 from logd.model.ids import TopicPartitionId
 from logd.model.transactions import Leftover, Marker, Serial
+from logd.runtime.budget import ByteBudget
 from logd.runtime.peers import Addition, Claim
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.transactions.coordinator_client import CoordinatorClient
 from logd.runtime.transactions.hanging import AGE_MS, HangingTransactions
 from logd.runtime.transactions.led_logs import LedLogs, check_begun

@@ -34,7 +34,7 @@ from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 from logd.runtime.ports import Ports, Spawn
 from logd.runtime.quorum.levels import wait_for_metadata
 from logd.runtime.quorum.metadata_driver import MetadataDriver
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.transactions.driver import TRANSACTION_RECORDS, Handle, TransactionDriver
 from logd.runtime.transactions.marker_writer import MarkerContext, WriteMarkers

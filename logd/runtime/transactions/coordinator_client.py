@@ -32,8 +32,8 @@ from logd.runtime.peers import (
     TransactionOutcomes,
 )
 from logd.runtime.ports import Spawn
-from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.transactions.coordinator import TransactionCoordinator
+from logd.runtime.writer.disk_operations import reply_to
 
 #: Calls under way to one node. They share a connection with its heartbeats and commands.
 CALLS_MAX: Final = 32

@@ -11,7 +11,7 @@ from logd.model.machines import Decision
 from logd.model.transactions import Serial
 from logd.runtime.machines.driver import MachineContext, MachineDriver
 from logd.runtime.machines.log import RecordFormat, load
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.signal import Signal, wait_until
 from logd.runtime.transactions.codec import decode_record, encode_record
 from logd.runtime.transactions.marker_writer import MarkerContext, MarkerWriter

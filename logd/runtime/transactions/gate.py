@@ -31,16 +31,16 @@ from logd.runtime.peers import (
     WriteMarkers,
 )
 from logd.runtime.ports import Clock, Spawn
-from logd.runtime.records.batch_checks import check_size
-from logd.runtime.records.disk_operations import reply_to
-from logd.runtime.records.outcomes import OnOutcome
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.refusals import other_epoch
+from logd.runtime.replicas.batch_checks import check_size
+from logd.runtime.replicas.outcomes import OnOutcome
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.replicas.refusals import other_epoch
 from logd.runtime.transactions.admission import Admissions, PendingWrite
 from logd.runtime.transactions.coordinator import TransactionCoordinator
 from logd.runtime.transactions.coordinator_client import Cluster, CoordinatorClient, mismatch
 from logd.runtime.transactions.hanging import SWEEP_INTERVAL_MS, HangingTransactions
 from logd.runtime.transactions.led_logs import LedLogs, check_begun
+from logd.runtime.writer.disk_operations import reply_to
 
 #: How long one marker may take to be committed, and a call that has many.
 MARKER_TIMEOUT_MS: Final = 4_000

@@ -15,7 +15,7 @@ from logd_wire.errors import LogdError
 
 from logd.model.transactions import COORDINATOR_PARTITIONS, Leftover, Marker, Verdict
 from logd.runtime.peers import LEFTOVERS_MAX, TransactionOutcomes
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.transactions.coordinator_client import CoordinatorClient
 from logd.runtime.transactions.led_logs import LedLogs
 

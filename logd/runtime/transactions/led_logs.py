@@ -15,7 +15,7 @@ from logd.model.ids import TopicPartitionId
 from logd.model.names import GROUP_TOPIC
 from logd.model.transactions import Leftover, Marker
 from logd.runtime.groups.coordinator import GroupCoordinator
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 
 
 class Aged(NamedTuple):

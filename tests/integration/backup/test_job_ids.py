@@ -12,9 +12,9 @@ from logd_wire.errors import LogdError
 
 from logd.backups import job_ids
 from logd.backups.choosing import Choice
-from logd.runtime.records import replica
-from logd.runtime.records.id_gaps import id_gap
-from logd.runtime.records.queue_stream import Tail, count_unread, find_tail
+from logd.runtime.readers.queue_stream import Tail, count_unread, find_tail
+from logd.runtime.replicas import replica
+from logd.runtime.replicas.id_gaps import id_gap
 from logd.testing import run
 from tests.integration.backup.rig import image_of, partition_of
 from tests.integration.backup.test_jobs import work

@@ -15,8 +15,8 @@ from logd.kafka.connection import OWED_MAX, ConnectionPhase
 from logd.kafka.errors import Code
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.runtime.adapters import ThreadDisk
-from logd.runtime.records import partition
-from logd.runtime.records.disk_writing import Writing
+from logd.runtime.replicas import partition
+from logd.runtime.writer.disk_writing import Writing
 from logd.storage.real_files import RealFile
 from tests.integration.kafka.test_connections import stalled_disk
 from tests.integration.kafka.test_records import produced
@@ -367,7 +367,7 @@ async def test_a_refused_first_batch_extends_to_those_behind_it(tmp_path, monkey
         return Writing(*others, lambda: 0 if is_full else free_bytes(), free_bytes_min)
 
     is_full = False
-    monkeypatch.setattr("logd.runtime.records.disk_driver.Writing", writing)
+    monkeypatch.setattr("logd.runtime.writer.disk_driver.Writing", writing)
     async with node_with_topic(tmp_path) as kafka:
         client, other = await lent(kafka), await lent(kafka)
         is_full = True

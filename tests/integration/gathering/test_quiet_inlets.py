@@ -9,7 +9,7 @@ import pytest
 from logd_proto.v1.log_pb2 import ProduceRequest
 
 from logd.platform.polling import ONLY_INPUT
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome
 from tests.support.kafka import batch, frame, producing
 from tests.support.needs import compiled_only
 from tests.support.produce_fuzz import TOPIC_IDS, Rig

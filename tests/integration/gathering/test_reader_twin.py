@@ -20,7 +20,7 @@ from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.errors import Code
 from logd.metadata import TransferLeader
 from logd.node.logins.origin import Origin
-from logd.runtime.records.budget import RESERVE_BYTES
+from logd.runtime.budget import RESERVE_BYTES
 from logd.testing import run
 from tests.integration.kafka.test_fetch_sessions import FetchSession, answers
 from tests.integration.kafka.test_quotas import alter
@@ -409,7 +409,7 @@ async def test_on_the_stream(tmp_path, monkeypatch, is_committed, has_tls):
     ):
         writer, size = await Writer.start(node), 0
         with monkeypatch.context() as patch:
-            patch.setattr("logd.runtime.records.fetch_session.IS_COMPILED", False)
+            patch.setattr("logd.runtime.readers.fetch_session.IS_COMPILED", False)
             defined = await Stream(channel, writer).start(read_committed=is_committed)
         compiled = await Stream(channel, writer).start(read_committed=is_committed)
         before = (traffic := writer.partition().traffic).fetched_bytes

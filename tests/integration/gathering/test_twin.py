@@ -14,8 +14,8 @@ import pytest
 
 from logd.observe import RequestMeters
 from logd.rpc.edge import Edge
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.disk_writing import Writing
+from logd.runtime.writer.disk_driver import DiskDriver
+from logd.runtime.writer.disk_writing import Writing
 from logd.testing import run
 from tests.integration.gathering.script import CONNECTIONS, NOW_MS, PARTITIONS, TOPICS, rounds
 from tests.integration.gathering.wires import KafkaWire, StreamWire, kafka_in_memory, topic_id
@@ -54,9 +54,9 @@ class Twin:
         #: Those of simulated listeners.
         self.meters = RequestMeters()
         monkeypatch.setattr("logd.testing.process.Edge", partial(Edge, requests=self.meters))
-        for module in ("node.records", "kafka.produce_codec", "runtime.records.disk_driver"):
+        for module in ("node.records", "kafka.produce_codec", "runtime.writer.disk_driver"):
             monkeypatch.setattr(f"logd.{module}.IS_COMPILED", is_compiled)
-        monkeypatch.setattr("logd.runtime.records.disk_driver.Writing", self._writing)
+        monkeypatch.setattr("logd.runtime.writer.disk_driver.Writing", self._writing)
         monkeypatch.setattr("logd.node.node.DiskDriver", self._driver)
 
     def _driver(self, **named):

@@ -7,8 +7,8 @@ from logd_wire.limits import MIB
 
 from logd.model.work import WorkAttach, WorkRequest
 from logd.queues import queue as machine
+from logd.runtime.budget import ByteBudget
 from logd.runtime.queues.delivery import FRESH_BYTES_MAX
-from logd.runtime.records.budget import ByteBudget
 from tests.integration.jobs.scenes import counts, in_memory
 from tests.integration.runtime.test_idle_queues import calls_in
 

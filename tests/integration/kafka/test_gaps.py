@@ -9,7 +9,7 @@ from logd_wire import iter_headers
 
 from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.node.logins.origin import Origin
-from logd.runtime.records.control_types import PLACEHOLDER
+from logd.runtime.writer.control_types import PLACEHOLDER
 from logd.testing import run
 from tests.integration.backup.rig import Backups, partition_of
 from tests.integration.backup.test_transactions import abort, commit

@@ -4,7 +4,7 @@ import pytest
 from logd_wire.batch import stamp
 
 from logd.kafka.errors import Code
-from logd.runtime.records.disk_writing import Writing
+from logd.runtime.writer.disk_writing import Writing
 from tests.integration.kafka.test_records import produced
 from tests.support.kafka import batch, kafka_node, producing
 from tests.support.logins import sasl, set_mode, set_user
@@ -83,7 +83,7 @@ async def test_a_batch_that_a_full_disk_refuses_holds_back_the_next(tmp_path, mo
         return Writing(*others, lambda: 0 if is_full else free_bytes(), free_bytes_min)
 
     is_full = False
-    monkeypatch.setattr("logd.runtime.records.disk_driver.Writing", writing)
+    monkeypatch.setattr("logd.runtime.writer.disk_driver.Writing", writing)
     async with kafka_node(tmp_path) as kafka:
         await kafka.node.broker.topics.create_topic("t", partitions=1)
         client = await connect(kafka, is_warm)

@@ -19,8 +19,8 @@ from logd.node.scheduler import Scheduler
 from logd.node.socket_buffers import SocketBuffers
 from logd.node.socket_transport import SocketTransport
 from logd.platform.socket_memory import queued_bytes
-from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget, ResponseMemory
-from logd.runtime.records.fetch_session import FREE_SUBSCRIPTIONS, SUBSCRIPTION_BYTES
+from logd.runtime.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget, ResponseMemory
+from logd.runtime.readers.fetch_session import FREE_SUBSCRIPTIONS, SUBSCRIPTION_BYTES
 from tests.integration.kafka.test_records import produced
 from tests.support.amqp_edge import amqp_node
 from tests.support.kafka import batch, fetching, kafka_node, producing

@@ -9,12 +9,13 @@ import pytest
 from logd_client import TopicPartition
 
 from logd.runtime.groups import lag_round
-from logd.runtime.records import log_bounds
+from logd.runtime.readers import log_bounds
 from logd.testing import run
 
 BOTH = [TopicPartition("t", 0), TopicPartition("t", 1)]
 #: Timing decides how many rounds the writer makes.
-UNCOUNTED = ("logd.testing", "logd.storage", "logd.runtime.records")
+UNCOUNTED = ("logd.testing", "logd.storage", "logd.runtime.budget")
+UNCOUNTED += ("logd.runtime.writer", "logd.runtime.replicas", "logd.runtime.readers")
 
 
 async def stopped_groups(cluster, count=10):

@@ -10,14 +10,14 @@ from logd_wire.errors import InvalidRecordError, LogdError, OutcomeUnknownError
 from logd.model.work import WorkAttach, WorkRequest
 from logd.node.writer import BATCHES_AT_ONCE, Batch
 from logd.queues.queue import Queue
+from logd.runtime.budget import ByteBudget
 from logd.runtime.pacing import ITEMS_AT_ONCE, gather_paced
+from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.queues.arriving import ARRIVING_AT_ONCE, Arriving
 from logd.runtime.queues.dispatcher import ENDED_AT_ONCE
-from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.disk_queue import ROUND_CALLS_MAX
-from logd.runtime.records.partition import Partition
-from logd.runtime.replicas.partitions import Partitions
-from logd.runtime.replicas.reclaimer import Reclaimer
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.retention.reclaimer import Reclaimer
+from logd.runtime.writer.disk_queue import ROUND_CALLS_MAX
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.node.test_queue_load import drivers_of
 from tests.integration.node.test_queue_steps import growth

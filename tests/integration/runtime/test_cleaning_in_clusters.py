@@ -12,8 +12,8 @@ from logd_client.values import PartitionInfo
 from logd_wire.errors import InvalidRequestError, NotLeaderError
 
 from logd.model.ids import NO_NODE, NodeId
-from logd.runtime.records.disk_driver import DiskDriver
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
+from logd.runtime.writer.disk_driver import DiskDriver
 from logd.testing import MemoryCluster, run
 from tests.support.loops import until
 

@@ -7,7 +7,7 @@ import asyncio
 from logd_wire import decode_batch, iter_headers
 
 from logd.model.ids import NO_NODE
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.testing import MemoryCluster, run
 from tests.sim.older_disk import roll_back
 from tests.sim.watch import read_segments

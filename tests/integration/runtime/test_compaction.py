@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from logd_wire.errors import InvalidRecordError
 
-from logd.runtime.replicas.cleaner import CompactionOutcome
+from logd.runtime.compaction.cleaner import CompactionOutcome
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.support.loops import until

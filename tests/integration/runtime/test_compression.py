@@ -25,7 +25,7 @@ from logd_wire.errors import (
 from logd_wire.limits import MIB
 
 from logd.model.transactions import Marker
-from logd.runtime.records.compressor import GROWTH_BYTES_MAX
+from logd.runtime.replicas.compressor import GROWTH_BYTES_MAX
 from logd.testing import run
 from tests.sim.sick.faults import stall
 from tests.sim.watch import read_segments

@@ -9,7 +9,7 @@ import pytest
 
 from logd.metadata import PartitionImage
 from logd.model.ids import NO_NODE, TopicId, TopicPartitionId
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.testing import MemoryCluster, run
 from tests.integration.runtime.test_reassignment import topic_bytes
 from tests.support.replicated_topic import NODES, send, until

@@ -16,7 +16,7 @@ from logd.model.levels import FLOOR_LEVEL, METADATA_VERSION
 from logd.node.node import remedy_for
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.queues.coordinator import QueueCoordinator
-from logd.runtime.records.disk_operations import reply_to
+from logd.runtime.writer.disk_operations import reply_to
 from logd.testing import MemoryCluster, run
 from logd.testing.process import ProcessDiedError
 from tests.support.cluster_metadata import broker, formed, same_image

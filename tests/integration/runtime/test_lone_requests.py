@@ -12,9 +12,9 @@ from logd.runtime import relay_frames as calls
 from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.relay_server import RelayServerStream
 from logd.runtime.queues.dispatcher import ARRIVED_DELAY_MS
-from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
-from logd.runtime.replicas.replica_server import NEWS_DELAY_MS
+from logd.runtime.replication.replica_server import NEWS_DELAY_MS
 from logd.runtime.signal import Wake
+from logd.runtime.writer.disk_driver import LEDGER_DELAY_MS
 from logd.testing import run
 from tests.integration.runtime.test_idle_queues import calls_in
 from tests.support.driver_bench import Bench, Target

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from logd.runtime.replicas.cleaning_pass import InlineWorker
+from logd.runtime.compaction.cleaning_pass import InlineWorker
 from logd.testing import run
 from tests.integration.backup.rig import stored
 from tests.integration.runtime.damaging import damage

@@ -24,8 +24,8 @@ from logd_wire.limits import PRODUCER_WINDOW_BATCHES
 
 from logd.metadata import ChangePartition, Member
 from logd.model.ids import NO_NODE, NodeId, TopicPartitionId
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.partition import Partition
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.integration.runtime.test_damage import own_end, partition_when, write

@@ -27,7 +27,7 @@ from logd.node.broker import Broker
 from logd.node.node import Node
 from logd.runtime.adapters import SystemClock, SystemRng, TaskSpawn, ThreadDisk
 from logd.runtime.ports import Ports
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome
 from logd.storage import Files, MemoryFiles, RealFiles
 from tests.support.needs import need_linux
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from logd.runtime.records.disk_writing import Writing
+from logd.runtime.writer.disk_writing import Writing
 from logd.storage.deletion import STEP_SEGMENTS
 from logd.storage.retention_check import EXPIRED_MAX
 from logd.testing import run

@@ -5,10 +5,10 @@ from unittest.mock import patch
 
 import pytest
 
-from logd.runtime.records.replica import Replica
-from logd.runtime.replicas.replica_reads import FeedReads
-from logd.runtime.replicas.replica_server import NEWS_DELAY_MS
-from logd.runtime.replicas.ticks import TICK_MS
+from logd.runtime.replicas.replica import Replica
+from logd.runtime.replication.replica_reads import FeedReads
+from logd.runtime.replication.replica_server import NEWS_DELAY_MS
+from logd.runtime.replication.ticks import TICK_MS
 from logd.testing import run
 from logd.testing.disk import DiskLatency
 from tests.support.needs import compiled_only

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from logd.kafka.errors import Code
-from logd.runtime.records.shared_reads import SharedReads
+from logd.runtime.readers.shared_reads import SharedReads
 from logd.runtime.shares.driver import WindowDriver
 from logd.storage import ReadResult
 from logd.testing import run

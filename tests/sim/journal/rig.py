@@ -17,8 +17,8 @@ from logd_wire import read_header, stamp
 from logd_wire.errors import LogdError
 
 from logd.runtime.adapters import TaskSpawn
-from logd.runtime.records.disk_driver import LEDGER_DELAY_MS, DiskDriver
-from logd.runtime.records.journal_checkpoints import replay_journal
+from logd.runtime.writer.disk_driver import LEDGER_DELAY_MS, DiskDriver
+from logd.runtime.writer.journal_checkpoints import replay_journal
 from logd.storage import (
     MARKER_BYTES,
     DataDirectory,

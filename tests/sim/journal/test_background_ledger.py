@@ -8,7 +8,7 @@ import errno
 import pytest
 from logd_wire.errors import OutcomeUnknownError
 
-from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
+from logd.runtime.writer.disk_driver import LEDGER_DELAY_MS
 from logd.storage import Ledger
 from tests.sim.journal.rig import A, B, on_virtual_time, warm
 from tests.support.needs import compiled_only

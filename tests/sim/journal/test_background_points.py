@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from logd.model.node_config import RecoveryPointSection
-from logd.runtime.replicas.recovery_points import STEP_LOGS, RecoveryPoints
+from logd.runtime.partitions.recovery_points import STEP_LOGS, RecoveryPoints
 from logd.storage.layout import RECOVERY_POINT
 from logd.testing.clock import SimClock
 from tests.sim.journal.rig import A, B, Rig, on_virtual_time

@@ -199,7 +199,7 @@ async def test_one_budget_bounds_all_tails_and_an_idle_node_frees_it():
 @on_virtual_time
 async def test_a_busy_tail_writes_steadily_and_reuses_its_memory(monkeypatch):
     started, most_owed = [], 0
-    monkeypatch.setattr("logd.runtime.records.tail_writer.LOOK_MS", 3_000_000)
+    monkeypatch.setattr("logd.runtime.writer.tail_writer.LOOK_MS", 3_000_000)
     config = replace(LOG_CONFIG, segment_bytes=64 * MIB)
     monkeypatch.setattr("tests.sim.journal.rig.LOG_CONFIG", config)
     monkeypatch.setattr(MemoryFile, "start_writeback", lambda _, *block: started.append(block))

@@ -8,8 +8,8 @@ import pytest
 from logd_wire import read_header
 from logd_wire.batch import TRANSACTIONAL_BIT
 
-from logd.runtime.replicas import producer_cache
-from logd.runtime.replicas.producer_cache import bound_cached_producers, cached_max_of
+from logd.runtime.partitions import producer_cache
+from logd.runtime.partitions.producer_cache import bound_cached_producers, cached_max_of
 from logd.storage.idle_producers import IdleProducers
 from tests.sim.journal.rig import on_virtual_time, warm
 from tests.support.driver_bench import append

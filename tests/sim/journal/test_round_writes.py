@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 from logd_wire.errors import StorageFullError
 
-from logd.runtime.records.disk_operations import RUN_BATCHES_MAX
 from logd.runtime.write_list import WriteList
+from logd.runtime.writer.disk_operations import RUN_BATCHES_MAX
 from logd.testing.disk import DiskLatency
 from tests.sim.journal.rig import LARGE, A, B, Rig, journal_files, on_virtual_time
 from tests.support.needs import compiled_only

@@ -24,13 +24,13 @@ from logd.queues import decisions, jobs, key_search
 from logd.queues.containers import offsets, wide_set
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
+from logd.runtime.budget import ByteBudget
 from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.queues import coordinator, driver, link
 from logd.runtime.queues.codec import decode_turn
-from logd.runtime.records.budget import ByteBudget
-from logd.runtime.records.disk_operations import reply_to
 from logd.runtime.steady_clock import SteadyClock
+from logd.runtime.writer.disk_operations import reply_to
 from logd.storage import MemoryFiles
 from logd.testing.clock import SimClock
 from logd.testing.loop import VirtualLoop

@@ -24,9 +24,9 @@ from logd_wire.errors import (
 
 from logd.model.ids import TopicPartitionId
 from logd.runtime.queues import loading
-from logd.runtime.records.acknowledgements import Acknowledgements
-from logd.runtime.records.outcomes import ProduceOutcome
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.acknowledgements import Acknowledgements
+from logd.runtime.replicas.outcomes import ProduceOutcome
+from logd.runtime.replicas.partition import Partition
 from logd.storage import Appended
 
 _SEGMENT_BATCHES = 16

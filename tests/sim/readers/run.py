@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from logd_wire.errors import LogdError
 
-from logd.runtime.records.shared_reads import KEPT_BYTES_MAX
+from logd.runtime.readers.shared_reads import KEPT_BYTES_MAX
 from logd.testing import run
 from logd.testing.rng import SimRng
 from tests.sim.commands import Command

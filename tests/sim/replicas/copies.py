@@ -19,7 +19,7 @@ from functools import lru_cache
 from logd_wire import decode_batch, iter_headers
 from logd_wire.errors import LogdError
 
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.storage import LogView
 from logd.testing.process import SimProcess
 from tests.sim import keyed

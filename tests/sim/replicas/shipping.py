@@ -13,10 +13,10 @@ from unittest.mock import patch
 
 from logd.native import IS_COMPILED
 from logd.rpc.peers.replica_codec import unpack_positions
-from logd.runtime.records.replica import Replica
-from logd.runtime.replicas.replica_fetcher import _Copying, _LeaderLink
-from logd.runtime.replicas.replica_reads import FRAME_BYTES
-from logd.runtime.replicas.replica_server import ReplicaSession
+from logd.runtime.replicas.replica import Replica
+from logd.runtime.replication.replica_fetcher import _Copying, _LeaderLink
+from logd.runtime.replication.replica_reads import FRAME_BYTES
+from logd.runtime.replication.replica_server import ReplicaSession
 from logd.storage.sync import STAGED_BYTES_MAX
 
 _WAKES_OF_BOTH = (

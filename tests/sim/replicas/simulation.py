@@ -18,7 +18,7 @@ from typing import TextIO, TypeVar
 
 from logd_wire import decode_batch, iter_headers
 
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.testing.clock import SimClock
 from logd.testing.cluster import address_of
 from logd.testing.loop import VirtualLoop

@@ -18,7 +18,7 @@ from logd_wire.errors import ErrorCode
 
 from logd.metadata import PartitionImage
 from logd.model.ids import TopicId, TopicPartitionId
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.testing.network import SimConnection
 from logd.testing.process import SimProcess
 from tests.sim.coverage import Sometimes

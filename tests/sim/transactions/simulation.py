@@ -17,7 +17,7 @@ from typing import TextIO
 from unittest.mock import patch
 
 from logd.runtime.groups import coordinator as groups
-from logd.runtime.records.partition import Partition
+from logd.runtime.replicas.partition import Partition
 from logd.runtime.transactions import coordinator, hanging
 from logd.testing.clock import SimClock
 from logd.testing.cluster import address_of

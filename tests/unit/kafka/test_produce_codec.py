@@ -11,7 +11,7 @@ from logd.kafka.framing import decode_request, encode_response
 from logd.kafka.primitives import MalformedError
 from logd.kafka.produce_codec import PRODUCE, read_fields, write_success
 from logd.native import IS_COMPILED, compiled
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome
 from tests.support.kafka import frame, producing
 from tests.support.needs import compiled_only
 

@@ -57,7 +57,7 @@ from logd.metadata.elections import is_last
 from logd.metadata.records import PartitionChanged, VotersChanged
 from logd.model.ids import NO_NODE, DirectoryId, NodeId, TopicId, TopicPartitionId
 from logd.runtime.quorum.record_codec import decode_metadata_record, encode_metadata_record
-from logd.runtime.replicas.isr_proposals import is_refusal
+from logd.runtime.replication.isr_proposals import is_refusal
 from tests.support.image_problems import find_problems
 from tests.support.samples import examples
 from tests.unit.metadata.disks import Disk, ends_asked_for, id_of, left_in

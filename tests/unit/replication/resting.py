@@ -19,7 +19,7 @@ from logd.replication import (
     Shipped,
     Tick,
 )
-from logd.runtime.records.replica import RESTING_LAG_PARTS
+from logd.runtime.replicas.replica import RESTING_LAG_PARTS
 from tests.unit.replication.rig import LAG_MS
 
 RESTING_LAG_MS = LAG_MS // RESTING_LAG_PARTS

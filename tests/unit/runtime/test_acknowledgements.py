@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from logd_wire.errors import NotLeaderError
 
-from logd.runtime.records.acknowledgements import Acknowledgements
-from logd.runtime.records.disk_operations import reply_to
+from logd.runtime.replicas.acknowledgements import Acknowledgements
+from logd.runtime.writer.disk_operations import reply_to
 
 
 def a_future() -> asyncio.Future[Any]:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from logd.runtime.records.budget import ByteBudget, ConnectionBudget
+from logd.runtime.budget import ByteBudget, ConnectionBudget
 from tests.support.loops import settle
 
 

@@ -15,7 +15,7 @@ from logd_wire.errors import (
     StorageFullError,
 )
 
-from logd.runtime.records.disk_queue import ROUND_BYTES
+from logd.runtime.writer.disk_queue import ROUND_BYTES
 from logd.storage import Ledger, MemoryFiles
 from tests.sim.rot import corrupt
 from tests.support.driver_bench import Bench, Target, append_copied

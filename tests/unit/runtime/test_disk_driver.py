@@ -14,10 +14,10 @@ from logd_wire.errors import (
     StorageFullError,
 )
 
-from logd.runtime.records.control_types import QUEUE_TURN, ControlType
-from logd.runtime.records.disk_driver import LEDGER_DELAY_MS
-from logd.runtime.records.disk_rounds import SYNC_GROUPS_MAX
-from logd.runtime.records.work_apart import CALLS_MAX
+from logd.runtime.writer.control_types import QUEUE_TURN, ControlType
+from logd.runtime.writer.disk_driver import LEDGER_DELAY_MS
+from logd.runtime.writer.disk_rounds import SYNC_GROUPS_MAX
+from logd.runtime.writer.work_apart import CALLS_MAX
 from tests.support.driver_bench import Bench, Target
 from tests.support.loops import settle
 

@@ -6,8 +6,8 @@ import pytest
 from logd_wire import read_header
 from logd_wire.errors import InvalidRecordError
 
-from logd.runtime.records.disk_operations import RUN_BATCHES_MAX, RUN_BYTES_MAX
-from logd.runtime.records.disk_queue import ROUND_BATCHES, ROUND_CALLS_MAX, SHORT_RUN_BATCHES
+from logd.runtime.writer.disk_operations import RUN_BATCHES_MAX, RUN_BYTES_MAX
+from logd.runtime.writer.disk_queue import ROUND_BATCHES, ROUND_CALLS_MAX, SHORT_RUN_BATCHES
 from tests.support.driver_bench import Bench, Target
 from tests.support.kafka import batch
 from tests.support.loops import settle

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from logd_wire.errors import UnknownTopicError
 
-from logd.runtime.records.fetch_session import CheckPartition, FetchSession
-from logd.runtime.records.partition import Partition
+from logd.runtime.readers.fetch_session import CheckPartition, FetchSession
+from logd.runtime.replicas.partition import Partition
 from tests.unit.runtime.test_fetch_session import TOPIC, Node, offsets, put, read
 
 COUNT = 40

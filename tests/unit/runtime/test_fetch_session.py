@@ -19,8 +19,8 @@ from logd.metadata import PartitionImage
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
 from logd.model.topic_config import parse_topic_config
 from logd.observe import ApiMeter, Traffic
-from logd.runtime.records.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget
-from logd.runtime.records.fetch_session import (
+from logd.runtime.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget
+from logd.runtime.readers.fetch_session import (
     RECENT_BYTES_MAX,
     RECENT_MS,
     SUBSCRIPTIONS_MAX,
@@ -28,8 +28,8 @@ from logd.runtime.records.fetch_session import (
     FetchFrame,
     FetchSession,
 )
-from logd.runtime.records.partition import Partition
-from logd.runtime.records.waiting_readers import WaitingReaders
+from logd.runtime.readers.waiting_readers import WaitingReaders
+from logd.runtime.replicas.partition import Partition
 from logd.storage import LogConfig, MemoryFiles, create_log
 from tests.support.loops import settle
 from tests.support.partitions import alone

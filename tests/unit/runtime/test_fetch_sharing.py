@@ -8,11 +8,11 @@ from functools import partial
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.runtime.records.fetch_once import STEP_POSITIONS, OnceFetcher
-from logd.runtime.records.fetch_positions import Position, Terms
-from logd.runtime.records.reader_listeners import STEP_LISTENERS
-from logd.runtime.records.shared_reads import KEPT_BYTES_MAX
-from logd.runtime.records.waiting_readers import LINGER_MS_MAX, LINGER_PARTITIONS_MIN
+from logd.runtime.readers.fetch_once import STEP_POSITIONS, OnceFetcher
+from logd.runtime.readers.fetch_positions import Position, Terms
+from logd.runtime.readers.reader_listeners import STEP_LISTENERS
+from logd.runtime.readers.shared_reads import KEPT_BYTES_MAX
+from logd.runtime.readers.waiting_readers import LINGER_MS_MAX, LINGER_PARTITIONS_MIN
 from tests.support.loops import settle
 from tests.unit.runtime.test_fetch_session import TOPIC, Node, put, read
 

@@ -46,7 +46,7 @@ from logd.runtime.groups.parked_heartbeats import ParkedHeartbeats
 from logd.runtime.groups.patterns import compile_pattern
 from logd.runtime.machines.driver import MachineContext
 from logd.runtime.machines.log import encode_decision
-from logd.runtime.records.outcomes import ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome
 from logd.storage import ReadResult
 
 T = TypeVar("T")

@@ -6,8 +6,8 @@ from logd_wire.batch import as_control
 from logd_wire.errors import CorruptBatchError
 from logd_wire.limits import BATCH_HEADER_BYTES, BATCH_RECORDS_MAX
 
-from logd.runtime.records.id_gaps import headers_around_gaps, id_gap
-from logd.runtime.replicas.log_copies import _adopted
+from logd.runtime.partitions.log_copies import _adopted
+from logd.runtime.replicas.id_gaps import headers_around_gaps, id_gap
 
 FULL = BATCH_RECORDS_MAX
 ENDS = [1, FULL, FULL + 1, 2 * FULL, 300 * FULL, 300 * FULL + 7]

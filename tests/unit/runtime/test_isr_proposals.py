@@ -7,7 +7,7 @@ import pytest
 from logd_wire.errors import ErrorCode, error_for
 
 from logd.replication import ProposeIsr
-from logd.runtime.replicas.isr_proposals import IN_FLIGHT_MAX, IsrProposals
+from logd.runtime.replication.isr_proposals import IN_FLIGHT_MAX, IsrProposals
 
 
 def propose_for(count, submit):

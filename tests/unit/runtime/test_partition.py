@@ -18,8 +18,8 @@ from logd_wire.errors import (
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.topic_config import parse_topic_config
 from logd.runtime.adapters import SystemClock
-from logd.runtime.records.replica import HAND_OVER_MS
-from logd.runtime.replicas.trimming import trim
+from logd.runtime.replicas.replica import HAND_OVER_MS
+from logd.runtime.retention.trimming import trim
 from tests.sim.rot import corrupt
 from tests.support.driver_bench import Target
 from tests.support.loops import settle

@@ -11,7 +11,7 @@ import pytest
 
 from logd.metadata import ClusterImage, MetadataSettings, PartitionImage, TopicImage
 from logd.model.ids import LeaderEpoch, NodeId, TopicId, TopicPartitionId
-from logd.runtime.replicas.partitions import Partitions
+from logd.runtime.partitions.partitions import Partitions
 from logd.storage.memory_files import MemoryFiles
 from tests.unit.metadata.samples import create, machine_with_nodes
 

@@ -7,10 +7,10 @@ from logd_wire import read_header
 from logd_wire.batch import as_control
 from logd_wire.errors import StorageFullError
 
-from logd.runtime.records.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
-from logd.runtime.records.disk_operations import QueuedAppend, QueuedCopy
-from logd.runtime.records.free_space import check_room
-from logd.runtime.records.queue_stream import Tail, count_unread, find_tail, read_jobs
+from logd.runtime.readers.queue_stream import Tail, count_unread, find_tail, read_jobs
+from logd.runtime.writer.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
+from logd.runtime.writer.disk_operations import QueuedAppend, QueuedCopy
+from logd.runtime.writer.free_space import check_room
 from tests.unit.storage.kit import append, create, make_batch
 
 JOBS = make_batch(3, timestamp=1000)

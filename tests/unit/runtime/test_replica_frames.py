@@ -9,10 +9,10 @@ import pytest
 from logd_wire import read_header
 
 from logd.model.ids import LeaderEpoch, TopicPartitionId
-from logd.runtime.records.fetch_session import RECENT_MS
+from logd.runtime.readers.fetch_session import RECENT_MS
 from logd.runtime.replica_frames import STEP_PARTITIONS, ReplicaPosition
-from logd.runtime.replicas.replica_reads import CHUNK_BYTES, FRAME_BYTES, FRAME_READS_MAX
-from logd.runtime.replicas.replica_server import (
+from logd.runtime.replication.replica_reads import CHUNK_BYTES, FRAME_BYTES, FRAME_READS_MAX
+from logd.runtime.replication.replica_server import (
     BACKLOG_WAIT_MS,
     NEWS_JOINS_MS,
     PACED_MS,

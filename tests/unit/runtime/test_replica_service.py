@@ -10,7 +10,7 @@ import pytest
 
 from logd.model.ids import LeaderEpoch, NodeId
 from logd.runtime.replica_frames import ReplicaChunk, ReplicaPosition
-from logd.runtime.replicas.replica_server import ReplicaService
+from logd.runtime.replication.replica_server import ReplicaService
 from tests.support.loops import settle
 from tests.support.replica_sessions import KEY, Rig, offsets
 

@@ -10,7 +10,7 @@ from logd_wire.errors import ErrorCode, NotLeaderError, StorageFailedError
 
 from logd.model.ids import LeaderEpoch, NodeId, TopicPartitionId
 from logd.runtime.replica_frames import EpochEnd, ReplicaPosition
-from logd.runtime.replicas.replica_server import CHUNK_BYTES, NEWS_DELAY_MS
+from logd.runtime.replication.replica_server import CHUNK_BYTES, NEWS_DELAY_MS
 from tests.support.loops import settle
 from tests.support.partitions import NODE_EPOCHS, led_by
 from tests.support.replica_sessions import KEY, Rig, offsets

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from logd.runtime.replicas.ticks import PATROL_PARTITIONS, TICK_MS, TICK_PORTION, Ticks
+from logd.runtime.replication.ticks import PATROL_PARTITIONS, TICK_MS, TICK_PORTION, Ticks
 from tests.support.loops import settle
 from tests.support.partitions import LAG_MS, ReplicatedBench, led_by
 

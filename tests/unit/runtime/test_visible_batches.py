@@ -19,8 +19,8 @@ from logd_wire.batch import as_control
 from logd_wire.control import encode_marker
 from logd_wire.limits import KIB, MIB
 
-from logd.runtime.records.control_types import PLACEHOLDER, QUEUE_TURN
-from logd.runtime.records.visible_batches import SKIPPED_BYTES_MAX, read_visible
+from logd.runtime.readers.visible_batches import SKIPPED_BYTES_MAX, read_visible
+from logd.runtime.writer.control_types import PLACEHOLDER, QUEUE_TURN
 from logd.storage import ReadResult
 from tests.unit.storage.compaction_kit import batch_of
 
