@@ -27,9 +27,9 @@ from logd.amqp.token_watch import TokenWatch
 from logd.amqp.wire import Wire
 from logd.model.access import ANONYMOUS, USER_PREFIX
 from logd.model.node_status import ConnectionStatus, ListenerStatus
+from logd.node.listeners.tcp_listener import CONTENDED_TIMEOUT_MS, LOGIN_TIMEOUT_MS, STOP_TIMEOUT_MS
 from logd.node.logins.origin import Origin, peer_name
-from logd.node.scheduler import Share
-from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS, LOGIN_TIMEOUT_MS, STOP_TIMEOUT_MS
+from logd.node.network.scheduler import Share
 from logd.runtime.pacing import Pacer
 from logd.runtime.rates import TOO_MANY_STRAGGLERS
 from logd.runtime.signal import wait_until

@@ -29,7 +29,7 @@ from logd.model.quotas import Measure
 from logd.model.topology import QueueRef
 from logd.model.vhosts import located
 from logd.model.work import SessionOptions
-from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
+from logd.node.services.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 from logd.runtime.messages.subscription import Delivery, Subscription
 from logd.runtime.pacing import gather_paced
 

@@ -15,7 +15,7 @@ from logd.amqp.unused_arguments import warn_of_unused
 from logd.model.amqp_values import Table
 from logd.model.declarations import QUEUE_ARGUMENTS, binding_arguments
 from logd.model.topology import DELAYED, Binding
-from logd.node.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
+from logd.node.services.consumer_timeouts import TIMEOUT_ARGUMENT, timeout_ms_of
 
 
 class Declaring:

@@ -24,9 +24,9 @@ from logd.amqp.wire import READ_BYTES, Wire
 from logd.model.node_config import LimitsSection
 from logd.model.quotas import Measure
 from logd.node.client_warnings import Warnings
-from logd.node.messages import MessageSession
-from logd.node.scheduler import Share
-from logd.node.services import Services
+from logd.node.network.scheduler import Share
+from logd.node.services.messages import MessageSession
+from logd.node.services.services import Services
 from logd.runtime.budget import Tally
 from logd.runtime.ports import Clock
 from logd.runtime.rates import Throttle

@@ -11,7 +11,7 @@ from logd_wire.errors import ErrorCode
 
 from logd.model.amqp_values import SHORT_BYTES_MAX, MalformedError
 from logd.node.incidents import presentable
-from logd.node.topology import QueueLockedError
+from logd.node.services.topology import QueueLockedError
 
 
 class Code(IntEnum):

@@ -25,7 +25,7 @@ from logd.model.vhosts import DEFAULT_VHOST
 from logd.node.logins.origin import Origin
 from logd.node.logins.sasl import PLAIN, Sasl
 from logd.node.logins.service import Login, LoginService
-from logd.node.scheduler import Share
+from logd.node.network.scheduler import Share
 
 CHANNELS_MAX: Final = 2_047
 HEARTBEAT_S: Final = 60

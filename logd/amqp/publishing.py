@@ -36,7 +36,7 @@ from logd.model.amqp_properties import (
 from logd.model.amqp_values import to_text
 from logd.model.delay_queues import NoDelayQueueError
 from logd.model.messages import Message, to_message
-from logd.node.parcels import RoutedMessage
+from logd.node.services.parcels import RoutedMessage
 
 PUBLISH_ID: Final = methods.id_of(methods.PUBLISH)
 COPIES_PER_STEP: Final = 2_000

@@ -12,10 +12,10 @@ from logd.amqp.connection import AmqpConnection
 from logd.amqp.edge import AmqpEdge
 from logd.model.node_config import LimitsSection
 from logd.model.node_status import ListenerStatus
+from logd.node.listeners.tcp_listener import TcpListener
 from logd.node.logins.origin import ON_LOOPBACK, LoginPolicy, Origin
-from logd.node.scheduler import Scheduler
-from logd.node.services import Services
-from logd.node.tcp_listener import TcpListener
+from logd.node.network.scheduler import Scheduler
+from logd.node.services.services import Services
 from logd.runtime.ports import Clock
 
 if TYPE_CHECKING:

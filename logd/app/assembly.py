@@ -30,8 +30,8 @@ from logd.http.watch import NodeWatch
 from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.model.tier_settings import TierSection
 from logd.model.usage import UsageProblem
+from logd.node.network.reserved_ports import Reserved, reserved_ports
 from logd.node.node import Node
-from logd.node.sockets import Reserved, reserved_ports
 from logd.rpc.memory import share_heaps
 from logd.rpc.peers.network import PeerNetwork
 from logd.rpc.peers.transport import RpcPeerTransport

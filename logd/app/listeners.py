@@ -24,11 +24,11 @@ from logd.kafka.server import KafkaServer
 from logd.model.ids import NodeId
 from logd.model.node_config import NodeConfig
 from logd.model.open_files import LOCAL_SOCKETS, FileShares, share_open_files
-from logd.node.admission import CallLimits
-from logd.node.catching_up import SlowedConnection, catch_up
+from logd.node.listeners.call_limits import CallLimits
+from logd.node.listeners.catching_up import SlowedConnection, catch_up
 from logd.node.logins.origin import LoginPolicy
+from logd.node.network.reserved_ports import Reserved, choosing
 from logd.node.node import Node
-from logd.node.sockets import Reserved, choosing
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.identity import ClientIdentity, LocalIdentity
 from logd.rpc.methods import SERVICES, build_methods

@@ -19,8 +19,8 @@ from logd.app.assembly import running_on
 from logd.app.collector import collect_regularly, spare_the_collector
 from logd.model.listeners import ListenersSection
 from logd.model.node_config import NodeConfig, NodeConfigEntry
+from logd.node.network.reserved_ports import Reserved, reserved_ports
 from logd.node.node import Node, remedy_for
-from logd.node.sockets import Reserved, reserved_ports
 from logd.platform.resources import allow_open_files, grow_descriptor_table
 
 _logger = logging.getLogger("logd.node")

@@ -17,7 +17,7 @@ from logd_wire.errors import ConfigError, InvalidConfigError
 
 from logd.model.node_config import load_node_config
 from logd.model.security_settings import schema_registry_url
-from logd.node.sockets import reserved_ports
+from logd.node.network.reserved_ports import reserved_ports
 
 _DEFAULTS: Final = {
     "auto.create.topics.enable": "true",

@@ -24,7 +24,7 @@ import h11
 
 from logd.http.messages import Request, Response, text_response
 from logd.node.logins.origin import Origin, certificate_names, peer_name
-from logd.node.tls_transport import connect_accepted
+from logd.node.network.tls_transport import connect_accepted
 
 _logger = logging.getLogger("logd.http")
 

@@ -14,7 +14,7 @@ from logd.model.addresses import is_loopback
 from logd.model.node_config import NodeConfig
 from logd.node.incidents import presentable
 from logd.node.logins.origin import LoginPolicy
-from logd.node.services import Services
+from logd.node.services.services import Services
 from logd.observe import RequestMeters
 from logd.registry.answers import RegistryResponse, refusal
 from logd.registry.api import RegistryApi

@@ -9,7 +9,7 @@ from contextlib import suppress
 from ssl import SSLContext
 
 from logd.http.connection import HttpConnection, HttpHandler, HttpLimits
-from logd.node.accepting import Acceptor
+from logd.node.network.accepting import Acceptor
 
 _BACKLOG = 64
 

@@ -13,10 +13,10 @@ from logd.http.sync_times import SyncTimes
 from logd.model.ids import format_id
 from logd.model.node_config import NodeConfig
 from logd.model.security_settings import exposed_listeners
-from logd.node.cluster import NodeCondition
 from logd.node.gauges import serving_facts
 from logd.node.node import Node
-from logd.node.services import Services
+from logd.node.services.cluster import NodeCondition
+from logd.node.services.services import Services
 from logd.observe import Meters, NodeFacts, NodePhase, Reason, find_reasons
 from logd.observe.readiness import find_disk_reasons
 from logd.observe.software import SoftwareLabels

@@ -21,7 +21,7 @@ from logd.kafka.fetch_codec import (
 )
 from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
-from logd.node.poller import PositionReader
+from logd.node.services.poller import PositionReader
 from logd.runtime.pacing import Pausing
 from logd.runtime.readers.fetch_positions import Terms
 

@@ -15,7 +15,7 @@ from typing import Final, cast
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
 from logd.kafka.fetch_codec import FetchLayout, RequestedTopic
-from logd.node.poller import PositionReader
+from logd.node.services.poller import PositionReader
 from logd.runtime.pacing import Pausing, pause_if_due
 from logd.runtime.readers.fetch_positions import Position
 from logd.runtime.replicas.partition import Partition

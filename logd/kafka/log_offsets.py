@@ -12,7 +12,7 @@ from logd.kafka.edge import Api, KafkaCall
 from logd.kafka.errors import Code, code_of
 from logd.node.checks import check_count
 from logd.node.limits import OFFSET_QUERIES_MAX
-from logd.node.new_partitions import PartitionWait
+from logd.node.services.new_partitions import PartitionWait
 from logd.runtime.pacing import Pacer
 from logd.runtime.readers.offset_lookup import OffsetTarget
 

@@ -22,9 +22,9 @@ from logd.model.access import Resource
 from logd.model.names import TRANSACTION_TOPIC, is_internal
 from logd.model.restore_source import RestoringError
 from logd.node.checks import check_count
-from logd.node.cluster import ClusterView
-from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
 from logd.node.limits import TOPICS_MAX
+from logd.node.services.cluster import ClusterView
+from logd.node.services.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
 from logd.runtime.pacing import SMALL_ITEMS_AT_ONCE, Pacer
 
 _BROKER_ENDPOINTS: Final = 1

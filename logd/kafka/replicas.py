@@ -15,7 +15,7 @@ from logd.kafka.errors import Code, message_of
 from logd.metadata import PartitionImage, TopicImage
 from logd.model.access import Operation
 from logd.model.ids import NO_NODE
-from logd.node.topics import DESCRIBED_AT_ONCE, Move
+from logd.node.services.topics import DESCRIBED_AT_ONCE, Move
 from logd.runtime.pacing import Pacer
 
 _PREFERRED_ELECTION: Final = 0

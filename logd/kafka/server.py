@@ -16,14 +16,14 @@ from logd.kafka.connection import ConnectionPhase, KafkaConnection, Shared
 from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.kafka.stream import RUN_BYTES, ReadAhead
 from logd.model.node_config import LimitsSection
-from logd.node.logins.origin import ON_LOOPBACK, LoginPolicy, Origin
-from logd.node.scheduler import Scheduler, Share
-from logd.node.tcp_listener import (
+from logd.node.listeners.tcp_listener import (
     CONTENDED_TIMEOUT_MS,
     LOGIN_TIMEOUT_MS,
     STOP_TIMEOUT_MS,
     TcpListener,
 )
+from logd.node.logins.origin import ON_LOOPBACK, LoginPolicy, Origin
+from logd.node.network.scheduler import Scheduler, Share
 
 if TYPE_CHECKING:
     from ssl import SSLContext

@@ -16,7 +16,7 @@ from logd_wire.records import Buffer
 from logd.kafka.fetch_table import FetchTable, Row, is_zstd
 from logd.native import compiled
 from logd.node import limits
-from logd.node.poller import PositionReader
+from logd.node.services.poller import PositionReader
 from logd.runtime.budget import OWN_BYTES, RESERVE_BYTES
 from logd.runtime.readers.fetch_once import RESPONSE_BYTES_MAX
 from logd.runtime.readers.waiting_readers import BYTES_PER_US, NEXT_REQUEST_US

@@ -9,7 +9,7 @@ from http import HTTPStatus
 from logd.model.rabbitmq_json import JsonObject
 from logd.model.vhosts import check_full_name, full_name
 from logd.node.caller import Caller
-from logd.node.services import Services
+from logd.node.services.services import Services
 from logd.observe.readiness import Reason
 from logd.runtime.ports import Clock
 

@@ -36,9 +36,9 @@ from logd.model.node_config import NodeConfig, NodeConfigEntry
 from logd.node.broker import Broker, NodeIdentity
 from logd.node.gauges import Gauges, measure
 from logd.node.logins.founding import Founding
-from logd.node.metered_scheduler import MeteredScheduler
-from logd.node.services import Services
-from logd.node.socket_buffers import SocketBuffers
+from logd.node.network.metered_scheduler import MeteredScheduler
+from logd.node.network.socket_buffers import SocketBuffers
+from logd.node.services.services import Services
 from logd.observe import Meters, NodeFacts, NodePhase
 from logd.runtime.calendar_clock import CalendarClock
 from logd.runtime.cluster.formation import Formation, founding_level

@@ -8,7 +8,7 @@ from typing import Final
 
 from logd.model.schemas import SchemaError
 from logd.node.caller import Caller
-from logd.node.services import Services
+from logd.node.services.services import Services
 from logd.registry.answers import RegistryResponse, refusal, success
 from logd.registry.requests import MalformedError, RegistryCall
 from logd.registry.routes import ROUTES, Route

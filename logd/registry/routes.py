@@ -18,7 +18,7 @@ from logd.model.schemas import (
     SchemaType,
     SubjectSchema,
 )
-from logd.node.schemas import SchemaService
+from logd.node.services.schemas import SchemaService
 from logd.registry.requests import MalformedError, RegistryCall
 
 #: Many versions may share one large schema, so a list can be far larger than the registry.

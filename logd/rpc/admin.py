@@ -24,7 +24,7 @@ from logd.model.topic_config import (
 )
 from logd.node.caller import Caller
 from logd.node.incidents import presentable
-from logd.node.topics import Move
+from logd.node.services.topics import Move
 from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto

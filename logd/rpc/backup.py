@@ -16,9 +16,9 @@ from logd.metadata.mirrors import AlterMirror
 from logd.metadata.restore import Restore, RestoreStep
 from logd.model.ids import TopicId, TopicPartitionId
 from logd.model.originals import Original
-from logd.node.backups import LogWrite
 from logd.node.caller import Caller
 from logd.node.checks import check_range
+from logd.node.services.backups import LogWrite
 from logd.rpc.edge import Edge
 from logd.runtime.quorum.image_codec import encode_image
 from logd.runtime.quorum.record_codec import decode_metadata_record

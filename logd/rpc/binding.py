@@ -18,8 +18,8 @@ from logd_wire.joined import Outgoing
 from logd_wire.limits import KIB, LARGE_MESSAGE_BYTES_MAX
 
 from logd.model.access import User
-from logd.node.admission import Calls, shutting_down
 from logd.node.incidents import presentable
+from logd.node.listeners.call_limits import Calls, shutting_down
 from logd.node.logins.service import Login
 from logd.observe import ApiMeter, RequestMeters
 from logd.rpc.api import (

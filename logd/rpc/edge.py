@@ -14,7 +14,7 @@ from logd_wire.errors import NotCoordinatorError
 from logd.metadata import PartitionImage
 from logd.metadata.image import NodeImage
 from logd.model.ids import NodeId
-from logd.node.services import Services
+from logd.node.services.services import Services
 from logd.observe import RequestMeters
 from logd.runtime.ports import Clock
 

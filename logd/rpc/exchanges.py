@@ -17,7 +17,7 @@ from logd.model.topology import Binding, Exchange
 from logd.model.vhosts import DEFAULT_VHOST, check_full_name, check_vhost, split_name
 from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, check_range
-from logd.node.single_publish import publish
+from logd.node.services.single_publish import publish
 from logd.rpc.edge import Edge
 from logd.runtime.pacing import Pacer
 

@@ -22,8 +22,8 @@ from logd.model.clocks import date_of
 from logd.model.ids import TopicId
 from logd.model.share_windows import end_of, failed_in, finished_in
 from logd.model.transactions import Transactional
-from logd.node.groups import ByTopic
 from logd.node.incidents import presentable
+from logd.node.services.groups import ByTopic
 from logd.rpc.errors import to_proto
 from logd.runtime.groups.lag import Lag
 

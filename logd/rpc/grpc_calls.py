@@ -19,9 +19,9 @@ import grpc.aio
 from logd_wire.errors import AuthError, LogdError
 from logd_wire.shield import wake
 
-from logd.node.admission import shutting_down
+from logd.node.listeners.call_limits import shutting_down
 from logd.node.logins.origin import CertificateNames
-from logd.node.scheduler import Share
+from logd.node.network.scheduler import Share
 from logd.rpc.api import CLIENT_ID_HEADER, Certificate, ClientGone, Take, TakeBytes
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, status_of, trailers

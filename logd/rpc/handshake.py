@@ -18,9 +18,9 @@ from logd.node.checks import (
     INT32_MAX,
     check_range,
 )
-from logd.node.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
-from logd.node.large_batches import record_bytes_max
-from logd.node.topics import TopicService
+from logd.node.services.encoded_topics import SLICE_PARTITIONS, TOPIC_COST, EncodedTopics
+from logd.node.services.large_batches import record_bytes_max
+from logd.node.services.topics import TopicService
 from logd.rpc.api import Serialized
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto

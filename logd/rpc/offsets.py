@@ -13,8 +13,8 @@ from logd.node.caller import Caller
 from logd.node.checks import check_count
 from logd.node.incidents import presentable
 from logd.node.limits import OFFSET_QUERIES_MAX
-from logd.node.new_partitions import PartitionWait
-from logd.node.records import OffsetSpec
+from logd.node.services.new_partitions import PartitionWait
+from logd.node.services.records import OffsetSpec
 from logd.rpc.edge import Edge
 from logd.rpc.errors import to_proto
 from logd.runtime.pacing import Pacer

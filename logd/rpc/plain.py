@@ -25,7 +25,7 @@ from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 
 from logd.node.caller import Caller
-from logd.node.records import PlainRecords
+from logd.node.services.records import PlainRecords
 from logd.rpc.edge import Edge
 from logd.runtime.replicas.outcomes import Chunk
 

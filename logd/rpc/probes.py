@@ -16,8 +16,8 @@ from google.protobuf.message import Message
 from grpc_health.v1 import health, health_pb2
 from grpc_reflection.v1alpha import reflection, reflection_pb2
 
-from logd.node.admission import Calls
 from logd.node.caller import Caller
+from logd.node.listeners.call_limits import Calls
 from logd.rpc.api import ClientGone
 from logd.rpc.binding import only_request, told
 from logd.rpc.grpc_calls import Context, GrpcCall, ShareOf, abort, known_share

@@ -15,8 +15,8 @@ from logd_proto.v1 import log_pb2
 from logd_wire.errors import InvalidRequestError, OverloadedError
 from logd_wire.limits import PART_BYTES
 
-from logd.node.tcp_listener import CONTENDED_TIMEOUT_MS
-from logd.node.writer import Batch, Writer
+from logd.node.listeners.tcp_listener import CONTENDED_TIMEOUT_MS
+from logd.node.services.produce_writer import Batch, Writer
 from logd.rpc.api import ServerStream
 from logd.runtime.budget import ByteBudget
 

@@ -12,7 +12,7 @@ from logd_wire.errors import ShuttingDownError
 
 from logd.model.work import JobNote, JobProgress
 from logd.node.caller import Caller
-from logd.node.worker_link import WorkerLink
+from logd.node.services.worker_link import WorkerLink
 from logd.queues.listing import JobDescription
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge

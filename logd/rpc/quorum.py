@@ -12,7 +12,7 @@ from logd.model.access import ANONYMOUS, USER_PREFIX
 from logd.model.ids import LogIndex, format_id
 from logd.model.shortages import ADVICE
 from logd.node.caller import Caller
-from logd.node.cluster import ClusterView
+from logd.node.services.cluster import ClusterView
 from logd.rpc.edge import Edge
 from logd.rpc.handshake import nodes
 from logd.runtime.pacing import Pacer

@@ -12,10 +12,10 @@ from google.protobuf.internal import api_implementation
 from logd_wire.errors import ConfigError
 from logd_wire.limits import KIB, LARGE_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX
 
-from logd.node.admission import CallLimits, Calls
-from logd.node.client_calls import ClientCalls
-from logd.node.connections import Connections
-from logd.node.scheduler import Scheduler
+from logd.node.listeners.call_limits import CallLimits, Calls
+from logd.node.listeners.client_calls import ClientCalls
+from logd.node.network.scheduler import Scheduler
+from logd.node.services.connections import Connections
 from logd.observe import RequestMeters
 from logd.rpc.api import URGENT_METHODS, Methods
 from logd.rpc.binding import bind

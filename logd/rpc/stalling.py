@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 from logd_wire.errors import ErrorCode
 
-from logd.node.cluster import ClusterService
+from logd.node.services.cluster import ClusterService
 from logd.rpc.api import Methods, StreamMethod, UnaryMethod
 
 M = TypeVar("M", UnaryMethod, StreamMethod)

@@ -13,8 +13,8 @@ from logd_wire.limits import MIB, WORK_LANES_MAX
 
 from logd.model.work import WorkAttach, WorkRequest, WorkResponse
 from logd.node.checks import check_count
-from logd.node.queues import QueueService
-from logd.node.worker_link import WorkerLink
+from logd.node.services.queues import QueueService
+from logd.node.services.worker_link import WorkerLink
 from logd.rpc.api import ServerStream
 from logd.rpc.errors import to_proto
 from logd.rpc.work_frames import fields_of, first_frame, joined_lane, later_frame

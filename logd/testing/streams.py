@@ -22,8 +22,8 @@ from logd_wire.errors import TimeoutError as LogdTimeoutError
 from logd_wire.joined import Outgoing
 
 from logd.fairness import Account
-from logd.node.admission import shutting_down
 from logd.node.caller import Caller
+from logd.node.listeners.call_limits import shutting_down
 from logd.rpc.api import ClientGone, Methods, Serialized, StreamMethod, Take, TakeBytes, UnaryMethod
 from logd.rpc.errors import to_proto
 from logd.rpc.parsing import parse_request

@@ -322,7 +322,7 @@ BUGS = (
     # Readers
     Bug(
         "a-fetch-keeps-the-right-that-it-began-with",
-        "logd/node/poller.py",
+        "logd/node/services/poller.py",
         "self._refuse_revoked(news)",
         "pass",
         simulation("readers.run", "0:12", "revoke"),

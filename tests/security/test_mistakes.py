@@ -12,7 +12,7 @@ from logd_client import Admin, Offset
 from logd_wire.errors import InvalidConfigError, LogdError
 
 from logd.node.audit import ROUTINE_LINES
-from logd.node.protection import check_may_destroy
+from logd.node.services.protection import check_may_destroy
 from logd.testing import run, serve
 from tests.support.raw_queue import ME, Raw
 from tests.support.replicated_topic import others

@@ -10,7 +10,7 @@ import pytest
 from logd_wire.errors import AuthError, LogdError
 
 from logd.metadata import SetUser
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
 from logd.runtime.readers.fetch_positions import Position, Terms
 from logd.testing import run

@@ -13,7 +13,7 @@ import uvloop
 from logd.http.messages import text_response
 from logd.http.server import HttpServer
 from logd.model.node_config import load_node_config
-from logd.node.tls_transport import connect_accepted
+from logd.node.network.tls_transport import connect_accepted
 from logd.tls.store import CertificateStore
 from tests.support.amqp_edge import amqp_node, publishing
 from tests.support.certificates import Authority

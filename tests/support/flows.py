@@ -9,7 +9,7 @@ from typing import NamedTuple
 from logd_wire import WireRecord, decode_batch, encode_batch
 
 from logd.model.work import JobFailure, WorkAttach, WorkRequest
-from logd.node.records import PlainRecords
+from logd.node.services.records import PlainRecords
 from logd.runtime.messages.forwarder import Forwarder
 from tests.support.rights import ROOT
 

@@ -18,8 +18,8 @@ from logd_wire.errors import LogdError
 from logd_wire.http2.status import ERROR_TRAILER
 from logd_wire.limits import LARGE_MESSAGE_BYTES_MAX
 
-from logd.node.admission import CallLimits
-from logd.node.services import Services
+from logd.node.listeners.call_limits import CallLimits
+from logd.node.services.services import Services
 from logd.rpc.api import Methods
 from logd.rpc.edge import Edge, ThreadOffload
 from logd.rpc.methods import SERVICES, build_methods

@@ -196,7 +196,7 @@ def _run(
 ) -> None:
     from logd.cli.actions.start_notes import note_codec, note_free_space, note_schemas, note_system
     from logd.cli.terminal.log_format import log_to_stderr
-    from logd.node.sockets import reserved_ports
+    from logd.node.network.reserved_ports import reserved_ports
 
     def ready(listeners: ListenersSection) -> None:
         note_free_space(config)

@@ -18,11 +18,11 @@ from logd_wire.http2.status import Code, Status
 from logd_wire.limits import KIB, MIB
 from logd_wire.shield import wake
 
-from logd.node.admission import shutting_down
+from logd.node.listeners.call_limits import shutting_down
 from logd.node.logins.origin import certificate_names
-from logd.node.scheduler import Share
-from logd.node.socket_transport import SocketTransport
-from logd.node.tls_transport import TlsTransport
+from logd.node.network.scheduler import Share
+from logd.node.network.socket_transport import SocketTransport
+from logd.node.network.tls_transport import TlsTransport
 from logd.rpc.api import CLIENT_ID_HEADER, URGENT_METHODS, Certificate, ClientGone, Take, TakeBytes
 from logd.rpc.binding import BoundMethod
 from logd.rpc.errors import details_of, no_such_method, status_of, to_proto

@@ -11,9 +11,9 @@ from ssl import SSLContext
 from typing import Final
 
 from logd.model.addresses import host_of
-from logd.node.accepting import Acceptor, listen_on
 from logd.node.logins.origin import peer_name
-from logd.node.scheduler import Share
+from logd.node.network.accepting import Acceptor, listen_on
+from logd.node.network.scheduler import Share
 from logd.platform.inner_sockets import InnerSockets, inner_sockets
 from logd.rpc.binding import BoundMethod
 from logd.rpc.http2.connection import ServerConnection, Timeouts

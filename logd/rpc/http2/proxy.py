@@ -11,8 +11,8 @@ from typing import Final
 from logd_wire.limits import KIB
 from logd_wire.platform.sockets import NO_SIGNAL
 
-from logd.node.scheduler import Share
-from logd.node.socket_buffers import Buffered
+from logd.node.network.scheduler import Share
+from logd.node.network.socket_buffers import Buffered
 
 #: What one direction holds at most.
 _STEP_BYTES: Final = 128 * KIB

@@ -8,8 +8,8 @@ from typing import Any, Final
 from google.protobuf.message import Message
 from logd_proto.v1 import peer_pb2 as pb
 
-from logd.node.admission import CallLimits
 from logd.node.caller import Caller
+from logd.node.listeners.call_limits import CallLimits
 from logd.rpc.api import Methods, ServerStream, StreamMethod, UnaryMethod
 from logd.rpc.peers.calls import PEER_METHODS, PeerMethod, decode_caller
 from logd.rpc.peers.codec import (

@@ -35,7 +35,12 @@ _SOURCE: Final = f"{Path(logd.__file__).parent}/"
 #: These are at the bottom of every stack, or only pass calls on.
 _CARRIERS: Final = (
     *("__main__", "cli/", "app/", "runtime/adapters", "runtime/pacing", "runtime/callbacks"),
-    *("node/scheduler", "node/metered_scheduler", "kafka/server", "kafka/connection"),
+    *(
+        "node/network/scheduler",
+        "node/network/metered_scheduler",
+        "kafka/server",
+        "kafka/connection",
+    ),
 )
 
 Stack = tuple[str, ...]

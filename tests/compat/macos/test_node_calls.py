@@ -118,7 +118,7 @@ async def test_no_port_is_bound_twice(tmp_path, monkeypatch):
 
     peer = f"127.0.0.1:{free_port()}"
     monkeypatch.setattr(socket.socket, "bind", bind_once)
-    monkeypatch.setattr("logd.node.sockets.CAN_BIND_TWICE", False)
+    monkeypatch.setattr("logd.node.network.reserved_ports.CAN_BIND_TWICE", False)
     listeners = {"grpc": "127.0.0.1:0", "peer": peer, "admin": "", "local": ""}
     flags = {f"listeners.{name}": address for name, address in listeners.items()}
     flags |= {"node.data_dir": str(tmp_path), "cluster.peers": f"1@{peer}"}

@@ -13,7 +13,7 @@ from logd.backups.folder import Folder
 from logd.cli.exits import UsageProblem
 from logd.cli.local import console_socket
 from logd.cli.local.cluster import _can_be_bound
-from logd.node.accepting import listen_on
+from logd.node.network.accepting import listen_on
 from logd.platform.ports import check_not_served
 from logd.storage.data_dir import _refuse_emptied, _refuse_orphans
 from logd.storage.real_files import RealFiles

@@ -12,7 +12,7 @@ import pytest
 from logd_client import Acl
 from logd_client.aio import Admin
 
-from logd.node.client_totals import CLIENTS_MAX, ClientTotals
+from logd.node.network.client_totals import CLIENTS_MAX, ClientTotals
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.integration.http.test_node import scrape, value
 from tests.support.console import HOSTILE, assert_inert, text_of

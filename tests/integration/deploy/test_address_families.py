@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from logd.node.sockets import socket_for
+from logd.node.network.reserved_ports import socket_for
 from tests.integration.deploy.manifests import FOLDER
 
 

@@ -12,7 +12,7 @@ from logd_wire.errors import LogdError, NetworkError
 
 from logd.model.ids import TopicPartitionId
 from logd.model.transactions import Transactional
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
 from logd.runtime.transactions.coordinator import partition_of
 from logd.testing import run

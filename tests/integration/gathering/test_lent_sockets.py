@@ -345,7 +345,7 @@ async def test_a_client_with_many_connections_gets_no_more_turns(kafka):
 
 async def test_the_figures_of_a_client_count_its_lent_socket(kafka, monkeypatch):
     # Rates are then taken over exactly this time.
-    monkeypatch.setattr("logd.node.metered_scheduler._SPAN_NS_MIN", 1_000 * 10**9)
+    monkeypatch.setattr("logd.node.network.metered_scheduler._SPAN_NS_MIN", 1_000 * 10**9)
     client = await lent(kafka)
     await send_lent(client, count=20)
     for _ in range(20):

@@ -54,7 +54,11 @@ class Twin:
         #: Those of simulated listeners.
         self.meters = RequestMeters()
         monkeypatch.setattr("logd.testing.process.Edge", partial(Edge, requests=self.meters))
-        for module in ("node.records", "kafka.produce_codec", "runtime.writer.disk_driver"):
+        for module in (
+            "node.services.records",
+            "kafka.produce_codec",
+            "runtime.writer.disk_driver",
+        ):
             monkeypatch.setattr(f"logd.{module}.IS_COMPILED", is_compiled)
         monkeypatch.setattr("logd.runtime.writer.disk_driver.Writing", self._writing)
         monkeypatch.setattr("logd.node.node.DiskDriver", self._driver)

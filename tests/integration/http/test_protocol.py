@@ -265,7 +265,7 @@ async def test_a_stop_ends_whoever_is_just_coming(turns: int) -> None:
 async def test_without_a_file_descriptor_one_more_is_taken_later(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("logd.node.accepting._ACCEPT_PAUSE_S", 0.05)
+    monkeypatch.setattr("logd.node.network.accepting._ACCEPT_PAUSE_S", 0.05)
     async with web() as served:
         real = served.server._acceptors[0]._listening
 

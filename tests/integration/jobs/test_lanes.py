@@ -8,7 +8,7 @@ from logd_client._transport.methods import QUEUE_WORK_MANY
 from logd_proto.v1 import queue_pb2 as pb
 from logd_wire.errors import ErrorCode, InvalidRequestError
 
-from logd.node.queues import SHARED_BYTES_MAX
+from logd.node.services.queues import SHARED_BYTES_MAX
 from logd.rpc import work_lanes
 from tests.integration.jobs.scenes import counts, in_memory, results
 from tests.integration.runtime.test_idle_queues import calls_in, with_tasks

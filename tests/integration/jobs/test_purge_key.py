@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from logd_wire.errors import ConfigError, LogdError
 
-from logd.node.queues import QueueService
+from logd.node.services.queues import QueueService
 from logd.runtime.queues import key_purge
 from tests.integration.jobs.scenes import in_memory
 

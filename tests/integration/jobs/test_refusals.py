@@ -6,7 +6,7 @@ import pytest
 from logd_client import ConfigError, ErrorCode, LogdError
 from logd_client.schemas import SchemaRegistry
 
-from logd.node.cluster import ClusterService
+from logd.node.services.cluster import ClusterService
 from tests.integration.jobs.scenes import in_memory
 
 

@@ -15,7 +15,7 @@ from logd.kafka.responses import PendingResponse, ResponseQueue
 from logd.kafka.server import PHASE_TIMEOUTS_MS
 from logd.kafka.stream import Stream
 from logd.node.caller import Caller
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import ApiMeter
 from logd.runtime.adapters import SystemClock
 from logd.runtime.callbacks import ANSWERS, CallbackQueue
@@ -189,7 +189,7 @@ async def test_stalled_frames_do_not_block_others_and_are_ended(kafka, caplog):
 
 
 async def test_the_sweep_reaches_the_connections_of_every_piece(kafka, monkeypatch):
-    monkeypatch.setattr("logd.node.tcp_listener._SWEPT_PER_ITERATION", 2)
+    monkeypatch.setattr("logd.node.listeners.tcp_listener._SWEPT_PER_ITERATION", 2)
     monkeypatch.setitem(PHASE_TIMEOUTS_MS, ConnectionPhase.RECEIVING, 0)
     clients = [await kafka.connect() for _ in range(5)]
     await eventually(lambda: kafka.server.connections == 5)

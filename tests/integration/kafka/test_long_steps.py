@@ -12,7 +12,7 @@ from logd.http.exposition import render
 from logd.http.snapshot import Snapshot
 from logd.kafka.fetch_cache import STALE_MS
 from logd.kafka.fetch_table import FetchTable
-from logd.node.poller import PositionReader
+from logd.node.services.poller import PositionReader
 from logd.rpc.edge import Edge
 from logd.rpc.methods import build_methods
 from logd.runtime.pacing import paced

@@ -6,7 +6,7 @@ from unittest.mock import ANY
 import pytest
 
 from logd.kafka.errors import Code
-from logd.node.new_partitions import WAIT_MS_MAX
+from logd.node.services.new_partitions import WAIT_MS_MAX
 from logd.testing import run
 from tests.integration.kafka.test_groups import ME
 from tests.support.cluster_metadata import broker, formed

@@ -6,8 +6,8 @@ import asyncio
 import socket
 
 from logd.kafka.stream import Stream
-from logd.node.scheduler import Scheduler
-from logd.node.socket_transport import SocketTransport
+from logd.node.network.scheduler import Scheduler
+from logd.node.network.socket_transport import SocketTransport
 
 
 async def test_output_that_nobody_reads_holds_up_drain():

@@ -8,7 +8,7 @@ from contextlib import closing
 from logd_wire import WireRecord, decode_records, encode_batch
 
 from logd.node.incidents import presentable
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
 
 

@@ -13,7 +13,7 @@ from logd_wire.errors import ConfigError
 
 from logd.app import running_node
 from logd.model.node_config import load_node_config
-from logd.node.sockets import reserved_ports
+from logd.node.network.reserved_ports import reserved_ports
 from tests.integration.node.test_kafka_listeners import ANY, accepts, configured, free, greeted
 from tests.support.certificates import Authority
 from tests.support.kafka import RawClient

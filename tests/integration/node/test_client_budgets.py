@@ -14,10 +14,10 @@ from logd_wire import Compression, WireRecord, encode_batch
 from logd_wire.limits import KIB, MIB
 
 from logd.kafka.fetch_table import Row
-from logd.node import socket_buffers
-from logd.node.scheduler import Scheduler
-from logd.node.socket_buffers import SocketBuffers
-from logd.node.socket_transport import SocketTransport
+from logd.node.network import socket_buffers
+from logd.node.network.scheduler import Scheduler
+from logd.node.network.socket_buffers import SocketBuffers
+from logd.node.network.socket_transport import SocketTransport
 from logd.platform.socket_memory import queued_bytes
 from logd.runtime.budget import OWN_BYTES, RESERVE_BYTES, ByteBudget, ResponseMemory
 from logd.runtime.readers.fetch_session import FREE_SUBSCRIPTIONS, SUBSCRIPTION_BYTES
@@ -91,7 +91,7 @@ async def test_stalled_readers_give_up_the_reserves_that_another_waits_for(tmp_p
 
 async def test_a_producer_rests_after_the_loop_has_inflated_for_long(tmp_path, monkeypatch):
     """The quiet client's request is read while the other's batches are still on their way."""
-    monkeypatch.setattr("logd.node.writer._INFLATING_NS_MAX", -1)
+    monkeypatch.setattr("logd.node.services.produce_writer._INFLATING_NS_MAX", -1)
     async with kafka_node(tmp_path) as kafka:
         broker = kafka.node.broker
         await broker.topics.create_topic("jobs", config={"queue": "true"})

@@ -10,8 +10,8 @@ from logd_proto.v1 import log_pb2
 
 from logd.kafka.edge import KafkaEdge, KafkaSession
 from logd.metadata import TopicImage
-from logd.node.encoded_topics import SLICE_PARTITIONS, EncodedTopics
 from logd.node.logins.origin import Origin
+from logd.node.services.encoded_topics import SLICE_PARTITIONS, EncodedTopics
 from logd.rpc.edge import Edge
 from logd.rpc.handshake import HandshakeHandlers
 from logd.runtime.pacing import Pacer

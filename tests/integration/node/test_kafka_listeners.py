@@ -13,7 +13,7 @@ from logd_wire.errors import ConfigError, InvalidConfigError
 
 from logd.app import running_node
 from logd.model.node_config import load_node_config
-from logd.node.sockets import reserved_ports
+from logd.node.network.reserved_ports import reserved_ports
 from logd.observe.software import NAMES_MAX, SoftwareLabels
 from tests.support.kafka import RawClient
 from tests.support.needs import lacking

@@ -18,9 +18,9 @@ from logd_wire.http2 import frames
 from logd.app import listeners
 from logd.cli.exits import one_line
 from logd.model.open_files import LOCAL_SOCKETS, FileShares
-from logd.node.admission import CallLimits
 from logd.node.caller import Caller
-from logd.node.client_calls import ClientCalls
+from logd.node.listeners.call_limits import CallLimits
+from logd.node.listeners.client_calls import ClientCalls
 from logd.reports.health import cluster_health, membership_health
 from tests.integration.node.test_amqp_listener import connect
 from tests.support.kafka import RawClient

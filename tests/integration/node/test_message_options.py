@@ -9,7 +9,7 @@ from logd.model.amqp_properties import encode_properties, handling_of
 from logd.model.messages import Message
 from logd.model.topology import DELAYED, Binding
 from logd.node.caller import Caller, ForbiddenError
-from logd.node.quorum_queues import QuorumQueues
+from logd.node.services.quorum_queues import QuorumQueues
 from logd.testing import run
 from tests.support.message_client import TO_DEAD, Client, values
 

@@ -12,8 +12,8 @@ import pytest
 import uvloop
 
 from logd.fairness import READ_REQUESTS, SLICE_NS
-from logd.node.metered_scheduler import MeteredScheduler
-from logd.node.socket_transport import SocketTransport
+from logd.node.network.metered_scheduler import MeteredScheduler
+from logd.node.network.socket_transport import SocketTransport
 from logd.platform.polling import LoopPoller, new_poller
 from logd.rpc.api import URGENT_METHODS
 from logd.runtime.pacing import unpaced
@@ -78,7 +78,7 @@ def on_both_loops(scenario):
     @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
     @pytest.mark.parametrize("poller", [new_poller, LoopPoller], ids=["native", "portable"])
     def test(run, poller, monkeypatch):
-        monkeypatch.setattr("logd.node.scheduler.new_poller", poller)
+        monkeypatch.setattr("logd.node.network.scheduler.new_poller", poller)
         run(main())
 
     return test
@@ -220,7 +220,7 @@ async def test_a_defect_ends_only_its_own_connection(rig):
 @pytest.mark.parametrize(("callback_ns", "slices"), [(0, 2), (SLICE_NS, 11)])
 def test_short_callbacks_share_the_gap_between_busy_slices(callback_ns, slices, monkeypatch):
     cpu_ns = steps = 0
-    monkeypatch.setattr("logd.node.scheduler.thread_time_ns", lambda: cpu_ns)
+    monkeypatch.setattr("logd.node.network.scheduler.thread_time_ns", lambda: cpu_ns)
 
     async def busy_step():
         nonlocal cpu_ns, steps

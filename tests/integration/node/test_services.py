@@ -11,7 +11,7 @@ from logd.groups import Commit, Heartbeat
 from logd.metadata import SetUser
 from logd.model.policies import checked_policy
 from logd.model.topology import Binding
-from logd.node.topics import Move
+from logd.node.services.topics import Move
 from logd.testing import run
 from tests.integration.node.line_edge import answer
 from tests.support.rights import ANN, NOBODY, secure

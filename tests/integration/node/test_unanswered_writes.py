@@ -7,7 +7,7 @@ import pytest
 
 from logd.model.ids import TopicPartitionId
 from logd.model.quotas import Scope
-from logd.node.catching_up import CATCH_UP_MS, catch_up
+from logd.node.listeners.catching_up import CATCH_UP_MS, catch_up
 from logd.testing import run
 from tests.support import amqp_edge, kafka
 from tests.support.logins import node_at
@@ -34,7 +34,7 @@ async def amqp_client(node):
 
 @pytest.fixture
 def patient(monkeypatch):
-    monkeypatch.setattr("logd.node.catching_up.CATCH_UP_MS", 600_000)
+    monkeypatch.setattr("logd.node.listeners.catching_up.CATCH_UP_MS", 600_000)
 
 
 async def test_a_stop_stores_the_amqp_messages_that_wait_in_a_socket(tmp_path, patient):

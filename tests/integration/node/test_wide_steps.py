@@ -8,7 +8,7 @@ from functools import partial
 from logd_wire.errors import InvalidRecordError, LogdError, OutcomeUnknownError
 
 from logd.model.work import WorkAttach, WorkRequest
-from logd.node.writer import BATCHES_AT_ONCE, Batch
+from logd.node.services.produce_writer import BATCHES_AT_ONCE, Batch
 from logd.queues.queue import Queue
 from logd.runtime.budget import ByteBudget
 from logd.runtime.pacing import ITEMS_AT_ONCE, gather_paced

@@ -10,7 +10,7 @@ from logd_wire.errors import AuthError, InvalidRequestError
 from logd_wire.limits import BATCH_HEADER_BYTES, PARTITIONS_PER_TOPIC_MAX
 
 from logd.metadata import SetUser
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
 from logd.testing import run
 from tests.support.flows import Queues, batch_of, flow, node, record

@@ -15,7 +15,7 @@ from logd_client._transport.tls import Tls
 from logd_wire.http2 import multiplexer
 from logd_wire.http2.frames import header_block
 
-from logd.node.scheduler import Scheduler
+from logd.node.network.scheduler import Scheduler
 from logd.rpc.http2.connection import ServerConnection, Timeouts
 from logd.rpc.http2.windows import WindowBudget
 from tests.support.certificates import Authority

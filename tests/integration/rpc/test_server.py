@@ -34,8 +34,8 @@ from logd_wire.errors import (
     ShuttingDownError,
 )
 
-from logd.node.admission import CallLimits
 from logd.node.caller import Caller
+from logd.node.listeners.call_limits import CallLimits
 from logd.rpc import transport
 from logd.rpc.api import Methods, UnaryMethod
 from logd.rpc.methods import SERVICES

@@ -12,7 +12,7 @@ from logd_proto.v1.log_pb2 import ProduceRequest
 from logd_wire.errors import NetworkError
 from logd_wire.http2 import frames
 
-from logd.node.scheduler import Scheduler
+from logd.node.network.scheduler import Scheduler
 from logd.rpc.binding import BoundMethod
 from logd.rpc.http2.connection import Timeouts
 from logd.rpc.http2.listener import Listener

@@ -16,7 +16,7 @@ from logd_wire.errors import ErrorCode, LogdError, NetworkError, ShuttingDownErr
 from logd_wire.limits import MIB
 
 from logd.model.security_settings import TlsSection
-from logd.node.admission import CallLimits
+from logd.node.listeners.call_limits import CallLimits
 from logd.platform.inner_sockets import FolderSockets, inner_sockets
 from logd.rpc import server as server_module
 from logd.rpc.api import Methods, StreamMethod, UnaryMethod

@@ -8,8 +8,8 @@ import pytest
 from logd_proto.v1 import admin_pb2
 
 from logd.node.caller import Caller
-from logd.node.services import Services
-from logd.node.topics import DESCRIBED_AT_ONCE
+from logd.node.services.services import Services
+from logd.node.services.topics import DESCRIBED_AT_ONCE
 from logd.rpc.admin import AdminHandlers
 from logd.rpc.edge import Edge
 from logd.testing import MemoryCluster, run

@@ -8,7 +8,7 @@ import pytest
 from logd_client import TopicPartition
 
 from logd.node import limits
-from logd.node.groups import GroupService
+from logd.node.services.groups import GroupService
 from logd.testing import run
 from tests.support.rights import secure
 

@@ -10,7 +10,7 @@ from logd_client.values import PartitionInfo
 from logd_wire.errors import InvalidRequestError
 
 from logd.model.ids import TopicPartitionId
-from logd.node.topics import TopicService
+from logd.node.services.topics import TopicService
 from logd.testing import MemoryCluster, run
 from logd.testing.disk import DiskLatency
 from tests.sim.watch import read_segments

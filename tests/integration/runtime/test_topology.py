@@ -14,7 +14,7 @@ from logd.model.declarations import binding_arguments
 from logd.model.routing import route
 from logd.model.topology import Binding
 from logd.model.work import SessionOptions
-from logd.node.topology import QueueLockedError
+from logd.node.services.topology import QueueLockedError
 from logd.testing import run
 from tests.support.cluster_metadata import broker, formed
 from tests.support.rights import ANN, services_of

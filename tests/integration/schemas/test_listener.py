@@ -17,7 +17,7 @@ from logd.cli.commands.serve import _load
 from logd.http.messages import Request
 from logd.http.registry import RegistryEndpoints
 from logd.model.node_config import load_node_config
-from logd.node.sockets import reserved_ports
+from logd.node.network.reserved_ports import reserved_ports
 from logd.observe import RequestMeters
 from logd.registry.api import RegistryApi
 from logd.schemas import checker

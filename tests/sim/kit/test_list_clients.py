@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 from logd_wire.errors import ConfigError, InvalidRequestError, NetworkError
 
-from logd.node.metered_scheduler import Usage
+from logd.node.network.metered_scheduler import Usage
 from logd.testing import run
 
 SHARES = {1: (0.1, 0.0, 0.5), 2: (0.2, 0.6), 3: (0.3,)}

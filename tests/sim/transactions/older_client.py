@@ -22,7 +22,7 @@ from logd_wire.errors import ErrorCode, LogdError, NetworkError, OutcomeUnknownE
 from logd.groups import Commit, InTransaction, OffsetToCommit
 from logd.model.transactions import ProducerEpoch, Transactional
 from logd.node.node import Node
-from logd.node.writer import Batch
+from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
 from logd.testing.loop import OWNER
 from logd.testing.process import SimProcess

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from logd.fairness.crowd import CENSUS_MS
-from logd.node.tick import Tick
+from logd.node.network.tick import Tick
 
 
 @pytest.mark.parametrize(("delayed_runs", "pause_ms"), [(0, 0), (1, 2)])

@@ -5,7 +5,7 @@ from itertools import permutations
 import pytest
 from logd_wire.errors import LogdError
 
-from logd.node.batch_parts import BATCHES_MAX, IDLE_MS, BatchParts
+from logd.node.services.batch_parts import BATCHES_MAX, IDLE_MS, BatchParts
 
 
 def test_two_senders_of_one_batch_complete_it_in_any_order():

@@ -1,0 +1,9 @@
+"""The node's sockets, and the scheduler that gives each connection its share of the loop.
+
+Start with `scheduler`, and docs/internals/loop.md. Nothing here knows a service or a right.
+
+ports        `reserved_ports`, `accepting`
+connections  `socket_transport`, `tls_transport`, `socket_buffers`
+fairness     `scheduler`, `tick`
+rates        `metered_scheduler`, `client_totals`
+"""
