@@ -15,7 +15,7 @@ transactions                  how they stay whole in a backup, and end in a rest
 rewinding                     the offsets in a consumer's database after a restore
 calls                         the calls, each sent to the node that can answer it; `Progress`
 folder                        the manifests and chunks in a store
-earlier, pruning              what a new backup builds on, and what is deleted after it
+previous_backup, pruning      what a new backup builds on, and what is deleted after it
 merging, thinning, sweeping   the rules for small chunks, old backups and unused chunks
 continuity                    whether a cluster and its logs continue what was saved
 comparing, loss_marks         what the cluster has lost since the last backup, and its record

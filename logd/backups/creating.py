@@ -34,7 +34,6 @@ from logd.backups.continuity import (
     is_founded_anew,
     source_id,
 )
-from logd.backups.earlier import Earlier
 from logd.backups.folder import (
     COMMITS,
     Backup,
@@ -48,6 +47,7 @@ from logd.backups.folder import (
 from logd.backups.holes import fill, without
 from logd.backups.losses import LossKind
 from logd.backups.merging import next_merge
+from logd.backups.previous_backup import PreviousBackup
 from logd.backups.pruning import note_unused_chunks
 from logd.backups.transactions import CopiedMarkers, wait_for_commits
 from logd.metadata import ClusterImage, PartitionImage, TopicImage, replay
@@ -84,7 +84,7 @@ class _LogCopy:
         self,
         calls: Calls,
         folder: Folder,
-        earlier: Earlier,
+        earlier: PreviousBackup,
         markers: CopiedMarkers,
         *,
         topic: TopicImage,
@@ -558,7 +558,7 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
             retriable=True,
         )
     assert image.cluster_id is not None, "a cluster that answers is formed"
-    earlier = await calls.blocking(Earlier, folder, image.cluster_id.hex(), began_ms, verify)
+    earlier = await calls.blocking(PreviousBackup, folder, image.cluster_id.hex(), began_ms, verify)
     _check_same_cluster(folder, earlier.backup, image)
     defaults = await calls.topic_defaults()
     for topic in [each for each in image.topics.values() if each.restore_source]:

@@ -23,7 +23,7 @@ from logd.kafka.framing import decode_header
 from logd.kafka.primitives import INT32
 from logd.node.services.poller import PositionReader
 from logd.runtime.pacing import Pausing
-from logd.runtime.readers.fetch_positions import Terms
+from logd.runtime.readers.fetch_positions import FetchOptions
 
 #: Larger requests name many partitions, and are seldom equal.
 _SHARED_BYTES_MAX: Final = 1_024
@@ -39,7 +39,7 @@ class Body(NamedTuple):
     """What a request asks for, without its session. Connections share it, and never change it."""
 
     layout: FetchLayout
-    terms: Terms
+    terms: FetchOptions
     topics: Sequence[RequestedTopic]
     forgotten: Sequence[tuple[str | bytes, Sequence[int]]]
 
@@ -93,5 +93,7 @@ def _body(version: int, request: Fields) -> Body:
     PositionReader.check_count(sum(map(len, map(itemgetter(1), topics))))
     if forgotten := request["forgotten_topics_data"] or ():
         forgotten = list(map(named, forgotten))
-    terms = Terms(request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed)
+    terms = FetchOptions(
+        request["min_bytes"], request["max_wait_ms"], request["max_bytes"], committed
+    )
     return Body(layout, terms, topics, forgotten)

@@ -1,6 +1,6 @@
 /* What an inlet may take: its grant, its budgets, and the check of a batch.
  *
- * `Writer.start` and `verify_produced_batch` are the definition. */
+ * `ProduceWriter.start` and `verify_produced_batch` are the definition. */
 
 #include "native.h"
 
@@ -98,7 +98,7 @@ static int is_ordinary(span bytes, int64_t records_max)
     int64_t size;
     return read_fixed_part(at, bytes.size, SMALL_BATCH_BYTES, records_max, &it, &size)
            && size == bytes.size && is_produced(&it) && it.max_timestamp >= it.base_timestamp
-           && speed_short_crc(0, at + CRC_POSITION, bytes.size - CRC_POSITION)
+           && native_crc32c(0, at + CRC_POSITION, bytes.size - CRC_POSITION)
                   == get_be(at + CRC_FIELD_POSITION, 4);
 }
 

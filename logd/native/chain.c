@@ -20,7 +20,7 @@ PyObject *native_verify_chain(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "y*LLL", &data, &offset, &limit, &epoch))
         return NULL;
     /* The first call fills tables, which needs the GIL. */
-    speed_short_crc(0, NULL, 0);
+    native_crc32c(0, NULL, 0);
     PyThreadState *thread = data.len > WITH_GIL_BYTES_MAX ? PyEval_SaveThread() : NULL;
     long long at = 0;
     while (0 <= offset && offset < limit && data.len - at >= FIXED_BYTES) {
@@ -30,7 +30,7 @@ PyObject *native_verify_chain(PyObject *module, PyObject *args)
         if (size < FIXED_BYTES || size > data.len - at || delta < 0 || delta >= limit - offset
             || (int64_t)get_be(head, 8) != offset || (int32_t)get_be(head + EPOCH_AT, 4) != epoch
             || head[MAGIC_AT] != MAGIC
-            || speed_short_crc(0, head + CRC_POSITION, size - CRC_POSITION)
+            || native_crc32c(0, head + CRC_POSITION, size - CRC_POSITION)
                    != get_be(head + CRC_FIELD_POSITION, 4))
             break;
         at += size;

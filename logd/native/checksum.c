@@ -92,7 +92,7 @@ static void choose_checksum(void)
 #endif
 }
 
-uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size)
+uint32_t native_crc32c(uint32_t seed, const uint8_t *from, int64_t size)
 {
     if (checksum == NULL)
         choose_checksum();

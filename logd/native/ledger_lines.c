@@ -17,7 +17,7 @@ static int put_line(uint8_t *to, PyObject *key, PyObject *end_offset)
     memcpy(to, PyBytes_AS_STRING(id), ID_BYTES);
     put_be(to + ID_BYTES, (uint64_t)partition, 4);
     put_be(to + ID_BYTES + 4, (uint64_t)PyLong_AsLongLong(end_offset), 8);
-    put_be(to + BODY_BYTES, speed_short_crc(0, to, BODY_BYTES), 4);
+    put_be(to + BODY_BYTES, native_crc32c(0, to, BODY_BYTES), 4);
     return PyErr_Occurred() ? -1 : 0;
 }
 

@@ -451,7 +451,7 @@ static PyObject *table_index(PyObject *Py_UNUSED(none), PyObject *args)
         memcpy(PyBytes_AS_STRING(ids) + i * ID_BYTES, entry, ID_BYTES);
         put_be(place, at, 8);
         put_be(place + 8, (uint64_t)PyBytes_GET_SIZE(item), 4);
-        put_be(place + 12, speed_short_crc(0, entry, PyBytes_GET_SIZE(item)), 4);
+        put_be(place + 12, native_crc32c(0, entry, PyBytes_GET_SIZE(item)), 4);
         at += (uint64_t)PyBytes_GET_SIZE(item);
     }
     PyObject *both = PyErr_Occurred() ? NULL : PyTuple_Pack(2, ids, places);

@@ -36,7 +36,7 @@ int count_batches(const counting *into, span stored, int64_t append_ms)
         to->max_timestamp = Py_MAX(to->max_timestamp, signed_at(batch + MAX_TIME_AT, 8));
         to->last_append_ms = Py_MAX(to->last_append_ms, append_ms);
         to->batches++;
-        to->header_crc = speed_short_crc((uint32_t)to->header_crc, batch, CRC_POSITION);
+        to->header_crc = native_crc32c((uint32_t)to->header_crc, batch, CRC_POSITION);
         to->last_crc = (int64_t)get_be(batch + CRC_FIELD_POSITION, 4);
         to->last_position = to->size;
         to->size += size_of(batch);
@@ -51,7 +51,7 @@ static int is_intact(const uint8_t *batch, int64_t size)
 {
     uint32_t crc;
     if (size <= SHORT_CRC_BYTES_MAX)
-        crc = speed_short_crc(0, batch + CRC_POSITION, size - CRC_POSITION);
+        crc = native_crc32c(0, batch + CRC_POSITION, size - CRC_POSITION);
     else if (speed_crc(imported.crc32c, batch + CRC_POSITION, size - CRC_POSITION, &crc) < 0)
         return 0;
     return crc == get_be(batch + CRC_FIELD_POSITION, 4);

@@ -46,7 +46,7 @@ static inline void release(buffer *it)
 
 /* checksum.c */
 /* Continues the CRC-32C `seed`. The first call needs the GIL. */
-uint32_t speed_short_crc(uint32_t seed, const uint8_t *from, int64_t size);
+uint32_t native_crc32c(uint32_t seed, const uint8_t *from, int64_t size);
 
 /* chain.c */
 PyObject *native_verify_chain(PyObject *module, PyObject *args);

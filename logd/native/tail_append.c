@@ -110,7 +110,7 @@ static int displaces_any(const tail *it, int64_t new_producers, uint64_t check, 
 static int is_intact_copy(const tail *it, const uint8_t *batch, int64_t offset)
 {
     return signed_at(batch, 8) == offset && signed_at(batch + EPOCH_AT, 4) == it->end.leader_epoch
-           && speed_short_crc(0, batch + CRC_POSITION, size_of(batch) - CRC_POSITION)
+           && native_crc32c(0, batch + CRC_POSITION, size_of(batch) - CRC_POSITION)
                   == get_be(batch + CRC_FIELD_POSITION, 4);
 }
 

@@ -71,7 +71,7 @@ from logd.runtime.readers.read_once import read_once, wait_for_records
 from logd.runtime.readers.waiting_readers import WaitingReaders
 from logd.runtime.repair.repairs import Repairs
 from logd.runtime.replicas.compressor import Compressor
-from logd.runtime.replicas.outcomes import Chunk, OnOutcome, ProduceOutcome
+from logd.runtime.replicas.outcomes import OnOutcome, ProduceOutcome, ReadOutcome
 from logd.runtime.replicas.partition import Partition
 from logd.runtime.retention.previews import LogPreviews
 from logd.runtime.shares.context import ShareContext
@@ -396,7 +396,7 @@ class Broker:
         bytes_max: int,
         wait_ms: int,
         read_committed: bool = False,
-    ) -> Chunk:
+    ) -> ReadOutcome:
         """Read once; waits up to `wait_ms` for a first record at the end of the log."""
         log = self.find(TopicPartitionId(TopicId(topic_id), partition), -1)
         if wait_ms > 0:

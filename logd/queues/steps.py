@@ -304,7 +304,7 @@ class Unscheduled(NamedTuple):
     offset: int
 
 
-class Tick(NamedTuple):
+class ScheduleTick(NamedTuple):
     """The tick whose job a schedule owes, and its next one; 0: none."""
 
     offset: int
@@ -316,7 +316,7 @@ class Ticked(NamedTuple):
     """The step by which schedules advance."""
 
     at_ms: int
-    ticks: tuple[Tick, ...]
+    ticks: tuple[ScheduleTick, ...]
     #: The schedules that leave out a tick to avoid an overlap.
     skipped: tuple[int, ...] = ()
 

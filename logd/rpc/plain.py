@@ -27,7 +27,7 @@ from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 from logd.node.caller import Caller
 from logd.node.services.records import PlainRecords
 from logd.rpc.edge import Edge
-from logd.runtime.replicas.outcomes import Chunk
+from logd.runtime.replicas.outcomes import ReadOutcome
 
 READ_RECORDS_DEFAULT: Final = 100
 #: Plain bytes after which one Read stops; at least one record is answered.
@@ -89,7 +89,7 @@ class PlainHandlers:
         count = request.max_records or READ_RECORDS_DEFAULT
         return await self._decoded(chunk, request.offset, count)
 
-    async def _decoded(self, chunk: Chunk, offset: int, count: int) -> log_pb2.ReadResponse:
+    async def _decoded(self, chunk: ReadOutcome, offset: int, count: int) -> log_pb2.ReadResponse:
         headers = [
             _Batch(position, header)
             for position, header in iter_headers(chunk.records)
@@ -141,7 +141,7 @@ def _decodes_long(batches: Sequence[_Batch]) -> bool:
 
 
 def _decode(
-    chunk: Chunk, batches: Iterable[_Batch], offset: int, count: int
+    chunk: ReadOutcome, batches: Iterable[_Batch], offset: int, count: int
 ) -> log_pb2.ReadResponse:
     """Decode batch after batch until there are `count` records or enough bytes."""
     response = log_pb2.ReadResponse(

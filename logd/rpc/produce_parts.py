@@ -16,7 +16,7 @@ from logd_wire.errors import InvalidRequestError, OverloadedError
 from logd_wire.limits import PART_BYTES
 
 from logd.node.listeners.tcp_listener import CONTENDED_TIMEOUT_MS
-from logd.node.services.produce_writer import Batch, Writer
+from logd.node.services.produce_writer import Batch, ProduceWriter
 from logd.rpc.api import ServerStream
 from logd.runtime.budget import ByteBudget
 
@@ -27,7 +27,7 @@ PART_TIMEOUT_MS: Final = 2 * CONTENDED_TIMEOUT_MS
 class PartsReader:
     """Receives the large batches of one stream. All streams share `arrivals`."""
 
-    def __init__(self, stream: ServerStream, writer: Writer, arrivals: ByteBudget) -> None:
+    def __init__(self, stream: ServerStream, writer: ProduceWriter, arrivals: ByteBudget) -> None:
         self._stream = stream
         self._writer = writer
         self._arrivals = arrivals

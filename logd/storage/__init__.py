@@ -9,7 +9,7 @@ transactions    `open_transactions`, `aborted`
 segments        `segment`, `segment_list`, `log_context`, `config`
 reading         `segment_reader`, `time_lookup`, `time_blocks`, `no_wait`
 the journal     `journal`, `journaling`, `journal_format`, `replay`
-opening         `log_lifecycle`, `recovery`, `tail`, `walk`, `scan`, `recovery_point`
+opening         `log_lifecycle`, `recovery`, `crash_suffix`, `walk`, `scan`, `recovery_point`
 bad bytes       `damage`, `holes`, `scrubbing`, `rebuilding`
 deleting        `retention`, `retention_check`, `clock_guard`, `truncation`, `deletion`, `cleaner`,
                 `pinned_offsets`

@@ -32,7 +32,7 @@ from logd.storage.ledger import Ledger, partition_label
 from logd.storage.producers import decode_snapshot
 from logd.storage.real_files import RealFiles
 from logd.storage.recovery_point import point_parts
-from logd.storage.replay import JournaledLog, Replay, Run
+from logd.storage.replay import JournaledLog, JournalRun, Replay
 from logd.storage.restored_files import RestoredFiles
 from logd.storage.segment import (
     DIGEST_SUFFIX,
@@ -100,7 +100,9 @@ def _with_journal(segment: Path) -> Files:
     base, size = offset_in_name(segment.name, LOG_SUFFIX), segment.stat().st_size
     # What the file has is shown as it is, also where a start would mend it.
     lacking = [
-        Run(run.segment_base, max(run.position, size), run.data[max(size - run.position, 0) :])
+        JournalRun(
+            run.segment_base, max(run.position, size), run.data[max(size - run.position, 0) :]
+        )
         for run in replay.logs.get(key, JournaledLog()).runs
         if run.segment_base == base and run.end > size
     ]

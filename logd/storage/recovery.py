@@ -6,14 +6,14 @@ is ever cut, and nothing at or above E counts before it was copied to a fresh fi
 
 **Roll.** `<end>.log` is made; the sync point of the next round syncs the old file, the new file
 and then the directory before anything in the new file counts. A crash leaves: the old segment with
-an unsynced tail and no new one; the new one without the old one's tail (a hole); an empty new one.
-All of it lies at or above E: the tail is taken from E on as far as batches follow each other, and
+an unsynced end and no new one; the new one without the old one's end (a hole); an empty new one.
+All of it lies at or above E: the suffix is taken from E on as far as batches follow each other, and
 files that do not continue it are removed. Sidecars are written unsynced: they verify or they are
 made anew, and those of segments that reach beyond E are not believed.
 
-**Tail copy.** From E on, batches are copied to `<base>.log.copy`, one for each file they lie in;
+**Suffix copy.** From E on, batches are copied to `<base>.log.copy`, one for each file they lie in;
 all copies are synced, then renamed over `<base>.log`, the directory is synced, then the segment
-that holds E is cut at E and synced, then later files that are not part of the tail are unlinked.
+that holds E is cut at E and synced, then later files that are not part of the suffix are unlinked.
 A crash before a rename leaves copies, which the next opening removes and makes again from the
 same sources. Between renames: each `<base>.log` holds either the source or its copy, and both are
 the same batches. After the renames, before the cut: the bytes behind E are there twice; the file
@@ -34,7 +34,7 @@ producers among them, so that walking it gives the producer state that walking i
 **Truncation.** The caller first lowers the ledger (durably) to the new end or below: a line inside
 of the batch that is cut would have its beginning missed. Segments above are unlinked, newest first,
 the directory is synced, the file is cut and synced. Whatever a crash brings back lies at or above
-the lowered E; it is a tail like any other.
+the lowered E; it is a suffix like any other.
 
 **First batch of a copy.** Where a log begins inside of a batch: see `first_batch`. A log that is
 to be copied from elsewhere is forgotten by the ledger (durably) before its directory is deleted,
@@ -65,6 +65,7 @@ from typing import NamedTuple
 from logd.storage.checkpoint import OffsetCheckpoint
 from logd.storage.cleaner.swap import finish_swaps
 from logd.storage.config import LogConfig
+from logd.storage.crash_suffix import Suffix, SuffixBegin, find_suffix, install_suffix
 from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs, epochs_from, load_epochs, store_epochs
 from logd.storage.files import join
@@ -76,7 +77,6 @@ from logd.storage.scan import Scan
 from logd.storage.segment import Segment, SegmentIndex, remove_segment_files
 from logd.storage.sidecar import write_sidecar
 from logd.storage.snapshots import load_for_replay
-from logd.storage.tail import Tail, TailBegin, find_tail, install_tail
 from logd.storage.truncation import drop_snapshots
 from logd.storage.walk import Walker
 
@@ -281,11 +281,11 @@ class Recovery:
         snapshot = b""
         if last is not None and last.end_position < sealed[-1].size:
             snapshot = self._encode_producers(last.segment.next_offset)
-        tail = find_tail(
+        suffix = find_suffix(
             self._context.files,
             self._directory,
             layout,
-            begin=TailBegin(
+            begin=SuffixBegin(
                 max(ledger_end, last.segment.next_offset if last else 0),
                 last.segment.base_offset if last else -1,
                 last.end_position if last else 0,
@@ -293,22 +293,22 @@ class Recovery:
             epochs=self._context.epochs if self._epochs_known else None,
             count=self._scan.count,
         )
-        found.report.scanned_bytes += tail.size
+        found.report.scanned_bytes += suffix.size
         # A damaged batch beyond the ledger looks torn, and what has destroyed the last batches that
         # the ledger knows may have taken later ones.
-        end = tail.begin.offset
+        end = suffix.begin.offset
         ends_in_damage = self._context.damage.find(end - 1) and end not in layout.segments
-        if tail.cut_bytes or (crashed and ends_in_damage):
+        if suffix.cut_bytes or (crashed and ends_in_damage):
             found.report.is_end_in_doubt = True
             self._on_doubt()
         if not self._epochs_known:
             ends = [last.segment] if last else []
-            self._collect_epochs([*sealed[:-1], *ends, *(file.segment for file in tail.files)])
-        self._settle(found, layout, sealed[:-1], last, tail)
+            self._collect_epochs([*sealed[:-1], *ends, *(file.segment for file in suffix.files)])
+        self._settle(found, layout, sealed[:-1], last, suffix)
         self._remove_below_start(found, layout, below or [start])
-        found.backlog += sum(scan_cost(file.segment) for file in tail.files)
+        found.backlog += sum(scan_cost(file.segment) for file in suffix.files)
         if last is not None and last.segment.sealed:
-            # As after a roll: the next start need not replay the segment that the tail has left.
+            # As after a roll: the next start need not replay the segment that the suffix has left.
             self._store_snapshot(found, last.segment.next_offset, snapshot)
             remove_point(self._files, self._directory)
 
@@ -410,21 +410,21 @@ class Recovery:
         layout: Layout,
         sealed: list[Segment],
         last: _Walked | None,
-        tail: Tail,
+        suffix: Suffix,
     ) -> None:
-        """Copy the tail to new files and decide where appending continues."""
+        """Copy the suffix to new files and decide where appending continues."""
         kept = last.segment if last is not None else None
         cut_at = kept.size if kept is not None and not kept.sealed else None
-        tail.removed = install_tail(
-            self._files, self._directory, layout, tail, last=kept, cut_at=cut_at
+        suffix.removed = install_suffix(
+            self._files, self._directory, layout, suffix, last=kept, cut_at=cut_at
         )
-        found.report.copied_bytes = tail.size
-        found.report.cut_bytes = tail.cut_bytes
-        found.removed += tail.removed
+        found.report.copied_bytes = suffix.size
+        found.report.cut_bytes = suffix.cut_bytes
+        found.removed += suffix.removed
         segments = sealed + ([kept] if kept is not None else [])
-        segments += [file.segment for file in tail.files]
+        segments += [file.segment for file in suffix.files]
         if not segments or segments[-1].sealed:
-            active = Segment(self._directory, tail.begin.offset)
+            active = Segment(self._directory, suffix.begin.offset)
             active.index = SegmentIndex()
             self._files.open(active.path, create=True).close()
             self._files.sync_dir(self._directory)

@@ -41,7 +41,7 @@ from logd.storage.segment import LOG_SUFFIX, Segment, segment_name
 
 
 @dataclass(slots=True)
-class Run:
+class JournalRun:
     """Adjacent entries of one segment."""
 
     segment_base: int
@@ -57,7 +57,7 @@ class Run:
 class JournaledLog:
     """What the journal holds of one log, and the end offset that it proves."""
 
-    runs: list[Run] = field(default_factory=list)
+    runs: list[JournalRun] = field(default_factory=list)
     end_offset: int = 0
 
 
@@ -75,7 +75,7 @@ class Replay:
         self.open_ends: list[str] = []
         self._has_unread_bytes = False
         #: The runs whose segment `restore` has not found, with their log and its path.
-        self._homeless: list[tuple[LogKey, str, list[Run]]] = []
+        self._homeless: list[tuple[LogKey, str, list[JournalRun]]] = []
         self._expected = expected_files(files)
         listed = files.list_dir(JOURNAL) if files.exists(JOURNAL) else ()
         names = sorted(filter(None, (parse_journal_name(each.name) for each in listed)))
@@ -132,20 +132,20 @@ class Replay:
             if run and run.segment_base == base and run.position + len(run.data) == position:
                 run.data += payload[at - length : at]
             else:
-                log.runs.append(Run(base, position, bytearray(payload[at - length : at])))
+                log.runs.append(JournalRun(base, position, bytearray(payload[at - length : at])))
 
     @property
     def size_bytes(self) -> int:
         return sum(len(run.data) for log in self.logs.values() for run in log.runs)
 
-    def _by_segment(self, key: LogKey) -> Iterator[tuple[str, list[Run]]]:
-        by_base: dict[int, list[Run]] = {}
+    def _by_segment(self, key: LogKey) -> Iterator[tuple[str, list[JournalRun]]]:
+        by_base: dict[int, list[JournalRun]] = {}
         for run in self.logs[key].runs:
             by_base.setdefault(run.segment_base, []).append(run)
         for base, runs in by_base.items():
             yield Segment(join(PARTITIONS, partition_name(key)), base).path, runs
 
-    def segments(self, keys: Iterable[LogKey]) -> Iterator[tuple[str, list[Run]]]:
+    def segments(self, keys: Iterable[LogKey]) -> Iterator[tuple[str, list[JournalRun]]]:
         """Yield the path and the runs of each segment of these logs that exists."""
         return (
             each for key in keys for each in self._by_segment(key) if self._files.exists(each[0])

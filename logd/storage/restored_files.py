@@ -7,7 +7,7 @@ from pathlib import Path
 
 from logd.storage.files import Entry, File, join
 from logd.storage.real_files import RealFile, RealFiles
-from logd.storage.replay import Run
+from logd.storage.replay import JournalRun
 
 
 class _RestoredFile(RealFile):
@@ -15,7 +15,7 @@ class _RestoredFile(RealFile):
 
     __slots__ = ("_below", "_runs")
 
-    def __init__(self, below: File, runs: Sequence[Run]) -> None:
+    def __init__(self, below: File, runs: Sequence[JournalRun]) -> None:
         super().__init__(-1, "", None)
         self._below = below
         self._runs = runs
@@ -40,7 +40,7 @@ class _RestoredFile(RealFile):
 class RestoredFiles(RealFiles):
     """The tree below `root`; `runs` are by the path of their segment. Only for reading."""
 
-    def __init__(self, root: Path, runs: Mapping[str, Sequence[Run]]) -> None:
+    def __init__(self, root: Path, runs: Mapping[str, Sequence[JournalRun]]) -> None:
         super().__init__(root)
         self._runs = runs
 

@@ -12,7 +12,7 @@ from logd_wire.errors import AuthError, LogdError
 from logd.metadata import SetUser
 from logd.node.services.produce_writer import Batch
 from logd.observe import RequestMeters
-from logd.runtime.readers.fetch_positions import Position, Terms
+from logd.runtime.readers.fetch_positions import FetchOptions, Position
 from logd.testing import run
 from tests.support.kafka import batch
 from tests.support.rights import ANN, BOB, PASSWORD, ROOT, errors_in, rpc, rule, secure, services_of
@@ -37,7 +37,7 @@ def writing(services, caller):
 
 def polling(cluster, poller):
     news = asyncio.get_running_loop().create_future()
-    poller.poll(Terms(1, 9_000, 999), cluster.clock.monotonic_ms(), news.set_result)
+    poller.poll(FetchOptions(1, 9_000, 999), cluster.clock.monotonic_ms(), news.set_result)
     return news
 
 

@@ -48,7 +48,7 @@ class Acknowledgement(NamedTuple):
     verdict: Verdict
 
 
-class Run(NamedTuple):
+class StateRange(NamedTuple):
     """The offsets from `first` to below `end`, which are in the same state."""
 
     first: int
@@ -88,7 +88,7 @@ class Window:
 
     def __init__(self, start: int, stored: Iterable[int] = ()) -> None:
         self.start = self.end = start
-        self._runs = [Run(*each) for each in unpack_runs(start, stored)]
+        self._runs = [StateRange(*each) for each in unpack_runs(start, stored)]
         #: Rises whenever `stored` may have changed.
         self.version = 1
         #: The records from `start` to `end`, finished or not, and those of them with a lock.
@@ -98,8 +98,8 @@ class Window:
         #: For each holder: how many of its records have a renewed lock.
         self.holders: dict[object, int] = {}
         #: The rejected and the exhausted runs, which wait for `archive`.
-        self.failed: list[Run] = []
-        self._available: Run | None = None
+        self.failed: list[StateRange] = []
+        self._available: StateRange | None = None
         self._tidy()
 
     def stored(self) -> tuple[int, ...]:
@@ -131,13 +131,13 @@ class Window:
 
     def acquire(
         self, holder: object, found: Found, demand: Demand, config: ShareConfig, now_ms: int
-    ) -> list[Run]:
+    ) -> list[StateRange]:
         """Lock available records among `found`, and finish the offsets between that hold none.
 
         A record that has failed often comes with few others, and on its last attempt alone.
         """
         assert found.first <= self.end, "a read begins at `next_offset`, and `end` never falls"
-        taken: list[Run] = []
+        taken: list[StateRange] = []
         left, at = demand.records_max, max(found.first, self.start)
         for first, end in (*found.spans, (found.end, found.end)):
             if end < at:
@@ -156,7 +156,9 @@ class Window:
                     left = 0
                     break
                 until_ms = now_ms + config.lock_ms
-                taken.append(Run(at, at + count, _ACQUIRED, run.deliveries + 1, holder, until_ms))
+                taken.append(
+                    StateRange(at, at + count, _ACQUIRED, run.deliveries + 1, holder, until_ms)
+                )
                 self._put(taken[-1])
                 at, left = at + count, 0 if is_suspect else left - count
             if at < end:
@@ -165,7 +167,12 @@ class Window:
         return taken
 
     def _allowed(
-        self, run: Run, wanted: int, demand: Demand, borders: Sequence[int], config: ShareConfig
+        self,
+        run: StateRange,
+        wanted: int,
+        demand: Demand,
+        borders: Sequence[int],
+        config: ShareConfig,
     ) -> int:
         """How many of an available run's records one delivery may have."""
         first, length, deliveries = run.first, run.end - run.first, run.deliveries
@@ -194,7 +201,7 @@ class Window:
         while first < end:
             run = self._run_at(first, end)
             if run.state is _AVAILABLE:
-                self._put(Run(first, run.end, _GAP))
+                self._put(StateRange(first, run.end, _GAP))
                 self.version += 1
                 count += run.end - first
             first = run.end
@@ -230,33 +237,36 @@ class Window:
         self._apply([_released(run, config) if counts else _taken_back(run) for run in held])
 
     def expire(
-        self, config: ShareConfig, now_ms: int, counts: Callable[[Run], bool] = lambda _: True
+        self,
+        config: ShareConfig,
+        now_ms: int,
+        counts: Callable[[StateRange], bool] = lambda _: True,
     ) -> None:
         """End the locks whose time is over. A delivery is taken back unless it `counts`."""
         over = (run for run in self._runs if run.state is _ACQUIRED and run.until_ms <= now_ms)
         self._apply([_released(run, config) if counts(run) else _taken_back(run) for run in over])
 
-    def archive(self, failed: Iterable[Run]) -> None:
+    def archive(self, failed: Iterable[StateRange]) -> None:
         """Finish runs of `failed`, or parts of them."""
-        self._apply([Run(run.first, run.end, _FINISHED) for run in failed])
+        self._apply([StateRange(run.first, run.end, _FINISHED) for run in failed])
 
     # --- the runs ----------------------------------------------------------------------------
 
-    def _apply(self, changed: Sequence[Run]) -> None:
+    def _apply(self, changed: Sequence[StateRange]) -> None:
         for run in changed:
             self._put(run)
             self.version += run.state is not _ACQUIRED
         if changed:
             self._tidy()
 
-    def _run_at(self, first: int, end: int) -> Run:
+    def _run_at(self, first: int, end: int) -> StateRange:
         """The run that has `first`, from there to `end` at most. Beyond the window, a new one."""
         if first >= self.end:
-            return Run(first, end, _AVAILABLE)
+            return StateRange(first, end, _AVAILABLE)
         run = self._runs[bisect_right(self._runs, first, key=_first_of) - 1]
-        return Run(first, min(run.end, end), *run[2:])
+        return StateRange(first, min(run.end, end), *run[2:])
 
-    def _put(self, run: Run) -> None:
+    def _put(self, run: StateRange) -> None:
         """Replace a part of one run, or add one at the end."""
         runs = self._runs
         if run.first >= self.end:
@@ -266,17 +276,17 @@ class Window:
             return
         at = bisect_right(runs, run.first, key=_first_of) - 1
         old = runs[at]
-        parts = (Run(old.first, run.first, *old[2:]), run, Run(run.end, *old[1:]))
+        parts = (StateRange(old.first, run.first, *old[2:]), run, StateRange(run.end, *old[1:]))
         runs[at : at + 1] = [each for each in parts if each.first < each.end]
 
     def _tidy(self) -> None:
         """Move the start, join equal neighbours, and sum up."""
-        runs: list[Run] = []
+        runs: list[StateRange] = []
         for run in self._runs:
             if not runs and (run.state is _FINISHED or run.state is _GAP):
                 self.start = run.end
             elif runs and runs[-1][2:] == run[2:]:
-                runs[-1] = Run(runs[-1].first, *run[1:])
+                runs[-1] = StateRange(runs[-1].first, *run[1:])
             else:
                 runs.append(run)
         self._runs, self.end = runs, runs[-1].end if runs else self.start
@@ -315,20 +325,22 @@ def _is_last(deliveries: int, config: ShareConfig) -> bool:
     return deliveries + 1 >= config.deliveries_max
 
 
-def _released(run: Run, config: ShareConfig) -> Run:
+def _released(run: StateRange, config: ShareConfig) -> StateRange:
     is_over = run.deliveries >= config.deliveries_max
-    return Run(run.first, run.end, RecordState.EXHAUSTED if is_over else _AVAILABLE, run.deliveries)
+    return StateRange(
+        run.first, run.end, RecordState.EXHAUSTED if is_over else _AVAILABLE, run.deliveries
+    )
 
 
-def _taken_back(run: Run) -> Run:
-    return Run(run.first, run.end, _AVAILABLE, run.deliveries - 1)
+def _taken_back(run: StateRange) -> StateRange:
+    return StateRange(run.first, run.end, _AVAILABLE, run.deliveries - 1)
 
 
-def _judged(run: Run, verdict: Verdict, config: ShareConfig, now_ms: int) -> Run:
+def _judged(run: StateRange, verdict: Verdict, config: ShareConfig, now_ms: int) -> StateRange:
     if verdict is Verdict.RENEW:
         return run._replace(until_ms=now_ms + config.lock_ms, is_renewed=True)
     if verdict is Verdict.RELEASE:
         return _released(run, config)
     if verdict is Verdict.REJECT:
-        return Run(run.first, run.end, RecordState.REJECTED, run.deliveries)
-    return Run(run.first, run.end, _FINISHED)
+        return StateRange(run.first, run.end, RecordState.REJECTED, run.deliveries)
+    return StateRange(run.first, run.end, _FINISHED)

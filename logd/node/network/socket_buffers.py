@@ -38,7 +38,7 @@ _BURSTING_STALL_S: Final = 0.25
 _SWEEP_S: Final = 0.5
 
 
-class Traffic(Protocol):
+class ScheduledSocket(Protocol):
     """What the scheduler knows of a connection."""
 
     peer: str
@@ -93,7 +93,7 @@ class Buffered:
         self,
         buffers: SocketBuffers,
         accepted: socket.socket,
-        share: Traffic,
+        share: ScheduledSocket,
         unsent: Callable[[], int],
         abort: Callable[[], None],
     ) -> None:
@@ -145,7 +145,7 @@ class SocketBuffers:
     def add(
         self,
         accepted: socket.socket,
-        share: Traffic,
+        share: ScheduledSocket,
         unsent: Callable[[], int],
         abort: Callable[[], None],
     ) -> Buffered:

@@ -10,7 +10,7 @@ from logd.native import compiled
 from logd.runtime.ports import Clock
 
 
-class Tick:
+class PollTick:
     """The pauses of one node, which apply while it has many producers."""
 
     def __init__(

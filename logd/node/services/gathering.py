@@ -16,7 +16,7 @@ from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.native import compiled
 from logd.node.broker import Broker
-from logd.node.network.tick import Tick
+from logd.node.network.tick import PollTick
 from logd.observe.histogram import BOUNDS_NS
 from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.ports import Clock
@@ -49,7 +49,7 @@ class Gathering:
         )
         self.sort_out = hub.sort_out
         assert broker.driver.tails is not None, "they are part of the same extension"
-        self.tick = Tick(
+        self.tick = PollTick(
             hub,
             broker.driver.tails,
             clock,

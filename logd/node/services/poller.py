@@ -17,7 +17,7 @@ from logd.node.broker import Broker
 from logd.node.caller import Caller
 from logd.node.checks import check_count
 from logd.runtime.ports import Clock
-from logd.runtime.readers.fetch_positions import DivergedError, Done, News, Position, Terms
+from logd.runtime.readers.fetch_positions import DivergedError, Done, FetchOptions, News, Position
 from logd.runtime.readers.fetch_session import SUBSCRIPTIONS_MAX
 from logd.runtime.replicas.partition import Partition
 
@@ -82,7 +82,7 @@ class PositionReader:
         """Refuse more positions than a connection may have."""
         check_count("partitions", count, SUBSCRIPTIONS_MAX)
 
-    def poll(self, terms: Terms, now_ms: int, done: Done) -> None:
+    def poll(self, terms: FetchOptions, now_ms: int, done: Done) -> None:
         """Call `done`, now or later, with what the client has not been told.
 
         A refusal ends the wait.
@@ -95,7 +95,7 @@ class PositionReader:
         else:
             self._start(terms, now_ms, now_ms, end)
 
-    def _start(self, terms: Terms, begun_ms: int, now_ms: int, end: Done) -> None:
+    def _start(self, terms: FetchOptions, begun_ms: int, now_ms: int, end: Done) -> None:
         allowed, refusals = self._allowed, self._refusals
         for position in self._fetcher.pending():
             name_or_id = position.topic
@@ -115,7 +115,7 @@ class PositionReader:
                 refusals[name_or_id] = error.with_traceback(None)
         self._fetcher.fetch(self._find, terms, now_ms, end)
 
-    def _start_again(self, terms: Terms, begun_ms: int, end: Done) -> None:
+    def _start_again(self, terms: FetchOptions, begun_ms: int, end: Done) -> None:
         self._pause = None
         try:
             self._start(terms, begun_ms, self._clock.monotonic_ms(), end)

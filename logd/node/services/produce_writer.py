@@ -103,7 +103,7 @@ Refused = Callable[[int | None, LogdError], None]
 Rest = Coroutine[Any, Any, None]
 
 
-class Writer:
+class ProduceWriter:
     """Checks, authorizes, budgets, appends and meters the batches of one caller."""
 
     def __init__(

@@ -34,7 +34,7 @@ from logd.runtime.queues.event_reader import NOW, EventPage
 from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.key_purge import KeyPurge
 from logd.runtime.queues.link import FRAME_BYTES, Budget
-from logd.runtime.queues.moved import until_moved
+from logd.runtime.queues.move_waiter import until_moved
 from logd.runtime.queues.options import PRIORITY_MAX
 from logd.runtime.replicas.partition import Partition
 

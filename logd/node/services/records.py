@@ -47,7 +47,7 @@ from logd.node.services.gathering import Gathering
 from logd.node.services.large_batches import check_record_sizes, check_topic_takes
 from logd.node.services.new_partitions import PartitionWait
 from logd.node.services.poller import PositionReader
-from logd.node.services.produce_writer import Answer, Writer
+from logd.node.services.produce_writer import Answer, ProduceWriter
 from logd.observe import ApiMeter
 from logd.runtime.budget import ByteBudget, Tally
 from logd.runtime.callbacks import ANSWERS, CallbackQueue
@@ -58,7 +58,7 @@ from logd.runtime.rates import Throttle
 from logd.runtime.readers.fetch_frames import FetchFrame
 from logd.runtime.readers.fetch_session import FetchSession
 from logd.runtime.readers.offset_lookup import OffsetLookup
-from logd.runtime.replicas.outcomes import Chunk, ProduceOutcome
+from logd.runtime.replicas.outcomes import ProduceOutcome, ReadOutcome
 from logd.runtime.replicas.partition import Partition
 from logd.storage.producers import KnownProducer
 
@@ -169,9 +169,11 @@ class RecordService:
         """Large batches between their first part and the produce budget."""
         return ByteBudget(self._broker.config.limits.produce_bytes)
 
-    def writer(self, caller: Caller, answer: Answer, *, meter: ApiMeter, where: str) -> Writer:
+    def writer(
+        self, caller: Caller, answer: Answer, *, meter: ApiMeter, where: str
+    ) -> ProduceWriter:
         """The write path of a new stream. `where` names the request in incidents."""
-        return Writer(
+        return ProduceWriter(
             caller,
             answer,
             broker=self._broker,
@@ -259,7 +261,7 @@ class RecordService:
         max_records: int = 0,
         wait_ms: int = 0,
         read_committed: bool = True,
-    ) -> Chunk:
+    ) -> ReadOutcome:
         """Read whole batches once. `max_records` is how many records the edge is to decode."""
         topic = self._access.topic(caller, Operation.READ, name)
         check_partition(partition)

@@ -27,7 +27,7 @@ from logd.queues.lengths import never_holds
 from logd.queues.pending_dead_letters import OffsetLine
 from logd.queues.steps import MoveTarget
 from logd.runtime.messages.producer import is_overflow
-from logd.runtime.messages.relay import Relay, backoff_ms
+from logd.runtime.messages.relay import MessageRelay, backoff_ms
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.signal import take_wake
 
@@ -77,7 +77,7 @@ class DeadLetterLines:
         self,
         queue_id: bytes,
         dispatcher: Dispatcher,
-        relay: Relay,
+        relay: MessageRelay,
         read: Callable[[Sequence[int]], Awaitable[Records]],
     ) -> None:
         self._queue_id = queue_id

@@ -28,7 +28,7 @@ from logd.model.unroutable import dropped_letters
 from logd.queues.steps import Moved, MoveTarget, Moving
 from logd.runtime.messages.dead_letter_lines import DeadLetterLines, Records
 from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
-from logd.runtime.messages.relay import Relay, backoff_ms
+from logd.runtime.messages.relay import MessageRelay, backoff_ms
 from logd.runtime.pacing import Pacer
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.fields import Fields
@@ -67,7 +67,7 @@ class DeadLetterMover:
         self,
         queue_id: bytes,
         dispatcher: Dispatcher,
-        relay: Relay,
+        relay: MessageRelay,
         new_producer: NewProducer,
         *,
         create_delay_queue: Callable[[str], Awaitable[None]],

@@ -30,7 +30,7 @@ from logd.queues.forwards import Move, PendingForward
 from logd.queues.steps import Forwarded, Forwarding, Kind, MoveTarget, Ticked
 from logd.runtime.messages.dead_letters import read_records
 from logd.runtime.messages.producer import EPOCH_MAX, NewProducer
-from logd.runtime.messages.relay import QueueGoneError, Relay, backoff_ms
+from logd.runtime.messages.relay import MessageRelay, QueueGoneError, backoff_ms
 from logd.runtime.pacing import Pacer
 from logd.runtime.ports import Disk
 from logd.runtime.queues import flows, schedules
@@ -71,7 +71,7 @@ class Forwarder:
         self,
         partition: Partition,
         dispatcher: Dispatcher,
-        relay: Relay,
+        relay: MessageRelay,
         new_producer: NewProducer,
         disk: Disk,
     ) -> None:

@@ -35,7 +35,7 @@ from logd.runtime.messages.local_queues import LocalQueues
 from logd.runtime.messages.memory import MemoryQueue, sized_records
 from logd.runtime.messages.memory_budget import MemoryBudget
 from logd.runtime.messages.producer import NewProducer, Parcel, QueueProducer, Sender
-from logd.runtime.messages.relay import QueueGoneError, Relay
+from logd.runtime.messages.relay import MessageRelay, QueueGoneError
 from logd.runtime.messages.relay_server import serve_relay
 from logd.runtime.messages.shared_batches import SharedDecoder, SharedEncoder
 from logd.runtime.messages.subscription import Subscription
@@ -77,7 +77,7 @@ class Messages:
         self._quotas = quotas
         self._ports = ports
         self._steady = steady
-        self._relay = Relay(
+        self._relay = MessageRelay(
             self._own_id, local, lambda: metadata.image, ports.transport, ports.clock
         )
         self.memory = MemoryBudget(config.limits.memory_queue_bytes, local.vhost_memory)

@@ -35,8 +35,8 @@ from logd.runtime.callbacks import CallbackQueue
 from logd.runtime.messages.relay import (
     ATTEMPT_MS,
     RETRY_TIMEOUT_MS,
+    MessageRelay,
     QueueGoneError,
-    Relay,
     RelayChannel,
     backoff_ms,
     error_of,
@@ -145,7 +145,7 @@ class QueueProducer:
     def __init__(
         self,
         queue_id: bytes,
-        relay: Relay,
+        relay: MessageRelay,
         new_producer: NewProducer,
         publishes: CallbackQueue,
         encoder: SharedEncoder,

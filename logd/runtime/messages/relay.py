@@ -153,7 +153,7 @@ class _RemoteChannel(RelayChannel):
                 await stream.write(calls)
 
 
-class Relay:
+class MessageRelay:
     """This node's channels to the nodes that have queues, and the clock and alarms of callers."""
 
     def __init__(

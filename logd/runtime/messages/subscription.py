@@ -32,7 +32,13 @@ from logd.model.work import (
     WorkResponse,
 )
 from logd.runtime.budget import Account, ByteBudget
-from logd.runtime.messages.relay import RETRY_TIMEOUT_MS, Relay, RelayChannel, backoff_ms, error_of
+from logd.runtime.messages.relay import (
+    RETRY_TIMEOUT_MS,
+    MessageRelay,
+    RelayChannel,
+    backoff_ms,
+    error_of,
+)
 from logd.runtime.messages.relay_server import CREDIT_BYTES
 from logd.runtime.relay_frames import Attach, RelayAnswer, Say
 from logd.runtime.signal import Signal, Wake
@@ -92,7 +98,7 @@ class Subscription:
         queue_id: bytes,
         session: int,
         options: SessionOptions,
-        relay: Relay,
+        relay: MessageRelay,
         budget: ByteBudget,
         *,
         decode: Callable[[bytes], Iterable[WireRecord]],

@@ -30,7 +30,7 @@ flows         checks a flow, and makes the records that are sent on and reported
 fields        the headers of one such record
 children      reads the outcomes of children from the log
 staged        reads the children that were sent with a flow's root
-moved         waits until owed children and reports have reached their queues
+move_waiter   waits until owed children and reports have reached their queues
 codec         turns and checkpoints as control batches; `checkpoint_progress` tracks the next one
 key_purge     discards the jobs of one key
 state_budget  refuses new jobs when the states of the queues take too much memory

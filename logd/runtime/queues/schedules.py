@@ -19,7 +19,7 @@ from logd.model.work import DELAY_MS_MAX
 from logd.queues.arrivals import Declaration
 from logd.queues.schedules import Schedule
 from logd.queues.state import State
-from logd.queues.steps import Tick
+from logd.queues.steps import ScheduleTick
 from logd.runtime.queues import cron
 from logd.runtime.queues.cron_faults import NEVER, fault_of
 from logd.runtime.queues.fields import Fields, digest
@@ -167,7 +167,7 @@ def is_busy(state: State, schedule: Schedule) -> bool:
 
 def next_tick(
     offset: int, schedule: Schedule, timing: Timing, led_ms: int, now_ms: int, *, busy: bool = False
-) -> Tick:
+) -> ScheduleTick:
     """Advance a schedule that is due. Ticks before `led_ms` have had no leader."""
     tick_ms = passed_ms = schedule.next_ms
     missed_until_ms = led_ms if now_ms - max(tick_ms, led_ms) <= LATE_MS else now_ms
@@ -177,10 +177,12 @@ def next_tick(
     if busy and timing.skips_overlap:
         tick_ms = 0
     is_last = tick_ms and 0 < timing.limit <= schedule.ticks + 1
-    return Tick(offset, tick_ms, 0 if is_last else timing.after(passed_ms))
+    return ScheduleTick(offset, tick_ms, 0 if is_last else timing.after(passed_ms))
 
 
-def earlier_tick(offset: int, schedule: Schedule, timing: Timing, now_ms: int) -> Tick | None:
+def earlier_tick(
+    offset: int, schedule: Schedule, timing: Timing, now_ms: int
+) -> ScheduleTick | None:
     """Move the next tick back with the calendar, if the schedule would stand still otherwise.
 
     A daily job that ran ten minutes early does not run again. One of every minute goes on.
@@ -188,7 +190,7 @@ def earlier_tick(offset: int, schedule: Schedule, timing: Timing, now_ms: int) -
     first_ms, last_ms = timing.after(now_ms), schedule.last_ms
     repeats_little = first_ms == last_ms or first_ms < last_ms <= now_ms + LATE_MS
     is_earlier = 0 < first_ms < schedule.next_ms
-    return Tick(offset, 0, first_ms) if is_earlier and not repeats_little else None
+    return ScheduleTick(offset, 0, first_ms) if is_earlier and not repeats_little else None
 
 
 def job_of_tick(schedule: Fields, tick_ms: int) -> WireRecord:

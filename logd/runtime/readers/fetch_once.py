@@ -28,13 +28,13 @@ from logd.runtime.budget import RESERVE_BYTES, ByteBudget, ResponseMemory
 from logd.runtime.ports import Clock, Disk
 from logd.runtime.readers.fetch_positions import (
     Done,
+    FetchOptions,
     Find,
     News,
     Position,
     Read,
     Results,
     Survey,
-    Terms,
     read_all,
     reads_of,
 )
@@ -72,7 +72,7 @@ class OnceFetcher:
         self._behind: dict[Position, None] = {}
         #: Whether `find` has accepted every position, and none has jumped or needs a new check.
         self.is_settled = False
-        self._request: tuple[Find, Terms, Done] | None = None
+        self._request: tuple[Find, FetchOptions, Done] | None = None
         #: The rest of a fetch that needs a survey: first its steps, then perhaps a task.
         self._steps: Iterator[None] | None = None
         self._task: asyncio.Task[None] | None = None
@@ -126,7 +126,7 @@ class OnceFetcher:
         """The positions that the next fetch looks at first."""
         return self._behind | self._touched
 
-    def fetch(self, find: Find, terms: Terms, now_ms: int, done: Done) -> None:
+    def fetch(self, find: Find, terms: FetchOptions, now_ms: int, done: Done) -> None:
         """Call `done` once, now or later. The caller calls `memory.sent` afterwards."""
         self._request, self._steps = (find, terms, done), None
         if (listeners := self.readers.reads.listeners).due:
@@ -204,7 +204,7 @@ class OnceFetcher:
             self.readers.cancel_deadline(self._expire, self._wait_ms)
             self._wait_ms = 0
 
-    def _serve(self, find: Find, terms: Terms, now_ms: int, done: Done) -> Iterator[None]:
+    def _serve(self, find: Find, terms: FetchOptions, now_ms: int, done: Done) -> Iterator[None]:
         min_bytes, _, bytes_max, read_committed = terms
         bytes_max = max(min(bytes_max, RESPONSE_BYTES_MAX), 1)
         min_bytes = min(min_bytes, bytes_max)

@@ -72,7 +72,7 @@ Read = tuple[Position, Partition, ReadView, int]
 Results = dict[Position, ReadResult | LogdError]
 
 
-class Terms(NamedTuple):
+class FetchOptions(NamedTuple):
     """What a fetch asks of all its positions together."""
 
     min_bytes: int

@@ -26,7 +26,12 @@ from logd.runtime.peers import (
     PeerTransport,
 )
 from logd.runtime.ports import Clock, Disk
-from logd.runtime.readers.queue_stream import COUNTED_BYTES_MAX, Tail, count_unread, find_tail
+from logd.runtime.readers.queue_stream import (
+    COUNTED_BYTES_MAX,
+    QueueEnd,
+    count_unread,
+    find_queue_end,
+)
 from logd.runtime.replicas.partition import Partition
 from logd.storage import LogView, PartitionLog
 
@@ -111,7 +116,7 @@ class LogBounds:
         self._calendar_offset_ms = calendar_offset_ms
         self._transport = transport
         self._address_of = address_of
-        self._tails: WeakKeyDictionary[PartitionLog, Tail] = WeakKeyDictionary()
+        self._queue_ends: WeakKeyDictionary[PartitionLog, QueueEnd] = WeakKeyDictionary()
         #: By partition and offset, the least recently used first.
         self._measured: OrderedDict[tuple[TopicPartitionId, int], _Measured] = OrderedDict()
 
@@ -227,13 +232,19 @@ class LogBounds:
 
     async def _read(self, readings: list[_Reading]) -> list[BoundsAnswer]:
         """Measure in one call on a reader thread, and remember the answers."""
-        tails = {each.log: self._tails[each.log] for each in readings if each.log in self._tails}
-        measure = partial(_measure, tails=tails, calendar_offset_ms=self._calendar_offset_ms())
+        queue_ends = {
+            each.log: self._queue_ends[each.log]
+            for each in readings
+            if each.log in self._queue_ends
+        }
+        measure = partial(
+            _measure, queue_ends=queue_ends, calendar_offset_ms=self._calendar_offset_ms()
+        )
         try:
             answers = await self._disk.read(lambda: list(map(measure, readings)))
         except LogdError as error:
             return [error] * len(readings)
-        self._tails.update(tails)
+        self._queue_ends.update(queue_ends)
         now_ms = self._clock.monotonic_ms()
         for reading, answer in zip(readings, answers, strict=True):
             if isinstance(answer, Bounds):
@@ -251,16 +262,16 @@ class LogBounds:
 
 
 def _measure(
-    reading: _Reading, tails: dict[PartitionLog, Tail], calendar_offset_ms: int
+    reading: _Reading, queue_ends: dict[PartitionLog, QueueEnd], calendar_offset_ms: int
 ) -> BoundsAnswer:
-    """A queue's decisions are no lag. `tails` gets what is learned of them."""
+    """A queue's decisions are no lag. `queue_ends` gets what is learned of them."""
     view, offset, end, log = reading.view, reading.offset, reading.end, reading.log
     try:
         if reading.partition.config.queue is None:
             first, appended_ms = _first_unread(view, offset, end, calendar_offset_ms)
             return Bounds(reading.start, end, appended_ms, skipped=first - offset)
-        tails[log] = find_tail(view, end, tails.get(log, Tail()))
-        first, jobs = count_unread(view, offset, tails[log].jobs_end)
+        queue_ends[log] = find_queue_end(view, end, queue_ends.get(log, QueueEnd()))
+        first, jobs = count_unread(view, offset, queue_ends[log].jobs_end)
         appended_ms = _append_time(view, first, end, calendar_offset_ms) if jobs else -1
         return Bounds(reading.start, end, appended_ms, skipped=end - offset - jobs)
     except LogdError as error:

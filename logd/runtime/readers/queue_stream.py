@@ -22,7 +22,7 @@ _FIRST_STEP: Final = 16
 _PROBE_OFFSETS: Final = 20_000_000
 
 
-class Tail(NamedTuple):
+class QueueEnd(NamedTuple):
     """The end of a queue's log: no job lies in `[jobs_end, end_offset)`."""
 
     jobs_end: int = 0
@@ -47,7 +47,7 @@ def read_jobs(view: LogView, offset: int, *, bytes_max: int, limit_offset: int) 
             return read
 
 
-def find_tail(view: LogView, end_offset: int, known: Tail) -> Tail:
+def find_queue_end(view: LogView, end_offset: int, known: QueueEnd) -> QueueEnd:
     """Search backwards for the last job, down to where an earlier search began."""
     floor = max(known.end_offset, view.start_offset)
     high, step = end_offset, _FIRST_STEP
@@ -60,9 +60,9 @@ def find_tail(view: LogView, end_offset: int, known: Tail) -> Tail:
                 jobs_end = batches[-1].next_offset
             offset = read.next_offset
         if jobs_end:
-            return Tail(jobs_end, end_offset)
+            return QueueEnd(jobs_end, end_offset)
         high, step = view.batch_border(low), 2 * step
-    return Tail(min(known.jobs_end, end_offset), end_offset)
+    return QueueEnd(min(known.jobs_end, end_offset), end_offset)
 
 
 def count_unread(view: LogView, offset: int, jobs_end: int) -> Unread:

@@ -13,7 +13,7 @@ from logd_wire.isolation import without_aborted
 from logd.runtime.ports import Disk
 from logd.runtime.readers.fetch_session import CheckPartition
 from logd.runtime.readers.queue_stream import read_jobs
-from logd.runtime.replicas.outcomes import Chunk
+from logd.runtime.replicas.outcomes import ReadOutcome
 from logd.runtime.replicas.partition import Partition
 from logd.runtime.replicas.tier_reads import ReadView
 from logd.storage import LogView, ReadResult
@@ -44,7 +44,7 @@ async def wait_for_records(
 
 async def read_once(
     partition: Partition, disk: Disk, offset: int, bytes_max: int, *, committed: bool
-) -> Chunk:
+) -> ReadOutcome:
     """Read whole batches. `committed`: below the stable end, and none that is aborted."""
     view, limit = partition.view, partition.known_end(committed)
     is_uncommitted = limit < offset <= view.written_end_offset
@@ -57,7 +57,7 @@ async def read_once(
             read = _read_jobs
         result = await read_at(partition, disk, read, range(offset, limit), bytes_max)
     partition.traffic.fetched(result.next_offset - offset, len(result.records))
-    return Chunk(
+    return ReadOutcome(
         records=result.records,
         next_offset=result.next_offset,
         high_watermark=limit,

@@ -36,7 +36,7 @@ OnOutcome = Callable[[ProduceOutcome | LogdError], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Chunk:
+class ReadOutcome:
     """Whole batches read once. `records` may begin below the offset that was asked for."""
 
     records: bytes

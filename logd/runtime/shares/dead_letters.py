@@ -21,7 +21,7 @@ from logd_wire.errors import (
 )
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
-from logd.groups.share.window import Run
+from logd.groups.share.window import StateRange
 from logd.metadata import TopicImage
 from logd.model.ids import NO_NODE, NodeId
 from logd.model.queue_config import is_queue
@@ -51,7 +51,7 @@ class _Round(NamedTuple):
 
     group_id: str
     place: Place
-    failed: Sequence[Run]
+    failed: Sequence[StateRange]
     copies: bool
     bytes_max: int
     date_ms: int
@@ -74,8 +74,8 @@ class DeadLetters:
         self._rounds = asyncio.Semaphore(_ROUNDS_MAX)
 
     async def store(
-        self, group_id: str, config: ShareConfig, partition: Partition, failed: Sequence[Run]
-    ) -> list[Run]:
+        self, group_id: str, config: ShareConfig, partition: Partition, failed: Sequence[StateRange]
+    ) -> list[StateRange]:
         """Commit dead letters for the first failed records, and return those. Raises LogdError."""
         context, host = self._context, self._context.host
         target = host.image.topic_named(config.dead_letter_topic)
@@ -173,7 +173,7 @@ def _check_target(topic: TopicImage) -> None:
         )
 
 
-def _first_offsets(failed: Sequence[Run]) -> Iterator[tuple[int, Run]]:
+def _first_offsets(failed: Sequence[StateRange]) -> Iterator[tuple[int, StateRange]]:
     offsets = ((offset, run) for run in failed for offset in range(run.first, run.end))
     return (each for _, each in zip(range(_LETTERS_MAX), offsets, strict=False))
 
@@ -200,7 +200,9 @@ def _letters(work: _Round, records: dict[int, WireRecord], end: int) -> _Letters
         del offsets[(len(offsets) + 1) // 2 :]
 
 
-def _letter(work: _Round, index: int, offset: int, run: Run, copy: WireRecord | None) -> WireRecord:
+def _letter(
+    work: _Round, index: int, offset: int, run: StateRange, copy: WireRecord | None
+) -> WireRecord:
     partition = work.place.partition
     fields = {
         "topic": partition.topic,

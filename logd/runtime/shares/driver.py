@@ -19,7 +19,15 @@ from typing import Final, Protocol, cast
 from logd_wire.errors import LogdError, NotLeaderError
 from logd_wire.shield import wake
 
-from logd.groups.share.window import Acknowledgement, Demand, Found, Run, Verdict, Window, not_held
+from logd.groups.share.window import (
+    Acknowledgement,
+    Demand,
+    Found,
+    StateRange,
+    Verdict,
+    Window,
+    not_held,
+)
 from logd.model.share_settings import reset_age_ms
 from logd.model.share_windows import RecordState, WindowAnswer, WindowChange, cut_at
 from logd.runtime.readers.offset_lookup import OffsetLookup
@@ -48,7 +56,7 @@ class Reader(Protocol):
         """The driver may have records for it, or is closed."""
         ...
 
-    def let_expire(self, run: Run, /) -> bool:
+    def let_expire(self, run: StateRange, /) -> bool:
         """One of its locks expires. Returns whether that delivery counts."""
         ...
 
@@ -166,7 +174,7 @@ class WindowDriver:
         else:
             self.close()
 
-    def acquire(self, reader: Reader, found: Found, demand: Demand) -> list[Run]:
+    def acquire(self, reader: Reader, found: Found, demand: Demand) -> list[StateRange]:
         window, config = self.window, self._keeper.config
         assert window is not None, "the reader has checked that"
         taken = window.acquire(reader, found, demand, config, self._clock.monotonic_ms())

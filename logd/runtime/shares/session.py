@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from logd_wire.errors import ErrorCode, LogdError, OffsetOutOfRangeError
 
-from logd.groups.share.window import Acknowledgement, Demand, Run, not_held
+from logd.groups.share.window import Acknowledgement, Demand, StateRange, not_held
 from logd.model.ids import TopicPartitionId
 from logd.runtime.budget import RESERVE_BYTES, ResponseMemory
 from logd.runtime.readers.fetch_once import RESPONSE_BYTES_MAX, STEP_POSITIONS
@@ -52,7 +52,7 @@ class Delivery(NamedTuple):
     """Whole batches, and the records among them that the member now holds."""
 
     batches: bytes
-    runs: list[Run]
+    runs: list[StateRange]
 
 
 Deliveries = dict[TopicPartitionId, Delivery | LogdError]
@@ -164,7 +164,7 @@ class ShareSession:
         here = sum(each.renewed_by(self) for each in self._holding)
         return here or int(self.member_id in self.keeper.renewing)
 
-    def let_expire(self, run: Run) -> bool:
+    def let_expire(self, run: StateRange) -> bool:
         """Java's consumer fetches on during a long job, and hands out nothing until that ends."""
         since_ms = run.until_ms - self.keeper.config.lock_ms
         if run.is_renewed:

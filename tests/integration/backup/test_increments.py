@@ -7,7 +7,7 @@ import contextlib
 import pytest
 from logd_wire.errors import DataLossError
 
-from logd.backups import earlier, restoring
+from logd.backups import previous_backup, restoring
 from logd.backups.calls import Progress
 from logd.backups.folder import Folder, chunk_key, manifest_key
 from logd.backups.sweeping import SWEEP_MS
@@ -133,7 +133,7 @@ def test_normal_runs_read_each_chunk_in_turn_and_heal_it():
 
 @pytest.mark.parametrize(("listed_max", "after_ms"), [(1_000, 1), (0, SWEEP_MS)])
 def test_a_missing_chunk_is_noticed_without_verify(listed_max, after_ms, monkeypatch):
-    monkeypatch.setattr(earlier, "LISTED_MAX", listed_max)
+    monkeypatch.setattr(previous_backup, "LISTED_MAX", listed_max)
     simulated = SimulatedBackups()
     simulated.run()
     simulated.store.delete(keys_of(simulated.run())[:1])

@@ -12,7 +12,7 @@ from logd_wire.errors import LogdError
 
 from logd.backups import job_ids
 from logd.backups.choosing import Choice
-from logd.runtime.readers.queue_stream import Tail, count_unread, find_tail
+from logd.runtime.readers.queue_stream import QueueEnd, count_unread, find_queue_end
 from logd.runtime.replicas import replica
 from logd.runtime.replicas.id_gaps import id_gap
 from logd.testing import run
@@ -33,7 +33,7 @@ def offsets(ids):
 
 def lag(cluster, offset=0):
     partition = partition_of(cluster, "q")
-    tail = find_tail(partition.view, partition.high_watermark, Tail())
+    tail = find_queue_end(partition.view, partition.high_watermark, QueueEnd())
     return count_unread(partition.view, offset, tail.jobs_end).jobs
 
 

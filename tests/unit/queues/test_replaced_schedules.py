@@ -7,7 +7,7 @@ from logd.queues import checkpoint
 from logd.queues.arrivals import Declaration, Options
 from logd.queues.queue import Queue
 from logd.queues.state import State
-from logd.queues.steps import Tick, Ticked
+from logd.queues.steps import ScheduleTick, Ticked
 
 
 def declare(queue, offset, at_ms):
@@ -20,7 +20,7 @@ def declare(queue, offset, at_ms):
 def test_a_new_leader_neither_repeats_a_tick_nor_loses_one_that_is_due(at_ms):
     old, state = Queue(QueueConfig()), State()
     assert declare(old, 0, 500) == 1_000
-    old.forward(Ticked(1_000, (Tick(0, 1_000, 2_000),)))
+    old.forward(Ticked(1_000, (ScheduleTick(0, 1_000, 2_000),)))
     checkpoint.restore(state, checkpoint.dump(old.state))
     new = Queue(QueueConfig(), state)
     assert [declare(new, offset, at_ms) for offset in (1, 2)] == [2_000, 2_000]
@@ -30,7 +30,7 @@ def test_runs_by_hand_outlast_a_checkpoint_and_a_replacement():
     old, state = Queue(QueueConfig()), State()
     declare(old, 0, 500)
     old.arrive(1, Options(2, ids=[b"s@run-1", b"other@run-1"]), 600)
-    old.forward(Ticked(1_000, (Tick(0, 0, 2_000),), skipped=(0,)))
+    old.forward(Ticked(1_000, (ScheduleTick(0, 0, 2_000),), skipped=(0,)))
     checkpoint.restore(state, checkpoint.dump(old.state))
     assert state.schedules.by_offset[0].skipped == 1
     declare(Queue(QueueConfig(), state), 3, 1_500)

@@ -9,7 +9,7 @@ import pytest
 from logd_wire.errors import LogdError
 
 from logd.runtime.readers.fetch_once import STEP_POSITIONS, OnceFetcher
-from logd.runtime.readers.fetch_positions import Position, Terms
+from logd.runtime.readers.fetch_positions import FetchOptions, Position
 from logd.runtime.readers.reader_listeners import STEP_LISTENERS
 from logd.runtime.readers.shared_reads import KEPT_BYTES_MAX
 from logd.runtime.readers.waiting_readers import LINGER_MS_MAX, LINGER_PARTITIONS_MIN
@@ -38,7 +38,10 @@ def waiting(node, partitions, done, *, epoch=-1, found=None):
     for number in range(len(partitions)):
         fetcher.move(Position("t", number), 0, epoch, 2**20)
     fetcher.fetch(
-        find, Terms(1, 0, 2**20), 0, lambda _: fetcher.fetch(find, Terms(1, 60_000, 2**20), 0, done)
+        find,
+        FetchOptions(1, 0, 2**20),
+        0,
+        lambda _: fetcher.fetch(find, FetchOptions(1, 60_000, 2**20), 0, done),
     )
     return fetcher
 
@@ -98,7 +101,7 @@ async def test_a_fetch_that_does_not_wait_sees_a_record_before_its_crowd_has_hea
     fetcher = waiting(node, [partition], got.append)
     fetcher.cancel()
     put(partition)
-    fetcher.fetch(lambda _: partition, Terms(1, 0, 2**20), 0, got.append)
+    fetcher.fetch(lambda _: partition, FetchOptions(1, 0, 2**20), 0, got.append)
     assert list(map(bool, got[0].values())) == [True]
 
 
@@ -122,7 +125,9 @@ async def follow_by_fetches(node, partitions, answered):
         answered(len(news))
         for position in news:
             fetcher.move(position, position.high_watermark, -1, 2**20)
-        fetcher.fetch(lambda at: partitions[at.number], Terms(1, 60_000, 2**20), node.now_ms, done)
+        fetcher.fetch(
+            lambda at: partitions[at.number], FetchOptions(1, 60_000, 2**20), node.now_ms, done
+        )
 
     fetcher = waiting(node, partitions, done)
     await asyncio.Event().wait()

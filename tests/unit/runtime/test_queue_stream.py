@@ -7,7 +7,7 @@ from logd_wire import read_header
 from logd_wire.batch import as_control
 from logd_wire.errors import StorageFullError
 
-from logd.runtime.readers.queue_stream import Tail, count_unread, find_tail, read_jobs
+from logd.runtime.readers.queue_stream import QueueEnd, count_unread, find_queue_end, read_jobs
 from logd.runtime.writer.control_types import QUEUE_CHECKPOINT, QUEUE_TURN, ControlType
 from logd.runtime.writer.disk_operations import QueuedAppend, QueuedCopy
 from logd.runtime.writer.free_space import check_room
@@ -26,15 +26,15 @@ def log_of(*batches):
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 40)), max_size=4), st.integers(0, 60))
 def test_only_jobs_count_as_unread(stretches, offset):
-    log, jobs, tail = create(), [], Tail()
+    log, jobs, tail = create(), [], QueueEnd()
     for has_jobs, decisions in stretches:
         if has_jobs:
             jobs += range(*append(log, JOBS)[:2])
         for _ in range(decisions):
             append(log, DECISION)
         end = log.view.written_end_offset
-        tail = find_tail(log.view, end, tail)
-        assert tail == find_tail(log.view, end, Tail()) == (max(jobs, default=-1) + 1, end)
+        tail = find_queue_end(log.view, end, tail)
+        assert tail == find_queue_end(log.view, end, QueueEnd()) == (max(jobs, default=-1) + 1, end)
         unread = [job for job in jobs if job >= offset]
         expected = (min(unread, default=offset), len(unread))
         assert count_unread(log.view, offset, tail.jobs_end) == expected

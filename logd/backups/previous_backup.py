@@ -31,7 +31,7 @@ _LISTED: Final = "listed.json"
 _ROUND_MS: Final = 30 * DAY_MS
 
 
-class Earlier:
+class PreviousBackup:
     """The copies of logs that a folder holds when a run begins. Its methods block."""
 
     def __init__(self, folder: Folder, cluster_id: str, now_ms: int, verify: bool) -> None:

@@ -1,6 +1,6 @@
-"""What lies beyond the ledger after an unclean stop: finding it, and putting it into fresh files.
+"""Crash recovery of a log's suffix, which is what lies beyond the ledger after an unclean stop.
 
-The crash windows are described in `recovery`.
+It is found, and put into fresh files. The crash windows are described in `recovery`.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from logd.storage.walk import Walker
 _COPY_BYTES = 4 << 20
 
 
-class TailBegin(NamedTuple):
-    """The tail begins with the batch at `offset`.
+class SuffixBegin(NamedTuple):
+    """The suffix begins with the batch at `offset`.
 
     It lies at `position` in the segment `segment_base` (-1: there is none), or at the start of a
     file of its own.
@@ -39,8 +39,8 @@ class TailBegin(NamedTuple):
     position: int
 
 
-class TailFile(NamedTuple):
-    """A piece of the tail: bytes from `source_position` on, and the segment it will be."""
+class SuffixFile(NamedTuple):
+    """A piece of the suffix: bytes from `source_position` on, and the segment it will be."""
 
     source_base: int
     source_position: int
@@ -48,11 +48,11 @@ class TailFile(NamedTuple):
 
 
 @dataclass(slots=True)
-class Tail:
+class Suffix:
     """Pieces that follow each other from `begin` on, and how much behind them is dropped."""
 
-    begin: TailBegin
-    files: list[TailFile] = field(default_factory=list)
+    begin: SuffixBegin
+    files: list[SuffixFile] = field(default_factory=list)
     cut_bytes: int = 0
     removed: list[str] = field(default_factory=list)
 
@@ -61,20 +61,20 @@ class Tail:
         return sum(file.segment.size for file in self.files)
 
 
-def find_tail(
+def find_suffix(
     files: Files,
     directory: str,
     layout: Layout,
     *,
-    begin: TailBegin,
+    begin: SuffixBegin,
     epochs: LeaderEpochs | None,
     count: Callable[[Walker, Segment], object],
-) -> Tail:
+) -> Suffix:
     """Follow valid batches from `begin` on, from file to file, up to the first that does not fit.
 
     `count` adds those of each file to its new segment.
     """
-    tail = Tail(begin)
+    suffix = Suffix(begin)
     source, position = begin.segment_base, begin.position
     if begin.offset in layout.segments and begin.offset != source:
         source, position = begin.offset, 0
@@ -93,42 +93,42 @@ def find_tail(
         ) as walker:
             count(walker, segment)
         if segment.batches:
-            tail.files.append(TailFile(source, position, segment))
+            suffix.files.append(SuffixFile(source, position, segment))
         expected = walker.expected
         goes_on = walker.position >= size and expected in layout.segments and expected != source
         source, position = (expected, 0) if goes_on else (-1, 0)
-    tail.cut_bytes = _bytes_beyond(layout, begin) - tail.size
-    return tail
+    suffix.cut_bytes = _bytes_beyond(layout, begin) - suffix.size
+    return suffix
 
 
-def _bytes_beyond(layout: Layout, begin: TailBegin) -> int:
+def _bytes_beyond(layout: Layout, begin: SuffixBegin) -> int:
     beyond = sum(size for base, size in layout.segments.items() if base >= begin.offset)
     if begin.segment_base >= 0:
         beyond += layout.segments[begin.segment_base] - begin.position
     return beyond
 
 
-def install_tail(
+def install_suffix(
     files: Files,
     directory: str,
     layout: Layout,
-    tail: Tail,
+    suffix: Suffix,
     *,
     last: Segment | None,
     cut_at: int | None,
 ) -> list[str]:
-    """Make the tail durable in fresh files and remove what is not part of it.
+    """Make the suffix durable in fresh files and remove what is not part of it.
 
-    `last` is the segment below the tail, cut to `cut_at` bytes (None: left as it is). Returns the
+    `last` is the segment below the suffix, cut to `cut_at` bytes (None: left as it is). Returns the
     names that were removed. Raises StorageFullError, with everything still as it was.
     """
-    for piece in tail.files:
+    for piece in suffix.files:
         _copy(files, directory, piece)
-    for piece in tail.files:
+    for piece in suffix.files:
         path = join(directory, segment_name(piece.segment.base_offset))
         files.rename(path + LOG_SUFFIX + COPY_SUFFIX, path + LOG_SUFFIX)
         remove_sidecars(files, piece.segment)
-    if tail.files:
+    if suffix.files:
         files.sync_dir(directory)
     if last is not None and cut_at is not None and layout.segments[last.base_offset] > cut_at:
         file = files.open(last.path)
@@ -138,25 +138,25 @@ def install_tail(
         finally:
             file.close()
     removed = []
-    kept = {piece.segment.base_offset for piece in tail.files}
+    kept = {piece.segment.base_offset for piece in suffix.files}
     for base in sorted(layout.segments, reverse=True):
-        if base >= tail.begin.offset and base not in kept:
+        if base >= suffix.begin.offset and base not in kept:
             segment = Segment(directory, base)
             remove_segment_files(files, segment)
             removed.append(segment_name(base) + LOG_SUFFIX)
-    if tail.files or removed or last is not None:
+    if suffix.files or removed or last is not None:
         files.sync_dir(directory)
     return removed
 
 
-def _no_room(directory: str, piece: TailFile) -> StorageFullError:
+def _no_room(directory: str, piece: SuffixFile) -> StorageFullError:
     return StorageFullError(
         f"no space to recover {piece.segment.size} bytes of {directory}",
         hint="free space on the data directory's disk; it is tried again by itself",
     )
 
 
-def _copy(files: Files, directory: str, piece: TailFile) -> None:
+def _copy(files: Files, directory: str, piece: SuffixFile) -> None:
     if files.free_bytes() < piece.segment.size:
         # Not begun, so that an attempt does not take the last room from everybody else.
         raise _no_room(directory, piece)
