@@ -32,7 +32,7 @@ from logd_client._core.job_policy import (
 )
 from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import UNFIT, Codec
-from logd_client._core.jobs.work_session import Run, RunResult
+from logd_client._core.jobs.work_session import JobRun, RunResult
 from logd_client._engine.jobs.worker import Worker
 from logd_client.queue_values import Child, moment_of, number_in
 from logd_client.serializers import json_deserializer
@@ -99,7 +99,7 @@ _NOTED: Final = Noted()
 class Job:
     """One run of a job. A handler gets it through a parameter named `job`."""
 
-    def __init__(self, run: Run, worker: Worker) -> None:
+    def __init__(self, run: JobRun, worker: Worker) -> None:
         self._run = run
         self._worker = worker
 
@@ -234,7 +234,7 @@ class Message(Job):
     Answers are sent in the background; the end of the loop waits for their commit.
     """
 
-    def __init__(self, run: Run, worker: Worker, policy: Policy) -> None:
+    def __init__(self, run: JobRun, worker: Worker, policy: Policy) -> None:
         super().__init__(run, worker)
         self._policy = policy
         self._answered = False

@@ -13,7 +13,7 @@ from logd_wire.batch import INT64_MAX
 from logd_wire.errors import ClosedError, LogdError
 
 from logd_client._consumer.handler_pool import HandlerPool, NotStartedError
-from logd_client._consumer.run import Failure, Run, warn_of_unstored
+from logd_client._consumer.run import Failure, RunState, warn_of_unstored
 from logd_client._core.consumer.key_scheduler import Backlog, KeyScheduler, RecordCall
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._core.consumer.storing_calls import StoringCalls
@@ -43,8 +43,8 @@ _KEEP_BUFFER_SECONDS: Final = 1.0
 _REFILL_BELOW: Final = 0.9
 
 
-class ConcurrentRun(Run):
-    """A `Run` that keeps up to `concurrency` handler calls going.
+class ConcurrentRun(RunState):
+    """A `RunState` that keeps up to `concurrency` handler calls going.
 
     A partition stays in hand while it has a backlog, so it is not handed over, and its finished
     offset is that of the backlog's first record. Only the caller of `run` uses the methods. Other

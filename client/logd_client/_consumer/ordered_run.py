@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from logd_wire.errors import LogdError
 
-from logd_client._consumer.run import BatchView, Failure, Run, Work, warn_of_unstored
+from logd_client._consumer.run import BatchView, Failure, RunState, Work, warn_of_unstored
 from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
 from logd_client._core.consumer.unstored import BatchSends, uncapped
@@ -88,8 +88,8 @@ class _FailedSend(Work):
     call: _Call
 
 
-class OrderedRun(Run):
-    """A `Run` whose records are finished once their handler's sends are stored.
+class OrderedRun(RunState):
+    """A `RunState` whose records are finished once their handler's sends are stored.
 
     Until then a call is in its reader's `unstored`, which caps commits. `wake` is called on any
     thread when a call's sends have their outcomes.

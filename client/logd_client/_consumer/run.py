@@ -211,7 +211,7 @@ class Failure:
                 pass
 
 
-class Run:
+class RunState:
     """The state of one `Consumer.run`: its failures, retries and idle waits.
 
     It is for one caller; `clock_s` is monotonic, in seconds.

@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 from logd_wire.backoff import doubled
 from logd_wire.errors import LogdError
 
-from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._consumer.run import BatchView, RunState, Work
 from logd_client._core.consumer.group_member import Held
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._engine.consumer.engine import ConsumerEngine
@@ -59,8 +59,8 @@ class Reached(NamedTuple):
 Places = dict[TopicPartition, int | LogdError]
 
 
-class SpanRun(Run):
-    """A `Run` that settles its batches when their transaction has ended.
+class SpanRun(RunState):
+    """A `RunState` that settles its batches when their transaction has ended.
 
     `span_records` bounds a span. `span_seconds` is the time after which a handler of single records
     gets no more of its batch. `shares_offsets`: the transaction itself commits to the group.

@@ -9,7 +9,7 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration, positive_ms
-from logd_client._core.jobs.work_session import Failed, Retried, Run, RunResult
+from logd_client._core.jobs.work_session import Failed, JobRun, Retried, RunResult
 
 WINDOW_MAX: Final = 10_000
 COOLDOWN_MS_MAX: Final = 86_400_000
@@ -66,7 +66,7 @@ class Circuit:
         #: Those that have stepped back since the last cooldown.
         self._stepped_back: set[tuple[int, int]] = set()
 
-    def step_back(self, run: Run) -> Retried | None:
+    def step_back(self, run: JobRun) -> Retried | None:
         """The answer for a job that leaves the trial to those behind it, if there are any.
 
         The delays of failed trials stop growing, so `window` bad jobs could take all later ones.
@@ -94,7 +94,7 @@ class Circuit:
         self.state = "half-open"
         self._stepped_back.clear()
 
-    def judge(self, run: Run, answer: RunResult) -> RunResult:
+    def judge(self, run: JobRun, answer: RunResult) -> RunResult:
         """Count the end of `run`, and return the answer that its job gets."""
         has_failed = not isinstance(answer, bytes)
         if has_failed and not _may_be_an_outage(answer):

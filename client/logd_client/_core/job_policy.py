@@ -11,7 +11,7 @@ from logd_wire.errors import ConfigError, OverloadedError
 
 from logd_client._core import conflicts
 from logd_client._core.jobs.job_format import DURATION_MS_MAX
-from logd_client._core.jobs.work_session import Failed, Retried, Run
+from logd_client._core.jobs.work_session import Failed, JobRun, Retried
 from logd_client._core.ports import Rng
 
 #: Seconds, or a timedelta.
@@ -129,7 +129,7 @@ class Policy(NamedTuple):
     #: Of failed and lost runs together; -1: no limit.
     deliveries_max: int = -1
 
-    def answer(self, run: Run, error: BaseException, rng: Rng) -> Retried | Failed:
+    def answer(self, run: JobRun, error: BaseException, rng: Rng) -> Retried | Failed:
         """What becomes of the job whose `run` has raised `error`."""
         if isinstance(error, Fail):
             return _failed("invalid" if isinstance(error, InvalidJobError) else "rejected", error)

@@ -10,7 +10,7 @@ from typing import Final
 from logd_wire.errors import LogdError
 
 from logd_client._core.job_breaker import Breaker, Circuit
-from logd_client._core.jobs.work_session import Run, RunResult
+from logd_client._core.jobs.work_session import JobRun, RunResult
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs.connection import AppConnection
 
@@ -38,7 +38,7 @@ class Breakers:
         }
         self._cooling: dict[str, asyncio.Task[None]] = {}
 
-    def admits(self, run: Run) -> bool:
+    def admits(self, run: JobRun) -> bool:
         """Whether `run` may start. If so, `release` follows; otherwise it has gone back."""
         if (circuit := self._circuits.get(run.session.queue)) is None:
             return True
@@ -50,11 +50,11 @@ class Breakers:
             self._worker.give_back(run)
         return False
 
-    def release(self, run: Run) -> None:
+    def release(self, run: JobRun) -> None:
         if circuit := self._circuits.get(run.session.queue):
             circuit.release(run)
 
-    def judge(self, run: Run, answer: RunResult) -> RunResult:
+    def judge(self, run: JobRun, answer: RunResult) -> RunResult:
         """Count the end of `run`, and return the answer that its job gets."""
         if (circuit := self._circuits.get(queue := run.session.queue)) is None:
             return answer

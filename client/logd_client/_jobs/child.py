@@ -27,7 +27,7 @@ from logd_wire.uptime import uptime_ms
 
 from logd_client import _fork, _threads
 from logd_client._core.job_policy import InvalidJobError
-from logd_client._core.jobs.work_session import Run, RunResult, WorkSession
+from logd_client._core.jobs.work_session import JobRun, RunResult, WorkSession
 from logd_client._core.ports import Rng
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs import child_logging, origins, own_loop
@@ -65,9 +65,9 @@ class Parent:
     def __init__(self, descriptor: int) -> None:
         self._input, self._write = parent_link(descriptor, _fork.duplicate)
         self._lock, self._process = _threads.owned_lock(), os.getpid()
-        self._run: Run | None = None
+        self._run: JobRun | None = None
         self._had_alarm = False
-        self.ready: deque[Run] = deque()
+        self.ready: deque[JobRun] = deque()
         self.news: Callable[[], None] = lambda: None
         self.rng, self.now_ms = random.Random(), uptime_ms
         self.loop: asyncio.AbstractEventLoop | None = None
@@ -96,20 +96,20 @@ class Parent:
                 WorkSession(0, 0, order.queue, order.partition),
                 WireRecord(*order.record),
             )
-            self._run = Run(session, 0.0, order.offset, order.failures, order.losses, record)
+            self._run = JobRun(session, 0.0, order.offset, order.failures, order.losses, record)
             self._run.children, self.trace = order.children, order.trace
             self.ready.append(self._run)
             self.news()
 
-    def start(self, run: Run) -> bool:
+    def start(self, run: JobRun) -> bool:
         self._had_alarm = has_alarm()
         return True
 
-    def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
+    def report(self, run: JobRun, value: bytes, is_log: bool = False) -> None:
         if run is self._run:
             self.send(Report(value, is_log))
 
-    def answer(self, run: Run, answer: RunResult, error: BaseException | None = None) -> None:
+    def answer(self, run: JobRun, answer: RunResult, error: BaseException | None = None) -> None:
         if not self._had_alarm:
             # An alarm that this run has left behind would hit the next job.
             cancel_alarm()

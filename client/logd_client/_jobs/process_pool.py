@@ -19,7 +19,7 @@ from logd_wire.platform.processes import usable_cores
 
 from logd_client._config import integer
 from logd_client._core.job_policy import ProcessError
-from logd_client._core.jobs.work_session import Retried, Run, RunResult
+from logd_client._core.jobs.work_session import JobRun, Retried, RunResult
 from logd_client._engine.jobs.worker import UNSTARTED_MS_MAX, Worker
 from logd_client._jobs import child_logging, origins
 from logd_client._jobs.child_messages import Ended, Order, Setup
@@ -151,7 +151,7 @@ class ProcessPool:
             )
         return child
 
-    async def take(self, run: Run) -> ChildProcess | None:
+    async def take(self, run: JobRun) -> ChildProcess | None:
         """A child for `run`, which `release` gives back. None: the job has gone back."""
         if not await self._acquire(run):
             return None
@@ -166,7 +166,7 @@ class ProcessPool:
             self._worker.answer(run, Retried(_NO_PROCESS_MS, counts=False))
             return None
 
-    async def _acquire(self, run: Run) -> bool:
+    async def _acquire(self, run: JobRun) -> bool:
         try:
             async with asyncio.timeout(UNSTARTED_MS_MAX / 1000):
                 await self._free.acquire()
@@ -204,7 +204,7 @@ class ProcessPool:
             self._worker.limit(self._held_back.popitem()[0], _SHARE, None)
 
     async def run(
-        self, child: ChildProcess, run: Run, handler: Handler, trace: dict[str, str]
+        self, child: ChildProcess, run: JobRun, handler: Handler, trace: dict[str, str]
     ) -> tuple[RunResult | None, Any, BaseException | None]:
         """The child's answer, or None if it has died; the result for callbacks; and the error."""
         session, counts = run.session, (run.offset, run.failures, run.losses)

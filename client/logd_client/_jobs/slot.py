@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from logd_client._core.jobs.work_session import Run, RunResult
+from logd_client._core.jobs.work_session import JobRun, RunResult
 from logd_client._core.sends import Sends
 from logd_client._jobs.executor_calls import ExecutorCalls
 from logd_client._jobs.handler_thread import HandlerThread
@@ -27,9 +27,9 @@ class Slot:
         self.thread = thread
         self.task: asyncio.Task[None]
         #: The run whose coroutine or process is under way.
-        self.run: Run | None = None
+        self.run: JobRun | None = None
         #: The run that it has started last.
-        self.latest: Run | None = None
+        self.latest: JobRun | None = None
         #: What that run has sent.
         self.sends = Sends()
         #: The calls in threads of a run that is under way or stopped.
@@ -44,7 +44,7 @@ class RunCatcher:
 
     __slots__ = ("calls", "error", "run", "slot")
 
-    def __init__(self, slot: Slot, run: Run) -> None:
+    def __init__(self, slot: Slot, run: JobRun) -> None:
         self.run = run
         #: None once the run has ended.
         self.slot: Slot | None = slot

@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, Final
 
 from logd_client._core.job_policy import Policy, Retry, TimeLimitError
-from logd_client._core.jobs.work_session import RETURNED, Failed, Retried, Run, RunResult
+from logd_client._core.jobs.work_session import RETURNED, Failed, JobRun, Retried, RunResult
 from logd_client._core.sends import SENDS, Sends
 from logd_client._delivery import await_outcomes
 from logd_client._engine.jobs.job_failures import Failure
@@ -51,7 +51,7 @@ _NO_THREAD_MS: Final = 1_000
 _LINGERING_S: Final = 1.0
 
 #: A run, its handler, and the arguments.
-JobCall = tuple[Run, Handler, dict[str, Any]]
+JobCall = tuple[JobRun, Handler, dict[str, Any]]
 
 
 async def _refuse(error: Any) -> None:
@@ -247,7 +247,7 @@ class Slots:
             slot.calls = None
         return outcome if catcher.error is None else (None, catcher.error)
 
-    async def _await_threads(self, slot: Slot, run: Run) -> bool:
+    async def _await_threads(self, slot: Slot, run: JobRun) -> bool:
         """Whether the run is stopped. If so, wait for its threads, or until the worker gives up."""
         is_late = self._worker.now_ms() >= run.stop_ms
         if not (is_late or run.cancelled or run.lost or slot.task.cancelling()):
@@ -330,7 +330,7 @@ class Slots:
             raise error
         return value
 
-    def _has_thread(self, slot: Slot, run: Run) -> bool:
+    def _has_thread(self, slot: Slot, run: JobRun) -> bool:
         """If not, the job has gone back."""
         try:
             slot.thread.start()
@@ -395,7 +395,7 @@ class Slots:
             return False
         return True
 
-    async def _await_sends(self, slot: Slot, run: Run) -> BaseException | None:
+    async def _await_sends(self, slot: Slot, run: JobRun) -> BaseException | None:
         """Wait in the slot for what the run has sent. Return why that is not stored."""
         slot.run = run
         try:
@@ -441,7 +441,7 @@ class Slots:
                 answer, error = answer_of(job, handler, value, error)
             await self._end(slot, job, answer, value, error)
 
-    def _is_interrupted(self, run: Run) -> bool:
+    def _is_interrupted(self, run: JobRun) -> bool:
         """Whether the worker has cancelled the run. Its cleanup may then raise anything."""
         task = asyncio.current_task()
         return self._is_over() or bool(run.lost and task and task.cancelling())

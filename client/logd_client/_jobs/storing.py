@@ -9,7 +9,7 @@ from functools import partial
 
 from logd_wire.errors import LogdError
 
-from logd_client._core.jobs.work_session import RETURNED, Run
+from logd_client._core.jobs.work_session import RETURNED, JobRun
 from logd_client._core.sends import Sends, when_done
 from logd_client._engine.jobs.worker import Worker
 from logd_client._jobs.handlers import Handler
@@ -25,10 +25,10 @@ class StoringJobs:
     def __init__(self, worker: Worker, on_failed: Callable[[], None]) -> None:
         self._worker, self._on_failed = worker, on_failed
         #: Whoever pops a run answers it.
-        self._waiting: dict[Sends, Run] = {}
-        self.failed: deque[tuple[Run, Handler, LogdError]] = deque()
+        self._waiting: dict[Sends, JobRun] = {}
+        self.failed: deque[tuple[JobRun, Handler, LogdError]] = deque()
 
-    def add(self, run: Run, handler: Handler, result: bytes, sends: Sends) -> None:
+    def add(self, run: JobRun, handler: Handler, result: bytes, sends: Sends) -> None:
         self._waiting[sends] = run
         when_done(sends.pending(), partial(self._conclude, handler, result, sends))
 

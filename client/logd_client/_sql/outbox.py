@@ -13,7 +13,7 @@ from logd_client._producing import BaseProducer
 from logd_client._sql import rows
 from logd_client._sql.database import BaseDatabase, checked_database
 from logd_client._sql.joining import join
-from logd_client._sql.relay import STOP_TIMEOUT_S, Relay
+from logd_client._sql.relay import STOP_TIMEOUT_S, OutboxRelay
 from logd_client._sql.store import FailedRow, Store
 from logd_client._stopping.service import Service
 from logd_client._stopping.shutdown import Stoppable
@@ -54,7 +54,9 @@ class BaseOutbox(ABC):
                     f"the relay of outbox {self.name!r} would not use the producer's {option}",
                     hint="give it a producer without one, and pass encoded bytes to outbox.add",
                 )
-        relay = Relay(self._pool, [self.name], producer, lambda: self._closed, standby=standby)
+        relay = OutboxRelay(
+            self._pool, [self.name], producer, lambda: self._closed, standby=standby
+        )
         run = Stoppable(self.close, timeout_s=STOP_TIMEOUT_S, abort_s=0)
         async with self._pool.mode.enter(Service(run, is_real=producer._environment.has_threads)):
             self._relays.append(ended := Future[None]())

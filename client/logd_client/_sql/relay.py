@@ -41,7 +41,7 @@ _SILENT_S: Final = 5.0
 STOP_TIMEOUT_S: Final = 20.0
 
 
-class Relay:
+class OutboxRelay:
     """One run of a relay, for the jobs and for the records of `outboxes` (None: of all).
 
     Its loop finds the outboxes that have rows, and each of those is sent in the background, so

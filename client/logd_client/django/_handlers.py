@@ -16,7 +16,7 @@ from logd_wire import job_headers
 from logd_wire.errors import ConfigError, LogdError, SerializationError
 
 from logd_client._core.job_policy import InvalidJobError, Policy, Retry
-from logd_client._core.jobs.work_session import Failed, Retried, Run
+from logd_client._core.jobs.work_session import Failed, JobRun, Retried
 from logd_client._core.ports import Rng
 from logd_client._jobs.outcomes import check_has_run
 from logd_client._user_functions import awaited
@@ -117,7 +117,7 @@ def _register(backend: Backend, queue: Queue, tasks: Mapping[str, Task[Any, Any]
 class _Policy(Policy):
     """A policy whose errors begin with the path of their class, which `TaskError` needs."""
 
-    def answer(self, run: Run, error: BaseException, rng: Rng) -> Retried | Failed:
+    def answer(self, run: JobRun, error: BaseException, rng: Rng) -> Retried | Failed:
         answer = super().answer(run, error, rng)
         cause = error.__cause__ or error.__context__ if isinstance(error, Retry) else None
         _, colon, message = answer.error.partition(":")

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from logd_client._sql.modes import finish
-from logd_client._sql.relay import Relay
+from logd_client._sql.relay import OutboxRelay
 from logd_client._sql.store import Backlog, Store
 from logd_wire.errors import LogdError
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -20,7 +20,7 @@ from logd.http.exposition import process_metrics
 class RelayEndpoints(CommandEndpoints):
     """The health and metrics of one relay."""
 
-    def __init__(self, relay: Relay, store: Store) -> None:
+    def __init__(self, relay: OutboxRelay, store: Store) -> None:
         super().__init__("relay")
         self._relay, self._store = relay, store
 

@@ -81,7 +81,7 @@ def relay(
     import logging
 
     from logd_client._sql.modes import finish
-    from logd_client._sql.relay import STOP_TIMEOUT_S, Relay
+    from logd_client._sql.relay import STOP_TIMEOUT_S, OutboxRelay
     from logd_client._sql.rows import checked_outbox
     from logd_client._sql.store import Store
     from logd_client.sql import Database
@@ -107,7 +107,7 @@ def relay(
         logger.setLevel(level)
         if _is_missing(db):
             logger.warning("database %s does not exist, and is created", db._pool.source.where)
-        running = Relay(db._pool, names, producer, is_stopped, standby=standby)
+        running = OutboxRelay(db._pool, names, producer, is_stopped, standby=standby)
         if admin.strip():
             from logd.cli.actions.admin_port import serving
             from logd.cli.actions.relay_port import RelayEndpoints

@@ -23,7 +23,7 @@ from logd_client import (
 from logd_client._sql.job_publisher import JobPublisher
 from logd_client._sql.link import Link
 from logd_client._sql.modes import finish
-from logd_client._sql.relay import Relay
+from logd_client._sql.relay import OutboxRelay
 from logd_client._sql.store import Overtaken, Store
 from logd_client.aio import sql as aio_sql
 from logd_client.sql import Database, DatabaseUnavailableError, Outbox, idempotent
@@ -300,7 +300,7 @@ def test_a_relay_that_was_frozen_sends_no_part_of_a_refused_batch(
         admin.alter_topic(queue.name, set_config={"max.message.bytes": "2000"})
         with db.transaction() as tx:
             queue.add_many(queue.job("work", data, tx=tx) for data in ("x" * 3_000, 7))
-        relay = Relay(db._pool, None, producer, lambda: is_drained(db))
+        relay = OutboxRelay(db._pool, None, producer, lambda: is_drained(db))
         frozen, other = (
             JobPublisher(relay._store, f"queue:{queue.name}", relay._jobs) for _ in "ab"
         )

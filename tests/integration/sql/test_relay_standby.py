@@ -51,7 +51,7 @@ def stuck_round(monkeypatch):
 
 def test_a_stuck_outbox_holds_up_no_other(db, address, topic, producer, monkeypatch):
     stop = threading.Event()
-    running = relay.Relay(db._pool, None, producer, stop.is_set)
+    running = relay.OutboxRelay(db._pool, None, producer, stop.is_set)
     (thread := threading.Thread(target=finish, args=[running.run()])).start()
     try:
         with stuck_round(monkeypatch) as reached:

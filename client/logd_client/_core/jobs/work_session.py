@@ -108,7 +108,7 @@ class Response(Protocol):
     def losses(self) -> Sequence[int]: ...
 
 
-class Run:
+class JobRun:
     """One lease of one job. A job may be leased again while a lost run of it is still going."""
 
     __slots__ = (
@@ -201,7 +201,7 @@ class WorkSession:
         #: How many jobs the driver wants to hold.
         self.window = 0
         #: The runs without an answer, by offset.
-        self.held: dict[int, Run] = {}
+        self.held: dict[int, JobRun] = {}
         #: No run starts after this time, because the leader may have ended the session.
         self.trusted_until_ms = -math.inf
         #: Whether the queue limits its rate or concurrency.
@@ -234,14 +234,14 @@ class WorkSession:
         self._linger = linger or Linger()
         #: The runs of a limited queue that have not started. Only pings leave until they have,
         #: because the leader counts its rate from the frame that says `received`.
-        self._starting: list[Run] = []
-        self._lost: list[Run] = []
+        self._starting: list[JobRun] = []
+        self._lost: list[JobRun] = []
         #: The runs that were cancelled since the driver has cleared this.
-        self.cancelled: list[Run] = []
+        self.cancelled: list[JobRun] = []
 
     # ---- what the worker does ----------------------------------------------------------------
 
-    def answer(self, run: Run, answer: RunResult) -> None:
+    def answer(self, run: JobRun, answer: RunResult) -> None:
         """End `run`. Nothing is sent if the leader has said that its lease is over."""
         offset = run.offset
         if self.held.get(offset) is run:
@@ -252,7 +252,7 @@ class WorkSession:
                     answer = answer._replace(unstarted=True)
             self._answers[offset] = answer
 
-    def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
+    def report(self, run: JobRun, value: bytes, is_log: bool = False) -> None:
         """Note the progress of `run`, or a line of its log."""
         if self.held.get(run.offset) is run:
             self._progress.add(run.offset, Report(value, is_log))
@@ -276,7 +276,7 @@ class WorkSession:
         """Whether every job is answered, and every answer confirmed."""
         return not (self.held or self._answers or self._sent_answers())
 
-    def expire(self, now_ms: float) -> list[Run]:
+    def expire(self, now_ms: float) -> list[JobRun]:
         """Look at the clock, and return the runs that were lost since the last call."""
         self._check_clock(now_ms)
         lost, self._lost = self._lost, []
@@ -288,7 +288,7 @@ class WorkSession:
             self._lose(self.held.values())
             self.trusted_until_ms = -math.inf
 
-    def _lose(self, runs: Iterable[Run]) -> None:
+    def _lose(self, runs: Iterable[JobRun]) -> None:
         for run in runs:
             if not run.lost:
                 run.lost = True
@@ -333,7 +333,9 @@ class WorkSession:
             self._answers.pop(offset, None)
             self._progress.by_job.pop(offset, None)
 
-    def receive(self, response: Response, now_ms: float, records: Sequence[Any] = ()) -> list[Run]:
+    def receive(
+        self, response: Response, now_ms: float, records: Sequence[Any] = ()
+    ) -> list[JobRun]:
         """Apply a response, and return the runs of its jobs, each with one of `records`."""
         self._check_clock(now_ms)
         if (sent_ms := self._pings.get(response.heard)) is not None:
@@ -374,7 +376,7 @@ class WorkSession:
                 self.cancelled.append(run)
                 self._linger_until_ms = -math.inf
 
-    def _take(self, response: Response, now_ms: float, records: Sequence[Any]) -> list[Run]:
+    def _take(self, response: Response, now_ms: float, records: Sequence[Any]) -> list[JobRun]:
         """Make runs of the jobs in `response`. They go back at once if none of them could start."""
         self._received = response.lease
         self.limited, self._linger_ms = response.limited, response.linger_ms
@@ -388,7 +390,7 @@ class WorkSession:
             return []
         counts = (response.failures or repeat(0), response.losses or repeat(0))
         runs = list(
-            map(Run, repeat(self), repeat(now_ms), offsets, *counts, records or repeat(None))
+            map(JobRun, repeat(self), repeat(now_ms), offsets, *counts, records or repeat(None))
         )
         self.held.update(zip(offsets, runs, strict=True))
         if self.limited:

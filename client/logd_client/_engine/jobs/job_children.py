@@ -10,7 +10,7 @@ from typing import Final
 from logd_wire import job_headers
 from logd_wire.errors import InvalidRequestError, LogdError
 
-from logd_client._core.jobs.work_session import Failed, Retried, Run, RunResult
+from logd_client._core.jobs.work_session import Failed, JobRun, Retried, RunResult
 from logd_client._engine.jobs.queue_admin import QueueCalls
 
 logger = logging.getLogger("logd.client.worker")
@@ -25,12 +25,12 @@ class ChildLoader:
 
     def __init__(self, calls_of: Callable[[str], QueueCalls]) -> None:
         self._calls_of = calls_of
-        self._loading: dict[Run, asyncio.Task[None]] = {}
+        self._loading: dict[JobRun, asyncio.Task[None]] = {}
         self._room = asyncio.Semaphore(_LOADS_MAX)
 
     def hold_parents(
-        self, runs: list[Run], batch: bytes, then: Callable[[Run, RunResult | None], None]
-    ) -> list[Run]:
+        self, runs: list[JobRun], batch: bytes, then: Callable[[JobRun, RunResult | None], None]
+    ) -> list[JobRun]:
         """Return the runs of `batch` that are no parents.
 
         Each parent goes to `then` later: with None if it may start, or else with its answer.
@@ -43,14 +43,14 @@ class ChildLoader:
                 self._loading[run] = asyncio.create_task(work, name="logd-client children")
         return [run for run in runs if run not in self._loading]
 
-    def give_up(self) -> list[Run]:
+    def give_up(self) -> list[JobRun]:
         """Stop loading, and return the runs that `then` will not get."""
         loading, self._loading = self._loading, {}
         for task in loading.values():
             task.cancel()
         return list(loading)
 
-    async def _pass_on(self, run: Run, then: Callable[[Run, RunResult | None], None]) -> None:
+    async def _pass_on(self, run: JobRun, then: Callable[[JobRun, RunResult | None], None]) -> None:
         answer: RunResult | None = None
         try:
             await self.load(run)
@@ -65,12 +65,12 @@ class ChildLoader:
         if self._loading.pop(run, None) is not None:
             then(run, answer)
 
-    async def load(self, run: Run) -> None:
+    async def load(self, run: JobRun) -> None:
         """Set `run.children`. Raises LogdError."""
         calls = self._calls_of(run.session.queue)
         async with self._room:
             run.children = await calls.children(run.session.partition, run.offset)
 
 
-def is_parent(run: Run) -> bool:
+def is_parent(run: JobRun) -> bool:
     return any(name == job_headers.CHILDREN for name, _ in run.record.headers)

@@ -12,7 +12,7 @@ from logd_proto.v1 import queue_pb2
 from logd_wire import WireRecord
 from logd_wire.errors import LogdError
 
-from logd_client._core.jobs.work_session import Run, WorkSession
+from logd_client._core.jobs.work_session import JobRun, WorkSession
 from logd_client._engine.cluster import ASK_TIMEOUT_MS
 from logd_client._engine.jobs.job_children import is_parent
 from logd_client._engine.jobs.worker import Worker
@@ -27,7 +27,7 @@ _PAGE_JOBS: Final = 20
 _ROUND_S: Final = 1.0
 _PARTITION_S: Final = 0.02
 
-Failure = tuple[Run, queue_pb2.JobDescription]
+Failure = tuple[JobRun, queue_pb2.JobDescription]
 
 
 class JobFailures:
@@ -84,9 +84,9 @@ class JobFailures:
         return failures
 
 
-def _run_of(session: WorkSession, job: queue_pb2.JobDescription) -> Run:
+def _run_of(session: WorkSession, job: queue_pb2.JobDescription) -> JobRun:
     stored = job.record
     key, value = (getattr(stored, it) if stored.HasField(it) else None for it in ("key", "value"))
     headers = tuple((it.key, it.value if it.HasField("value") else None) for it in stored.headers)
     record = WireRecord(job.offset, stored.timestamp_ms, key, value, headers)
-    return Run(session, 0.0, job.offset, job.failures, job.losses, record)
+    return JobRun(session, 0.0, job.offset, job.failures, job.losses, record)

@@ -14,7 +14,7 @@ from logd_wire.errors import LogdError
 from logd_wire.limits import BATCH_BYTES_MAX
 
 from logd_client._core.backoff import METADATA_BACKOFF, Backoff
-from logd_client._core.jobs.work_session import SILENT_MS, Frame, Run, WorkSession
+from logd_client._core.jobs.work_session import SILENT_MS, Frame, JobRun, WorkSession
 from logd_client._core.metadata import Leader
 from logd_client._engine.cluster import ASK_TIMEOUT_MS, Cluster
 from logd_client._engine.jobs.work_streams import Lane, LaneCallbacks, WorkStreams
@@ -36,7 +36,7 @@ class LinkOwner(Protocol):
     now_ms: Callable[[], float]
 
     def attend_by(self, link: WorkLink, when_ms: float) -> None: ...
-    def received(self, link: WorkLink, runs: list[Run], batch: bytes) -> None: ...
+    def received(self, link: WorkLink, runs: list[JobRun], batch: bytes) -> None: ...
     def broken(self, link: WorkLink, error: LogdError) -> None: ...
 
 

@@ -18,8 +18,8 @@ from logd_client._core.jobs.work_agenda import Agenda
 from logd_client._core.jobs.work_session import (
     RETURNED,
     SILENT_MS,
+    JobRun,
     Linger,
-    Run,
     RunResult,
     WorkSession,
 )
@@ -87,7 +87,7 @@ class Worker:
         self.name = name
         #: For `WorkAttach.schedules`; set before it runs.
         self.schedules = b""
-        self.ready: deque[Run] = deque()
+        self.ready: deque[JobRun] = deque()
         #: Whether a started run has been lost or cancelled; the reader clears it.
         self.lost = False
         self.errors: deque[tuple[str, LogdError]] = deque(maxlen=100)
@@ -112,8 +112,8 @@ class Worker:
         self._agenda = Agenda()
         self._windows = Shares()
         self._linger = Linger()
-        self._answers: deque[tuple[Run, RunResult]] = deque()
-        self._reports: deque[tuple[Run, bytes, bool]] = deque()
+        self._answers: deque[tuple[JobRun, RunResult]] = deque()
+        self._reports: deque[tuple[JobRun, bytes, bool]] = deque()
         self._unanswered = self._number = 0
         self._woken = self._aborted = self._wanted = self._has_arrivals = False
         self._timer: asyncio.TimerHandle | None = None
@@ -123,20 +123,20 @@ class Worker:
 
     # ---- from any thread ---------------------------------------------------------------------
 
-    def answer(self, run: Run, answer: RunResult) -> None:
+    def answer(self, run: JobRun, answer: RunResult) -> None:
         """End a run that was taken from `ready`."""
         self._answers.append((run, answer))
         # The timer that ends a linger collects the answer.
         if not (self._woken or (isinstance(answer, bytes) and run.session.lingers(self.now_ms()))):
             self.wake()
 
-    def report(self, run: Run, value: bytes, is_log: bool = False) -> None:
+    def report(self, run: JobRun, value: bytes, is_log: bool = False) -> None:
         """Pass on the progress of a run, or a line of its log."""
         if not (self.is_the_parents or self._done.is_set()):
             self._reports.append((run, value, is_log))
             self.wake()
 
-    def start(self, run: Run) -> bool:
+    def start(self, run: JobRun) -> bool:
         """Whether `run` may start at this moment; if not, it goes back."""
         if self.stopping or not run.start(self.now_ms()):
             self.answer(run, RETURNED)
@@ -145,7 +145,7 @@ class Worker:
             self.wake()
         return True
 
-    def give_back(self, run: Run) -> None:
+    def give_back(self, run: JobRun) -> None:
         """Return a run that has found no room. Its session gets the next turn."""
         self._call_soon(partial(self._pass_over, [run]))
         self.answer(run, RETURNED)
@@ -224,7 +224,7 @@ class Worker:
             it.connected and it.attached and it.silent_ms(now_ms) < silent_ms for it in sessions
         )
 
-    def received(self, link: WorkLink, runs: list[Run], batch: bytes) -> None:
+    def received(self, link: WorkLink, runs: list[JobRun], batch: bytes) -> None:
         session = link.session
         self._touched[session] = None
         self._is_pressing |= not session.lingers(self.now_ms())
@@ -239,7 +239,7 @@ class Worker:
                 self.ready.extend(runs)
             self._has_arrivals = True
 
-    def _on_loaded(self, parent: Run, answer: RunResult | None) -> None:
+    def _on_loaded(self, parent: JobRun, answer: RunResult | None) -> None:
         if answer is not None:
             self.answer(parent, answer)
             return
@@ -324,7 +324,7 @@ class Worker:
         self._ring_by(min(*times, self._agenda.next_ms))
 
     def _collect(self, now_ms: float) -> None:
-        answers: defaultdict[WorkSession, list[tuple[Run, RunResult]]] = defaultdict(list)
+        answers: defaultdict[WorkSession, list[tuple[JobRun, RunResult]]] = defaultdict(list)
         for _ in range(len(self._answers)):
             answer = self._answers.popleft()
             answers[answer[0].session].append(answer)
@@ -336,7 +336,7 @@ class Worker:
             self._pass_answers(session, some, now_ms)
 
     def _pass_answers(
-        self, session: WorkSession, answers: list[tuple[Run, RunResult]], now_ms: float
+        self, session: WorkSession, answers: list[tuple[JobRun, RunResult]], now_ms: float
     ) -> None:
         self._unanswered -= len(answers)
         self._touched[session] = None
@@ -383,7 +383,7 @@ class Worker:
             handlers = 0
         return self._windows.deal(handlers, self._unanswered, now_ms)
 
-    def _head(self) -> Run | None:
+    def _head(self) -> JobRun | None:
         try:
             return self.ready[0]
         except IndexError:
@@ -403,11 +403,11 @@ class Worker:
         self.news()
         return math.inf
 
-    def _pass_over(self, runs: list[Run]) -> None:
+    def _pass_over(self, runs: list[JobRun]) -> None:
         for run in reversed(runs):
             self._windows.of(run.session).passed_over(run.session)
 
-    def _return_ready(self, most: float = math.inf) -> list[Run]:
+    def _return_ready(self, most: float = math.inf) -> list[JobRun]:
         runs = self.children.give_up() if self.stopping else []
         with contextlib.suppress(IndexError):
             while len(runs) < most:

@@ -17,7 +17,7 @@ from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.dead_letter_check import check_dead_letter_topic
 from logd_client._consumer.ordered_run import REVIEW_SECONDS, OrderedRun
 from logd_client._consumer.policies import Policies
-from logd_client._consumer.run import BatchView, Run, Work
+from logd_client._consumer.run import BatchView, RunState, Work
 from logd_client._consumer.stop_timer import RunAbandoned
 from logd_client._consumer.to_end import RunToEnd
 from logd_client._core.consumer.fetcher import Fetcher
@@ -151,7 +151,7 @@ class RunLoop:
         finally:
             watching.cancel()
 
-    async def _begin(self, run: Run) -> Fetcher:
+    async def _begin(self, run: RunState) -> Fetcher:
         engine, membership = self._life.use(), self._consumer._membership
         clock_s = self._consumer._environment.monotonic_s
         if self._policies.breaker is not None:
@@ -223,7 +223,11 @@ class RunLoop:
             run.end()
 
     async def _run_once(
-        self, run: Run, fetcher: Fetcher, handler: RecordHandler, driver: units.UnitDriver | None
+        self,
+        run: RunState,
+        fetcher: Fetcher,
+        handler: RecordHandler,
+        driver: units.UnitDriver | None,
     ) -> bool:
         """Handle what is there, or wait for something; False: that was all."""
         run.begin_wait(self._consumer._read_state.iteration_seconds)
@@ -313,7 +317,7 @@ class RunLoop:
 
     # ---- what handlers have sent ---------------------------------------------------------------
 
-    async def _finish_sends(self, run: Run, handler: RecordHandler) -> None:
+    async def _finish_sends(self, run: RunState, handler: RecordHandler) -> None:
         """Before the run ends, wait for the sends, and give their failures to `on_error`."""
         clock_s = self._consumer._environment.monotonic_s
         end_s = clock_s() + self._sends_wait_s

@@ -187,7 +187,7 @@ def unit_of(
 class UnitDriver:
     """The part of `run` that wraps its batches in the transactions of a `Unit`.
 
-    `arguments` are those of a `Run`. `bounded`: a transaction holds no more records than a batch.
+    `arguments` are for `RunState`. `bounded`: a transaction holds no more records than a batch.
     `await_sends` waits for sends outside the transaction, and returns False if it gives up.
     """
 
