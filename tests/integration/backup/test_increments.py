@@ -173,7 +173,7 @@ def test_a_directory_frees_chunks_as_soon_as_its_readers_have_ended(backups):
     async def scenario(old):
         await old.create_topic("t")
         await write(old, "t", numbered(3))
-        backup, _ = await backups.create(old)
+        backup = (await backups.create(old)).backup
         await old.admin().delete_topic("t")
         with Folder(backups.path).locked():
             await backups.create(old)

@@ -129,7 +129,7 @@ def test_the_backup_with_the_deleted_topic_is_named_and_its_successor_is_left_al
             await backups.restore_topic(cluster, "t", choice=Choice(2))
         await cluster.create_topic("t")
         await write(cluster, "t", [b"again"])
-        backup, _ = await backups.create(cluster)
+        backup = (await backups.create(cluster)).backup
         with pytest.raises(TopicExistsError, match="never overwrites"):
             await backups.restore_topic(cluster, "t")
         assert "--number 1 restores the deleted one" in backups.notes[-1]
