@@ -77,7 +77,7 @@ static PyObject *tails_take_entries(tails *self, PyObject *Py_UNUSED(none))
     return entries;
 }
 
-/* As `PartitionLog.complete_staged`. */
+/* As `GrowingLog.complete_staged`. */
 static int note_durable(tail *it, int64_t end_offset, PyObject *ledger_due)
 {
     log_counters *log = it->log != NULL ? (log_counters *)Py_NewRef(it->log)

@@ -1,6 +1,6 @@
 /* Appends ordinary batches to a log by way of its tail, and writes their entry of the journal.
  *
- * `PartitionLog.append` and `append_stored` are the definition. Nothing changes until all batches
+ * `GrowingLog.append` and `append_stored` are the definition. Nothing changes until all batches
  * are known to continue their segment, their epoch and their producers. */
 
 #include "tails.h"

@@ -26,7 +26,7 @@ typedef struct {
     uint32_t position, trims;
 } mark;
 
-/* The numbers of `PartitionLog.tail_end`, in their order. */
+/* The numbers of `GrowingLog.tail_end`, in their order. */
 typedef struct {
     int64_t offset_max, position_max, interval, leader_epoch, base_offset;
     int64_t roll_at_ms, ahead_ms_max, producers_max, stamps_time;

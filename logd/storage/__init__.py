@@ -1,6 +1,6 @@
 """The storage engine: partition logs, ledger and data directory over a small file protocol.
 
-Start with `partition_log`, the writer's side of one log, and `reader`, the view that readers hold.
+Start with `growing_log` and `partition_log`, the writer's side of one log, and `reader`, its view.
 docs/reference/on-disk-format.md describes the bytes.
 
 appending       `writing`, `copying`, `first_batch`, `sync`, `epochs`, `producers`, `lazy_file`,

@@ -317,11 +317,6 @@ class ProducerState:
             self.idle.clear()
         self.is_incomplete = True
 
-    def epoch_of(self, producer_id: int) -> int:
-        """Return the newest epoch of an id; -1: it has no state in memory. Any thread."""
-        entry = self.by_id.get(producer_id)
-        return -1 if entry is None else int(HEAD.unpack_from(entry)[1])
-
     def has_batch(self, header: BatchHeader) -> bool:
         """Whether `header` repeats a batch that is remembered in memory. Any thread."""
         entry = self.by_id.get(header.producer_id)

@@ -72,7 +72,7 @@ def test_a_released_folder_opens(clean: bool) -> None:
         offset = read.next_offset
     assert offsets == list(range(golden.START_OFFSET - 1, golden.END_OFFSET))
     assert view.offset_for_time(9_001, golden.END_OFFSET) == (19, 9_001)
-    assert log.producer_ids == 1
+    assert len(log.producer_state) == 1
 
 
 def test_a_released_folder_verifies_offline(tmp_path: Path) -> None:

@@ -255,7 +255,7 @@ def test_first_batches_enter_the_tails_of_old_nodes_and_duplicates_are_known(con
         assert in_tails() == [count + len(ids) for count in before]
         kept = min(int(config.get("producer.ids.max", 99)), len(ids) + 1)
         for each in (copy_on(cluster, number) for number in NODES):
-            assert each.log.producer_ids == kept
+            assert len(each.log.producer_state) == kept
             assert each.log.producer_state.cached <= int(config.get("producer.ids.cached", 20)) + 1
         for stop in (None, cluster.crash, cluster.stop):
             for number in NODES if stop else ():

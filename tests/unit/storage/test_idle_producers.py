@@ -114,7 +114,7 @@ def test_on_a_full_disk_they_stay_in_memory(is_measured):
     if not is_measured:
         files.capacity -= files.free_bytes() - 10
     spilling(log, files, 0 if is_measured else 1 << 30)
-    assert log.producer_state.cached == log.producer_ids == 5
+    assert log.producer_state.cached == len(log.producer_state) == 5
     assert files.list_dir(DIRECTORY) == names
 
 

@@ -247,7 +247,7 @@ def test_an_unknown_producer_may_start_anywhere_and_the_idlest_is_dropped() -> N
     append(log, make_batch(producer=(2, 0, 0)))
     append(log, make_batch(producer=(1, 0, 501)))
     append(log, make_batch(producer=(3, 0, 0)))
-    assert log.producer_ids == 2
+    assert len(log.producer_state) == 2
     assert append(log, make_batch(producer=(1, 0, 501))).duplicate
     assert not append(log, make_batch(producer=(2, 0, 0))).duplicate, "it was forgotten"
 

@@ -208,5 +208,5 @@ def test_a_snapshot_from_before_deleted_segments_is_not_continued() -> None:
     names = [e.name for e in files.list_dir(DIRECTORY) if e.name.endswith(".producers")]
     files.unlink(f"{DIRECTORY}/{names[-1]}")
     log = reopen(files, durable_end=60)
-    assert log.producer_ids == 0
+    assert len(log.producer_state) == 0
     assert append(log, make_batch(producer=(7, 0, 60))).base_offset == 60

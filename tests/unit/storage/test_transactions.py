@@ -87,7 +87,8 @@ def test_a_marker_without_a_transaction_changes_nothing_but_a_known_epoch():
     assert not log.view.has_aborted
     assert log.stable_end(5) == 5
     assert log.producers() == [(1, 5, -1, NOW_MS, -1)]
-    assert (log.producer_epoch(1), log.producer_epoch(9)) == (5, -1)
+    epochs = {each.producer_id: each.epoch for each in log.producers()}
+    assert epochs[1] == 5 and 9 not in epochs
 
 
 def test_a_raised_epoch_fences_late_batches_and_begins_at_sequence_0():
@@ -125,7 +126,7 @@ def test_an_id_with_an_open_transaction_is_not_forgotten():
     assert [(each.producer_id, each.open_from) for each in log.producers()] == [(1, 0), (3, -1)]
     assert send(log, 1) == 0, "a duplicate"
     end(log, 1, commit=True)
-    assert log.producer_ids == 1
+    assert len(log.producer_state) == 1
 
 
 def test_a_high_watermark_far_behind_has_no_stable_end_rather_than_a_wrong_one():
