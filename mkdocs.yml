@@ -172,6 +172,7 @@ nav:
       - internals/replication.md
       - internals/node-failures.md
       - internals/storage.md
+      - internals/erasure.md
       - internals/tier.md
       - internals/groups.md
       - internals/share-groups.md

@@ -11,6 +11,7 @@ security    `access`, `permissions`, `vhost_rights`
 AMQP        `topology`, `topology_replay`, `queue_topics`
 schemas     `schemas`, `schema_image`, `schema_replay`, `schema_records`
 the tier    `tier`, `tier_topics`, `tier_image`, `tier_records`
+erasure     `erasures`, `erasure_image`, `erasure_records`
 clients     `group_configs`, `producer_ids`, `quotas`, `throttle_rates`
 disasters   `restore`, `recovery`
 retries     `requests`

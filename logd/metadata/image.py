@@ -13,6 +13,7 @@ from typing import Final
 from logd_wire.errors import ErrorCode, InvalidRequestError, UnknownTopicError
 from logd_wire.limits import NAME_CHARACTERS_MAX
 
+from logd.metadata.erasure_image import ErasureImage
 from logd.metadata.permissions import Permissions
 from logd.metadata.records import (
     EarlyJobs,
@@ -253,6 +254,7 @@ class ClusterImage:
     removed_racks: Mapping[DirectoryId, str] = field(default_factory=lambda: MappingProxyType({}))
     tier: TierImage = field(default_factory=TierImage)
     early_jobs: EarlyJobs | None = None
+    erasures: ErasureImage = field(default_factory=ErasureImage)
     _edits: Edits[TopicId] = field(default=(), init=False, repr=False, compare=False)
 
     @property

@@ -58,6 +58,14 @@ from logd.metadata.commands import (
 from logd.metadata.damage import report_damage
 from logd.metadata.elections import preferred, settled
 from logd.metadata.ends import report_ends
+from logd.metadata.erasures import (
+    BoundErasure,
+    EraseKeys,
+    ErasureCommand,
+    ReportErasure,
+    ReportTierErasure,
+    change_erasures,
+)
 from logd.metadata.group_configs import ConfigureGroup, configure_group
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.levels import raise_level, within_level
@@ -145,6 +153,7 @@ AnyCommand = (
     | SchemaCommand
     | TierCommand
     | AttachTier
+    | ErasureCommand
 )
 
 PRODUCER_IDS_PER_BLOCK_MAX: Final = 1_000_000
@@ -174,7 +183,7 @@ class MetadataMachine:
     def handle(self, command: Command[R], now_ms: int) -> Outcome[R]:
         """Decide. Raises a LogdError to refuse; the image is the same afterwards either way.
 
-        `now_ms` is the time of the decision; it only names the generations of the tier.
+        `now_ms` is the time of the decision; it only names tiers' generations and dates erasures.
         """
         return cast("Outcome[R]", self._decide(cast("AnyCommand", command), now_ms))
 
@@ -242,6 +251,8 @@ class MetadataMachine:
                 outcome = change_tier(image, command)
             case AttachTier():
                 outcome = attach_tier(image, settings, command)
+            case EraseKeys() | BoundErasure() | ReportErasure() | ReportTierErasure():
+                outcome = change_erasures(image, command, now_ms)
             case _:
                 outcome = change_topology(image, settings, command)
         return within_level(image, with_generations(image, settings, outcome, now_ms))

@@ -17,6 +17,7 @@ from typing import ClassVar
 
 from logd_wire.deferred import dataclass
 
+from logd.metadata.erasure_records import ErasureRecord
 from logd.metadata.schema_records import SchemaRecord
 from logd.metadata.tier_records import TierRecord
 from logd.model.access import GROUP_PREFIX, Mode, Rule, Secret, User
@@ -611,4 +612,5 @@ MetadataRecord = (
     | DefaultsChosen
     | ThrottleRatesSet
     | TierRecord
+    | ErasureRecord
 )

@@ -13,6 +13,7 @@ from typing import assert_never
 
 from logd_wire.errors import StorageFailedError
 
+from logd.metadata.erasure_records import ErasureRecord
 from logd.metadata.image import DELETIONS_KEPT, REQUESTS_KEPT, ClusterImage, TopicImage
 from logd.metadata.records import (
     AccessModeSet,
@@ -111,6 +112,7 @@ class _Draft:
         self._schemas = image.schemas
         #: None until a record is about schemas, so that other changes pay nothing for them.
         self._schema_draft: SchemaDraft | None = None
+        self._erasures = image.erasures
         self._tier = image.tier
         self._tier_draft: TierDraft | None = None
         #: New states of partitions by number, until something asks for their topic: one entry may
@@ -148,6 +150,7 @@ class _Draft:
             self._removed_racks.now,
             self._tier_draft.freeze() if self._tier_draft else self._tier,
             self._early_jobs,
+            self._erasures,
         )
 
     def apply(self, record: MetadataRecord) -> None:  # noqa: C901, PLR0912 - dispatch
@@ -219,7 +222,9 @@ class _Draft:
             self._quota_entries.own[key] = record.quota
         self._quotas = QuotaTable(self._quota_entries.now)
 
-    def _change_part(self, record: TopologyRecord | SchemaRecord | TierRecord) -> None:
+    def _change_part(
+        self, record: TopologyRecord | SchemaRecord | TierRecord | ErasureRecord
+    ) -> None:
         try:
             if isinstance(record, SchemaRecord):
                 self._schema_draft = self._schema_draft or SchemaDraft(self._schemas)
@@ -227,6 +232,8 @@ class _Draft:
             elif isinstance(record, TierRecord):
                 self._tier_draft = self._tier_draft or TierDraft(self._tier)
                 self._tier_draft.apply(record)
+            elif isinstance(record, ErasureRecord):
+                self._erasures = self._erasures.after(record)
             else:
                 self._topology.apply(record)
         except KeyError as error:
@@ -361,6 +368,7 @@ class _Draft:
             del self._topics.own[topic.topic_id]
             del self._topic_ids.own[topic.name]
             self._topology.drop_queue(topic.topic_id)
+            self._erasures = self._erasures.without(topic.topic_id)
             epoch = max((state.leader_epoch for state in topic.partitions), default=0) + 1
             self._unused_epochs.own.pop(topic.name, None)
             self._unused_epochs.remember(topic.name, epoch, DELETIONS_KEPT)

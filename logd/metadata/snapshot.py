@@ -85,6 +85,7 @@ def _records(image: ClusterImage) -> Iterator[MetadataRecord]:
         yield from _of_topic(topic)
     yield from _of_topology(image.topology)
     yield from image.tier.records()
+    yield from image.erasures.records()
 
 
 def _of_topology(topology: Topology) -> Iterator[MetadataRecord]:

@@ -58,6 +58,8 @@ FLOOR_RELEASE: Final = "0.6.0"
 
 #: `TierAttached`.
 ATTACH_LEVEL: Final = 24
+#: The records of erasures.
+ERASURE_LEVEL: Final = 24
 
 #: The highest level, which this release's nodes report when they register.
 METADATA_VERSION: Final = 24

@@ -46,6 +46,7 @@ from logd.model.access import (
     User,
 )
 from logd.model.clocks import ClockReading, ClockState, Standing
+from logd.model.erasure import Digests
 from logd.model.ids import (
     ID_BYTES,
     NO_NODE,
@@ -398,6 +399,7 @@ _SPECIAL: dict[Any, Callable[[Drawing], Any_]] = {
     Rule: _rules,
     Credential: lambda _how: _credentials,
     Secret: Drawing.binaries,
+    Digests: Drawing.binaries,
     Arguments: Drawing.binaries,
     Mode: lambda _how: st.sampled_from(Mode),
     Mechanism: lambda _how: st.sampled_from(Mechanism),

@@ -445,7 +445,7 @@ class EpochEnd(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node", "move_tier", "claim_tier", "retire_tier", "attach_tier")
+    __slots__ = ("form_cluster", "register_node", "create_topic", "delete_topic", "alter_topic", "create_assigned_topic", "add_assigned_partitions", "allocate_producer_ids", "change_partition", "add_voter", "update_voter", "remove_node", "replace_node", "fence_node", "unfence_node", "elect_leaders", "balance_leaders", "transfer_leader", "reassign_partition", "report_damage", "report_ends", "raise_level", "set_user", "define_user", "set_vhost", "remove_user", "change_acls", "set_mode", "declare_exchange", "delete_exchange", "declare_queue", "delete_queue", "release_owner", "change_binding", "set_policy", "delete_policy", "set_originals", "alter_mirror", "restore", "configure_group", "set_throttle_rates", "alter_quotas", "register_schema", "delete_schemas", "configure_subject", "set_normalize", "evict_node", "move_tier", "claim_tier", "retire_tier", "attach_tier", "erase_keys", "bound_erasure", "report_erasure", "report_tier_erasure")
     FORM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
     REGISTER_NODE_FIELD_NUMBER: _ClassVar[int]
     CREATE_TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -497,6 +497,10 @@ class Command(_message.Message):
     CLAIM_TIER_FIELD_NUMBER: _ClassVar[int]
     RETIRE_TIER_FIELD_NUMBER: _ClassVar[int]
     ATTACH_TIER_FIELD_NUMBER: _ClassVar[int]
+    ERASE_KEYS_FIELD_NUMBER: _ClassVar[int]
+    BOUND_ERASURE_FIELD_NUMBER: _ClassVar[int]
+    REPORT_ERASURE_FIELD_NUMBER: _ClassVar[int]
+    REPORT_TIER_ERASURE_FIELD_NUMBER: _ClassVar[int]
     form_cluster: FormClusterCommand
     register_node: RegisterNodeCommand
     create_topic: CreateTopicCommand
@@ -548,7 +552,11 @@ class Command(_message.Message):
     claim_tier: ClaimTierCommand
     retire_tier: RetireTierCommand
     attach_tier: AttachTierCommand
-    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ..., move_tier: _Optional[_Union[MoveTierCommand, _Mapping]] = ..., claim_tier: _Optional[_Union[ClaimTierCommand, _Mapping]] = ..., retire_tier: _Optional[_Union[RetireTierCommand, _Mapping]] = ..., attach_tier: _Optional[_Union[AttachTierCommand, _Mapping]] = ...) -> None: ...
+    erase_keys: EraseKeysCommand
+    bound_erasure: BoundErasureCommand
+    report_erasure: ReportErasureCommand
+    report_tier_erasure: ReportTierErasureCommand
+    def __init__(self, form_cluster: _Optional[_Union[FormClusterCommand, _Mapping]] = ..., register_node: _Optional[_Union[RegisterNodeCommand, _Mapping]] = ..., create_topic: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., delete_topic: _Optional[_Union[DeleteTopicCommand, _Mapping]] = ..., alter_topic: _Optional[_Union[AlterTopicCommand, _Mapping]] = ..., create_assigned_topic: _Optional[_Union[CreateAssignedTopicCommand, _Mapping]] = ..., add_assigned_partitions: _Optional[_Union[AddAssignedPartitionsCommand, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIdsCommand, _Mapping]] = ..., change_partition: _Optional[_Union[ChangePartitionCommand, _Mapping]] = ..., add_voter: _Optional[_Union[AddVoterCommand, _Mapping]] = ..., update_voter: _Optional[_Union[UpdateVoterCommand, _Mapping]] = ..., remove_node: _Optional[_Union[RemoveNodeCommand, _Mapping]] = ..., replace_node: _Optional[_Union[ReplaceNodeCommand, _Mapping]] = ..., fence_node: _Optional[_Union[FenceNodeCommand, _Mapping]] = ..., unfence_node: _Optional[_Union[UnfenceNodeCommand, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeadersCommand, _Mapping]] = ..., balance_leaders: _Optional[_Union[BalanceLeadersCommand, _Mapping]] = ..., transfer_leader: _Optional[_Union[TransferLeaderCommand, _Mapping]] = ..., reassign_partition: _Optional[_Union[ReassignPartitionCommand, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamageCommand, _Mapping]] = ..., report_ends: _Optional[_Union[ReportEndsCommand, _Mapping]] = ..., raise_level: _Optional[_Union[RaiseLevelCommand, _Mapping]] = ..., set_user: _Optional[_Union[SetUserCommand, _Mapping]] = ..., define_user: _Optional[_Union[DefineUserCommand, _Mapping]] = ..., set_vhost: _Optional[_Union[SetVhostCommand, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserCommand, _Mapping]] = ..., change_acls: _Optional[_Union[ChangeAclsCommand, _Mapping]] = ..., set_mode: _Optional[_Union[SetModeCommand, _Mapping]] = ..., declare_exchange: _Optional[_Union[DeclareExchangeCommand, _Mapping]] = ..., delete_exchange: _Optional[_Union[DeleteExchangeCommand, _Mapping]] = ..., declare_queue: _Optional[_Union[DeclareQueueCommand, _Mapping]] = ..., delete_queue: _Optional[_Union[DeleteQueueCommand, _Mapping]] = ..., release_owner: _Optional[_Union[ReleaseOwnerCommand, _Mapping]] = ..., change_binding: _Optional[_Union[ChangeBindingCommand, _Mapping]] = ..., set_policy: _Optional[_Union[SetPolicyCommand, _Mapping]] = ..., delete_policy: _Optional[_Union[DeletePolicyCommand, _Mapping]] = ..., set_originals: _Optional[_Union[SetOriginalsCommand, _Mapping]] = ..., alter_mirror: _Optional[_Union[AlterMirrorCommand, _Mapping]] = ..., restore: _Optional[_Union[RestoreCommand, _Mapping]] = ..., configure_group: _Optional[_Union[ConfigureGroupCommand, _Mapping]] = ..., set_throttle_rates: _Optional[_Union[SetThrottleRatesCommand, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotasCommand, _Mapping]] = ..., register_schema: _Optional[_Union[RegisterSchemaCommand, _Mapping]] = ..., delete_schemas: _Optional[_Union[DeleteSchemasCommand, _Mapping]] = ..., configure_subject: _Optional[_Union[ConfigureSubjectCommand, _Mapping]] = ..., set_normalize: _Optional[_Union[SetNormalizeCommand, _Mapping]] = ..., evict_node: _Optional[_Union[EvictNodeCommand, _Mapping]] = ..., move_tier: _Optional[_Union[MoveTierCommand, _Mapping]] = ..., claim_tier: _Optional[_Union[ClaimTierCommand, _Mapping]] = ..., retire_tier: _Optional[_Union[RetireTierCommand, _Mapping]] = ..., attach_tier: _Optional[_Union[AttachTierCommand, _Mapping]] = ..., erase_keys: _Optional[_Union[EraseKeysCommand, _Mapping]] = ..., bound_erasure: _Optional[_Union[BoundErasureCommand, _Mapping]] = ..., report_erasure: _Optional[_Union[ReportErasureCommand, _Mapping]] = ..., report_tier_erasure: _Optional[_Union[ReportTierErasureCommand, _Mapping]] = ...) -> None: ...
 
 class MoveTierCommand(_message.Message):
     __slots__ = ("topic_id", "partition", "generation", "leader", "leader_epoch", "before", "after")
@@ -595,6 +603,48 @@ class AttachTierCommand(_message.Message):
     pointers: _containers.RepeatedCompositeFieldContainer[_record_pb2.TierPointer]
     next_producer_id: int
     def __init__(self, creation: _Optional[_Union[CreateTopicCommand, _Mapping]] = ..., location: _Optional[str] = ..., sources: _Optional[_Iterable[_Union[_record_pb2.TierSource, _Mapping]]] = ..., pointers: _Optional[_Iterable[_Union[_record_pb2.TierPointer, _Mapping]]] = ..., next_producer_id: _Optional[int] = ...) -> None: ...
+
+class EraseKeysCommand(_message.Message):
+    __slots__ = ("erasure_id", "topic_id", "digests")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    topic_id: bytes
+    digests: bytes
+    def __init__(self, erasure_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., digests: _Optional[bytes] = ...) -> None: ...
+
+class LedEnd(_message.Message):
+    __slots__ = ("partition", "end_offset", "leader_epoch")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    end_offset: int
+    leader_epoch: int
+    def __init__(self, partition: _Optional[int] = ..., end_offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+
+class BoundErasureCommand(_message.Message):
+    __slots__ = ("erasure_id", "ends")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    ends: _containers.RepeatedCompositeFieldContainer[LedEnd]
+    def __init__(self, erasure_id: _Optional[bytes] = ..., ends: _Optional[_Iterable[_Union[LedEnd, _Mapping]]] = ...) -> None: ...
+
+class ReportErasureCommand(_message.Message):
+    __slots__ = ("progress",)
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    progress: _record_pb2.ErasureProgressed
+    def __init__(self, progress: _Optional[_Union[_record_pb2.ErasureProgressed, _Mapping]] = ...) -> None: ...
+
+class ReportTierErasureCommand(_message.Message):
+    __slots__ = ("erasure_id", "partitions")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, erasure_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("cluster_id", "node", "topic", "producer_ids", "partition", "voters", "node_removal", "partition_changes", "level", "access_changes", "topology_change", "schema_change")

@@ -38,7 +38,7 @@ GROUP_LOG_KIND_SHARE_MEMBER: GroupLogKind
 GROUP_LOG_KIND_WINDOW: GroupLogKind
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired", "tier_attached")
+    __slots__ = ("version", "cluster_formed", "node_registered", "topic_created", "topic_configured", "partitions_added", "topic_deleted", "producer_ids_allocated", "partition_changed", "node_fenced", "node_unfenced", "node_removed", "voters_changed", "request_done", "level_raised", "user_set", "user_removed", "acls_changed", "access_mode_set", "vhost_set", "exchange_declared", "exchange_deleted", "memory_queue_declared", "memory_queue_deleted", "binding_added", "binding_removed", "declaration_kept", "policy_set", "policy_deleted", "original_set", "group_configured", "quota_set", "schema_added", "schema_version_added", "schema_versions_deleted", "subject_configured", "schema_id_retired", "schema_ids_reserved", "node_evicted", "defaults_chosen", "throttle_rates_set", "tier_claimed", "tier_opened", "tier_moved", "tier_retired", "tier_attached", "erasure_begun", "erasure_bounded", "erasure_progressed", "tier_erased", "erasure_finished")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FORMED_FIELD_NUMBER: _ClassVar[int]
     NODE_REGISTERED_FIELD_NUMBER: _ClassVar[int]
@@ -85,6 +85,11 @@ class MetadataRecord(_message.Message):
     TIER_MOVED_FIELD_NUMBER: _ClassVar[int]
     TIER_RETIRED_FIELD_NUMBER: _ClassVar[int]
     TIER_ATTACHED_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_BEGUN_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_BOUNDED_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_PROGRESSED_FIELD_NUMBER: _ClassVar[int]
+    TIER_ERASED_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_FINISHED_FIELD_NUMBER: _ClassVar[int]
     version: int
     cluster_formed: ClusterFormed
     node_registered: NodeRegistered
@@ -131,7 +136,12 @@ class MetadataRecord(_message.Message):
     tier_moved: TierMoved
     tier_retired: TierRetired
     tier_attached: TierAttached
-    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ..., tier_claimed: _Optional[_Union[TierClaimed, _Mapping]] = ..., tier_opened: _Optional[_Union[TierOpened, _Mapping]] = ..., tier_moved: _Optional[_Union[TierMoved, _Mapping]] = ..., tier_retired: _Optional[_Union[TierRetired, _Mapping]] = ..., tier_attached: _Optional[_Union[TierAttached, _Mapping]] = ...) -> None: ...
+    erasure_begun: ErasureBegun
+    erasure_bounded: ErasureBounded
+    erasure_progressed: ErasureProgressed
+    tier_erased: TierErased
+    erasure_finished: ErasureFinished
+    def __init__(self, version: _Optional[int] = ..., cluster_formed: _Optional[_Union[ClusterFormed, _Mapping]] = ..., node_registered: _Optional[_Union[NodeRegistered, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., topic_configured: _Optional[_Union[TopicConfigured, _Mapping]] = ..., partitions_added: _Optional[_Union[PartitionsAdded, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., node_fenced: _Optional[_Union[NodeFenced, _Mapping]] = ..., node_unfenced: _Optional[_Union[NodeUnfenced, _Mapping]] = ..., node_removed: _Optional[_Union[NodeRemoved, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., request_done: _Optional[_Union[RequestDone, _Mapping]] = ..., level_raised: _Optional[_Union[LevelRaised, _Mapping]] = ..., user_set: _Optional[_Union[UserSet, _Mapping]] = ..., user_removed: _Optional[_Union[UserRemoved, _Mapping]] = ..., acls_changed: _Optional[_Union[AclsChanged, _Mapping]] = ..., access_mode_set: _Optional[_Union[AccessModeSet, _Mapping]] = ..., vhost_set: _Optional[_Union[VhostSet, _Mapping]] = ..., exchange_declared: _Optional[_Union[ExchangeDeclared, _Mapping]] = ..., exchange_deleted: _Optional[_Union[ExchangeDeleted, _Mapping]] = ..., memory_queue_declared: _Optional[_Union[MemoryQueueDeclared, _Mapping]] = ..., memory_queue_deleted: _Optional[_Union[MemoryQueueDeleted, _Mapping]] = ..., binding_added: _Optional[_Union[BindingAdded, _Mapping]] = ..., binding_removed: _Optional[_Union[BindingRemoved, _Mapping]] = ..., declaration_kept: _Optional[_Union[DeclarationKept, _Mapping]] = ..., policy_set: _Optional[_Union[PolicySet, _Mapping]] = ..., policy_deleted: _Optional[_Union[PolicyDeleted, _Mapping]] = ..., original_set: _Optional[_Union[OriginalSet, _Mapping]] = ..., group_configured: _Optional[_Union[GroupConfigured, _Mapping]] = ..., quota_set: _Optional[_Union[QuotaSet, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_version_added: _Optional[_Union[SchemaVersionAdded, _Mapping]] = ..., schema_versions_deleted: _Optional[_Union[SchemaVersionsDeleted, _Mapping]] = ..., subject_configured: _Optional[_Union[SubjectConfigured, _Mapping]] = ..., schema_id_retired: _Optional[_Union[SchemaIdRetired, _Mapping]] = ..., schema_ids_reserved: _Optional[_Union[SchemaIdsReserved, _Mapping]] = ..., node_evicted: _Optional[_Union[NodeEvicted, _Mapping]] = ..., defaults_chosen: _Optional[_Union[DefaultsChosen, _Mapping]] = ..., throttle_rates_set: _Optional[_Union[ThrottleRatesSet, _Mapping]] = ..., tier_claimed: _Optional[_Union[TierClaimed, _Mapping]] = ..., tier_opened: _Optional[_Union[TierOpened, _Mapping]] = ..., tier_moved: _Optional[_Union[TierMoved, _Mapping]] = ..., tier_retired: _Optional[_Union[TierRetired, _Mapping]] = ..., tier_attached: _Optional[_Union[TierAttached, _Mapping]] = ..., erasure_begun: _Optional[_Union[ErasureBegun, _Mapping]] = ..., erasure_bounded: _Optional[_Union[ErasureBounded, _Mapping]] = ..., erasure_progressed: _Optional[_Union[ErasureProgressed, _Mapping]] = ..., tier_erased: _Optional[_Union[TierErased, _Mapping]] = ..., erasure_finished: _Optional[_Union[ErasureFinished, _Mapping]] = ...) -> None: ...
 
 class ClusterFormed(_message.Message):
     __slots__ = ("cluster_id",)
@@ -933,3 +943,65 @@ class QuotaSet(_message.Message):
     quota: _common_pb2.Quota
     removed: bool
     def __init__(self, quota: _Optional[_Union[_common_pb2.Quota, _Mapping]] = ..., removed: bool = ...) -> None: ...
+
+class ErasureBegun(_message.Message):
+    __slots__ = ("erasure_id", "topic_id", "begun_ms", "leader_epochs", "key_count", "digests")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    BEGUN_MS_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    topic_id: bytes
+    begun_ms: int
+    leader_epochs: _containers.RepeatedScalarFieldContainer[int]
+    key_count: int
+    digests: bytes
+    def __init__(self, erasure_id: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ..., begun_ms: _Optional[int] = ..., leader_epochs: _Optional[_Iterable[int]] = ..., key_count: _Optional[int] = ..., digests: _Optional[bytes] = ...) -> None: ...
+
+class ErasureEnd(_message.Message):
+    __slots__ = ("partition", "end_offset")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    end_offset: int
+    def __init__(self, partition: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+
+class ErasureBounded(_message.Message):
+    __slots__ = ("erasure_id", "ends")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    ends: _containers.RepeatedCompositeFieldContainer[ErasureEnd]
+    def __init__(self, erasure_id: _Optional[bytes] = ..., ends: _Optional[_Iterable[_Union[ErasureEnd, _Mapping]]] = ...) -> None: ...
+
+class ErasureProgressed(_message.Message):
+    __slots__ = ("erasure_id", "node_id", "partitions", "bytes_left", "obstacle", "is_done")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_LEFT_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    node_id: int
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    bytes_left: int
+    obstacle: str
+    is_done: bool
+    def __init__(self, erasure_id: _Optional[bytes] = ..., node_id: _Optional[int] = ..., partitions: _Optional[_Iterable[int]] = ..., bytes_left: _Optional[int] = ..., obstacle: _Optional[str] = ..., is_done: bool = ...) -> None: ...
+
+class TierErased(_message.Message):
+    __slots__ = ("erasure_id", "partitions")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, erasure_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ErasureFinished(_message.Message):
+    __slots__ = ("erasure_id",)
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: bytes
+    def __init__(self, erasure_id: _Optional[bytes] = ...) -> None: ...

@@ -37,6 +37,7 @@ from logd.metadata.commands import SchemaChange
 from logd.metadata.restore import Restore
 from logd.metadata.topology import DeclareQueue
 from logd.model.access import Secret
+from logd.model.erasure import Digests
 from logd.model.ids import ClusterId, NodeId, TopicPartitionId
 from logd.model.policies import Policy
 from logd.model.topology import Arguments
@@ -77,6 +78,7 @@ _CHECKS: Final[Mapping[object, Check]] = MappingProxyType(
         str: _text,
         NodeId: _node,
         Secret: unchecked,
+        Digests: unchecked,
         Arguments: unchecked,
     }
 )

@@ -30,6 +30,7 @@ from logd.metadata.replay import InconsistentLogError
 from logd.metadata.schema_records import SchemaIdRetired
 from logd.model import schemas
 from logd.model.access import Secret
+from logd.model.erasure import Digests
 from logd.model.ids import ID_BYTES, NO_NODE, NodeId, TopicId
 from logd.model.levels import METADATA_VERSION
 from logd.model.topology import Arguments
@@ -67,7 +68,7 @@ def _id(_name: str, value: bytes) -> bytes:
 
 
 _SCHEMA: Final = Schema(
-    checks={bytes: _id, Secret: unchecked, Arguments: unchecked},
+    checks={bytes: _id, Secret: unchecked, Digests: unchecked, Arguments: unchecked},
     by_hand={
         (TopicCreated, "overrides"): OVERRIDES,
         (GroupConfigured, "overrides"): OVERRIDES,

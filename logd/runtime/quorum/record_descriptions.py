@@ -15,6 +15,13 @@ from logd_wire.words import counted
 
 from logd.consensus.log_types import NO_OP
 from logd.metadata import PartitionImage
+from logd.metadata.erasure_records import (
+    ErasureBegun,
+    ErasureBounded,
+    ErasureFinished,
+    ErasureProgressed,
+    TierErased,
+)
 from logd.metadata.records import (
     AccessModeSet,
     AclsChanged,
@@ -249,6 +256,31 @@ def _tier_retired(record: TierRetired) -> str:
     return f"{what} {'are' if record.emptied else 'will be'} deleted"
 
 
+def _erasure_begun(record: ErasureBegun) -> str:
+    keys, topic = counted(record.key_count, "key"), format_id(record.topic_id)
+    return f"erasure {format_id(record.erasure_id)} removes {keys} from topic {topic}"
+
+
+def _erasure_bounded(record: ErasureBounded) -> str:
+    ends = ", ".join(f"{offset} in partition {partition}" for partition, offset in record.ends)
+    return f"erasure {format_id(record.erasure_id)} ends before offset {ends}"
+
+
+def _erasure_progressed(record: ErasureProgressed) -> str:
+    reached = "all files" if record.is_done else counted(len(record.partitions), "partition")
+    words = f"erasure {format_id(record.erasure_id)} has reached {reached} of node {record.node_id}"
+    return f"{words}; {record.obstacle}" if record.obstacle else words
+
+
+def _tier_erased(record: TierErased) -> str:
+    reached = counted(len(record.partitions), "partition")
+    return f"erasure {format_id(record.erasure_id)} has reached {reached} in the tier"
+
+
+def _erasure_finished(record: ErasureFinished) -> str:
+    return f"erasure {format_id(record.erasure_id)} is finished"
+
+
 def _user_removed(record: UserRemoved) -> str:
     return f"user {record.name} is removed"
 
@@ -392,6 +424,11 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     TierMoved: _tier_moved,
     TierRetired: _tier_retired,
     TierAttached: _tier_attached,
+    ErasureBegun: _erasure_begun,
+    ErasureBounded: _erasure_bounded,
+    ErasureProgressed: _erasure_progressed,
+    TierErased: _tier_erased,
+    ErasureFinished: _erasure_finished,
     GroupConfigured: _group_configured,
     UserSet: _user_set,
     VhostSet: _vhost_set,

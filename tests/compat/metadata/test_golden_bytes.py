@@ -16,6 +16,14 @@ from typing import get_args
 import pytest
 
 from logd.metadata import MetadataRecord, PartitionImage
+from logd.metadata.erasure_records import (
+    ErasureBegun,
+    ErasureBounded,
+    ErasureEnd,
+    ErasureFinished,
+    ErasureProgressed,
+    TierErased,
+)
 from logd.metadata.records import (
     AccessModeSet,
     AclsChanged,
@@ -74,6 +82,7 @@ from logd.model.access import (
     Rule,
     User,
 )
+from logd.model.erasure import Digests
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId
 from logd.model.originals import Original
 from logd.model.policies import Policy
@@ -249,7 +258,19 @@ V22: list[MetadataRecord] = [
     TierRetired(TopicId(numbered(0x40)), 2**40, 6, True),
 ]
 V24: list[MetadataRecord] = [
-    TierAttached(TopicId(numbered(0x40)), 1, (TierSource("a/b-7", (0, 2**40)),))
+    TierAttached(TopicId(numbered(0x40)), 1, (TierSource("a/b-7", (0, 2**40)),)),
+    ErasureBegun(
+        numbered(0x50),
+        TopicId(numbered(0x40)),
+        2**40,
+        (LeaderEpoch(0), LeaderEpoch(7)),
+        1,
+        Digests(numbered(0x60)),
+    ),
+    ErasureBounded(numbered(0x50), (ErasureEnd(1, 2**40),)),
+    ErasureProgressed(numbered(0x50), NodeId(3), (0, 1), 2**40, "full", True),
+    TierErased(numbered(0x50), (0, 1)),
+    ErasureFinished(numbered(0x50)),
 ]
 FROM_V7 = V7 + V9 + V10 + V14 + V16 + V17 + V18 + V19 + V20 + V21 + V22 + V24
 

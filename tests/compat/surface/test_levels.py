@@ -31,6 +31,11 @@ UNRELEASED: dict[str, int | None] = {
     "LevelRaised.early_level": None,
     "LevelRaised.early_queues": None,
     "MetadataRecord.tier_attached": 24,
+    "MetadataRecord.erasure_begun": 24,
+    "MetadataRecord.erasure_bounded": 24,
+    "MetadataRecord.erasure_progressed": 24,
+    "MetadataRecord.tier_erased": 24,
+    "MetadataRecord.erasure_finished": 24,
 }
 
 

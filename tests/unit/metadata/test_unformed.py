@@ -37,6 +37,8 @@ from logd.metadata import (
 )
 from logd.metadata.access import DefineUser, SetVhost
 from logd.metadata.commands import AddAssignedPartitions, CreateAssignedTopic, EvictNode
+from logd.metadata.erasure_records import ErasureProgressed
+from logd.metadata.erasures import BoundErasure, EraseKeys, ReportErasure, ReportTierErasure
 from logd.metadata.group_configs import ConfigureGroup
 from logd.metadata.mirrors import AlterMirror
 from logd.metadata.quotas import AlterQuotas
@@ -47,6 +49,7 @@ from logd.metadata.tier import ClaimTier, MoveTier, RetireTier
 from logd.metadata.tier_attaching import AttachTier
 from logd.metadata.tier_records import TierClaimed, TierPointer, TierRetired
 from logd.model.access import Mode
+from logd.model.erasure import digests_of
 from logd.model.ids import LeaderEpoch, NodeId
 from logd.model.policies import Policy
 from logd.model.quotas import Scope
@@ -97,6 +100,10 @@ def test_nothing_else_comes_before_the_cluster_is_formed() -> None:
         MoveTier(topic_id("t"), 0, 1, Member(NodeId(1), 1), LeaderEpoch(0), *[TierPointer()] * 2),
         ClaimTier(TierClaimed(), TierClaimed()),
         RetireTier(TierRetired(topic_id("t"), 1)),
+        EraseKeys(id_of("e"), topic_id("t"), digests_of(topic_id("t"), [b"k"])),
+        BoundErasure(id_of("e"), ()),
+        ReportErasure(ErasureProgressed(id_of("e"), NodeId(1))),
+        ReportTierErasure(id_of("e"), ()),
         AttachTier(CreateTopic(topic_id("t"), "t"), "s3://a", (), (), 0),
         Restore(topic_id("b"), id_of("c"), RestoreStep.BEGIN, (), id_of("r")),
         topology.DeclareExchange(Exchange("x", "direct"), id_of("r")),

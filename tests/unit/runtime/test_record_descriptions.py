@@ -8,6 +8,14 @@ import pytest
 
 from logd.consensus.log_types import NO_OP
 from logd.metadata import MetadataRecord, PartitionImage, VoterImage
+from logd.metadata.erasure_records import (
+    ErasureBegun,
+    ErasureBounded,
+    ErasureEnd,
+    ErasureFinished,
+    ErasureProgressed,
+    TierErased,
+)
 from logd.metadata.records import (
     AccessModeSet,
     AclsChanged,
@@ -54,6 +62,7 @@ from logd.metadata.tier_records import (
     TierSource,
 )
 from logd.model.access import Mode, User
+from logd.model.erasure import Digests
 from logd.model.ids import ClusterId, DirectoryId, LeaderEpoch, NodeId, TopicId, format_id
 from logd.model.originals import Original
 from logd.model.policies import Policy
@@ -175,6 +184,27 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
     (DefaultsChosen(21), "defaults-chosen", "the defaults of level 21"),
     (ThrottleRatesSet("3", (("a", "1"),)), "throttle-rates-set", "broker 3, a=1"),
     (TierClaimed("s3://a", ("t",), 3), "tier-claimed", "the tier is at s3://a, claimed by node 3"),
+    (
+        ErasureBegun(bytes(16), TopicId(bytes(16)), 5, (), 2, Digests(bytes(32))),
+        "erasure-begun",
+        f"erasure {0:032} removes 2 keys from topic {0:032}",
+    ),
+    (
+        ErasureBounded(bytes(16), (ErasureEnd(1, 9),)),
+        "erasure-bounded",
+        f"erasure {0:032} ends before offset 9 in partition 1",
+    ),
+    (
+        ErasureProgressed(bytes(16), NodeId(3), (0,), 7, "no room"),
+        "erasure-progressed",
+        f"erasure {0:032} has reached 1 partition of node 3; no room",
+    ),
+    (
+        TierErased(bytes(16), (0, 1)),
+        "tier-erased",
+        f"erasure {0:032} has reached 2 partitions in the tier",
+    ),
+    (ErasureFinished(bytes(16)), "erasure-finished", f"erasure {0:032} is finished"),
     (TierOpened(TopicId(bytes(16)), 5), "tier-opened", f"topic {0:032} is tiered, in generation 5"),
     (
         TierAttached(TopicId(bytes(16)), 1, (TierSource("a/b-5", (7,)),)),

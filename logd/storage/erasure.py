@@ -1,0 +1,49 @@
+"""Takes the records of erased keys out of batches.
+
+Every batch keeps its head, if necessary without records. Offsets, sequences and transactions thus
+stay as they are, and all replicas end up with the same batches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from operator import itemgetter
+
+from logd_wire import BatchHeader, Buffer, filter_batch, iter_headers, iter_keys
+from logd_wire.errors import LogdError
+
+from logd.model.erasure import ErasureRule, erased_among
+
+_KEY = itemgetter(1)
+
+
+def holds_erased(
+    buffer: Buffer, at: int, header: BatchHeader, rules: Sequence[ErasureRule]
+) -> set[bytes]:
+    """The erased keys in a verified batch. LogdError: its records cannot be read."""
+    if header.is_control or not header.records_count:
+        return set()
+    sets = [rule.keys for rule in rules if rule.covers(header.base_offset, header.leader_epoch)]
+    return erased_among(map(_KEY, iter_keys(buffer, at, verify=False)), sets) if sets else set()
+
+
+def without_keys(buffer: Buffer, at: int, keys: set[bytes]) -> bytes:
+    """What is left of a batch. Raises as `filter_batch`."""
+    return filter_batch(buffer, at, lambda _offset, key, _has_value: key not in keys)
+
+
+def erased(batches: bytes, rules: Sequence[ErasureRule]) -> bytes:
+    """Whole batches without the erased records; the same object if they have none.
+
+    A batch that cannot be read stays, so that it fails where it would without an erasure.
+    """
+    if not rules:
+        return batches
+    parts, copied = [], 0
+    for at, header in iter_headers(batches):
+        with suppress(LogdError):
+            if keys := holds_erased(batches, at, header, rules):
+                parts += [batches[copied:at], without_keys(batches, at, keys)]
+                copied = at + header.size
+    return b"".join([*parts, batches[copied:]]) if parts else batches
