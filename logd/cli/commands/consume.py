@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 from logd_wire.errors import UnknownTopicError
-from logd_wire.platform.clock import wall_ms
 from logd_wire.words import counted
 
 from logd.cli.connection.settings import option_name
@@ -25,10 +24,9 @@ from logd.cli.views.held_back import name_held_back
 if TYPE_CHECKING:
     from logd_client import Consumer, TopicPartition
 
-    from logd.cli.actions.range_reader import Range
     from logd.cli.views.decoded_view import Decoder
     from logd.cli.views.record_view import Render
-    from logd.reports.places import Bound, Selection
+    from logd.reports.places import Selection
 
 HELP = """Read records and print them.
 
@@ -184,19 +182,14 @@ def _consume(
     group: str | None,
     offset: str | None,
 ) -> None:
-    from logd.reports.places import parse_selection
+    from logd.cli.actions.range_plan import parsed_selection
 
     if group is not None:
         if numbers is not None:
             raise UsageProblem("-p with -g: the group assigns the partitions, so leave out -p")
         _consume_as_member(invocation, reading, group, offset)
         return
-    try:
-        selection = parse_selection("start" if offset is None else offset, wall_ms())
-    except ValueError as error:
-        raise UsageProblem(f"-o: {error}") from None
-    if selection.is_reversed:
-        invocation.say(f"-o {offset} ends before it begins, so it is empty: swap its two ends")
+    selection = parsed_selection(invocation, offset)
     if reading.number != 0:
         _consume_alone(invocation, reading, numbers, selection)
 
@@ -204,6 +197,7 @@ def _consume(
 def _consume_alone(
     invocation: Invocation, reading: _Reading, numbers: list[int] | None, selection: Selection
 ) -> None:
+    from logd.cli.actions.range_plan import last_records, warn_about_missing
     from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges, read_times
     from logd.cli.connection.connect import open_admin, open_consumer
     from logd.reports.places import END
@@ -213,10 +207,10 @@ def _consume_alone(
     followed = topics if waits and numbers is None else []
     with open_admin(invocation) as admin:
         chosen = _partitions_of(invocation, admin, topics, numbers)
-        placed = _last_records(invocation, admin, list(chosen), selection, level)
+        placed = last_records(invocation, admin, list(chosen), selection, level)
     with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
-        _warn_about_missing(invocation, ranges)
+        warn_about_missing(invocation, ranges)
         if selection.times is not None:
             found = read_times(consumer, ranges, wanted, selection.times)
         else:
@@ -226,33 +220,6 @@ def _consume_alone(
         count = _print_all(invocation, found, render, number)
     if count != number and selection.last in (None, END):
         name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
-
-
-def _last_records(
-    invocation: Invocation,
-    admin: Any,
-    partitions: list[TopicPartition],
-    selection: Selection,
-    level: str | None,
-) -> dict[tuple[TopicPartition, Bound], int]:
-    """The offsets that bounds such as -10 mean where decisions, markers or gaps take up offsets."""
-    from logd.cli.actions.range_reader import offset_of_last
-    from logd.cli.connection.connect import open_consumer
-    from logd.reports.places import BoundKind
-
-    bounds = [each for each in selection.bounds() if each.kind is BoundKind.END and each.value]
-    topics = {each.topic for each in partitions} if bounds else set()
-    queues = {topic for topic in topics if "queue" in admin.describe_topic(topic).config}
-    if not topics:
-        return {}
-    with open_consumer(invocation, isolation_level=level) as consumer:
-        return {
-            (partition, bound): offset_of_last(
-                consumer, partition, -bound.value, is_queue=partition.topic in queues
-            )
-            for partition in partitions
-            for bound in bounds
-        }
 
 
 def _consume_as_member(
@@ -358,21 +325,6 @@ def _partitions_of(
         for number in found if numbers is None else numbers:
             chosen[TopicPartition(topic, number)] = found[number]
     return chosen
-
-
-def _warn_about_missing(invocation: Invocation, ranges: dict[TopicPartition, Range]) -> None:
-    for partition, limits in sorted(ranges.items()):
-        if 0 <= limits.since < limits.start_offset and limits.position == limits.start_offset:
-            invocation.say(
-                f"{partition.topic}[{partition.partition}]: offsets below {limits.start_offset} "
-                "are gone (trimmed or past retention); reading from there"
-            )
-    if ranges and all(limits.since > limits.position for limits in ranges.values()):
-        since = max(limits.since for limits in ranges.values())
-        end = max(limits.position for limits in ranges.values())
-        invocation.say(
-            f"there is no offset {since} yet: the end is at {end} (for a time write @{since})"
-        )
 
 
 def _announcing_end(
