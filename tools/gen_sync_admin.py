@@ -50,6 +50,7 @@ SPELLINGS = {
     "__aexit__": "__exit__",
     ".until_closed(": ".wait_closed(",
     "_connection.arun": "_connection.run",
+    "._aend(": "._end(",
     "asend": "send",
     "astage": "stage",
     "_runtime import END_SECONDS, until_done": "_io_thread import wait_for",

@@ -2,15 +2,16 @@
 
 A loan saves a caller who waits for one record the two thread switches to the I/O thread and back.
 The caller handles only a plain acknowledgement. For anything else it asks the loop to end the
-loan, and the sender takes the batch over. A step is one write or read of a lent stream.
+loan, and the sender takes the batch over. A caller may also ask how its job ends, and asks again by
+the loop if no plain answer comes. A step is one write or read of a lent stream.
 
 A signal handler may raise at any point of a caller's step, or wait there for the I/O thread. So a
 caller takes no lock that the loop depends on, and changes nothing but the loan and one of its
 streams. The loop can end the loan at any moment:
 
 * The batch in flight is in `_pending`, and belongs to whoever pops it.
-* A caller stores to `_pending` or `_in_step` and then looks at `_is_over`. The loop sets
-  `_is_over` and then looks at those two. One of them therefore sees the other.
+* A caller stores to `_pending`, `_question` or `_in_step` and then looks at `_is_over`. The loop
+  sets `_is_over` and then looks at those. One of them therefore sees the other.
 * A stream whose step has not ended is closed. The sender repeats the batch under its sequence.
 """
 
@@ -20,6 +21,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable
+from functools import partial
 from threading import get_ident
 from typing import Final
 
@@ -36,6 +38,7 @@ from logd_client._core.producer.sequences import Position, position_after
 from logd_client._engine.producer.engine import ProducerEngine
 from logd_client._engine.producer.lender import ANSWER_TIMEOUT_MS, Loan, LoanResult, LoneRecord
 from logd_client._engine.producer.produce_link import LENT_ID, ack_of
+from logd_client._engine.producer.questions import next_question
 from logd_client._transport.api import Stream
 from logd_client._transport.channel import Http2Stream
 from logd_client._transport.lent import LentStream
@@ -49,14 +52,20 @@ _STEP_S: Final = 0.1
 #: The `order` of a caller's batch. If the sender adopts it, it precedes all other batches.
 _FIRST: Final = (-1,)
 
+#: Consumes the response if it is the one that the caller waits for. The loop reads any other.
+_Accept = Callable[[LentStream, log_pb2.ProduceResponse], None]
+
 
 class _Node:
     """A lent stream, and what waits for it or for the end of the loan."""
 
-    __slots__ = ("poll", "stream", "used_ms")
+    __slots__ = ("poll", "stream", "takes_questions", "used_ms")
 
-    def __init__(self, stream: LentStream, ended: int, now_ms: float) -> None:
+    def __init__(
+        self, stream: LentStream, ended: int, now_ms: float, takes_questions: bool
+    ) -> None:
         self.stream = stream
+        self.takes_questions = takes_questions
         self.used_ms = now_ms
         self.poll = poller(stream.descriptor, ended)
 
@@ -88,6 +97,8 @@ class SocketLoan:
         #: The batch in flight, if any. It is a list because `pop` is atomic: either the caller or
         #: the loop gets the batch, without a lock.
         self._pending: list[ProducerBatch] = []
+        #: The address and the id of the open question, if any.
+        self._question: tuple[str, int] | None = None
         #: The producer id and next sequence of each partition that callers have written to. The
         #: sender learns them when the loan ends.
         self._positions: dict[PartitionQueue, Position] = {}
@@ -108,6 +119,7 @@ class SocketLoan:
         # lock, and in a callback on the I/O thread, which must not block.
         if (
             self._pending
+            or self._question
             or accumulator.by_age
             or len(record.value or b"") > VALUE_BYTES_MAX
             or accumulator.topics.get(topic.name) is not topic
@@ -118,7 +130,7 @@ class SocketLoan:
             return None
         try:
             # Another caller may have sent before the lock was taken, or left a step unfinished.
-            if self._pending or self._in_step is not None:
+            if self._pending or self._question or self._in_step is not None:
                 return None
             queue = queue or self._next_queue(topic)
             leader = self._leaders.get(queue) or self._leader_of(topic.name, queue.partition)
@@ -194,10 +206,8 @@ class SocketLoan:
         left_ms = (
             ANSWER_TIMEOUT_MS if timeout_s is None else min(ANSWER_TIMEOUT_MS, timeout_s * 1000)
         )
-        end_ms = batch.created_ms + left_ms
         try:
-            while left_ms > 0 and node.poll(left_ms) and self._read(node.stream, batch):
-                left_ms = end_ms - self._now_ms()
+            self._block(node, batch.created_ms, left_ms, partial(self._accept, batch))
         finally:
             if not batch.done:
                 self._ask_back()
@@ -206,24 +216,80 @@ class SocketLoan:
             raise _fork.outcome_error()
 
     async def until_answered(self, batch: ProducerBatch) -> None:
-        loop, stream = asyncio.get_running_loop(), self._nodes[batch.address].stream
         try:
-            while True:
-                news = self._news = loop.create_future()
-                if self._is_over:
-                    return
-                loop.add_reader(stream.descriptor, wake, news)
-                try:
-                    await news
-                finally:
-                    loop.remove_reader(stream.descriptor)
-                if not self._read(stream, batch):
-                    return
+            await self._await(self._nodes[batch.address].stream, partial(self._accept, batch))
         finally:
             if not batch.done:
                 self._ask_back()
 
-    def _read(self, stream: LentStream, batch: ProducerBatch) -> bool:
+    def ask(self, batch: ProducerBatch, offset: int) -> log_pb2.JobAnswer | None:
+        answers: list[log_pb2.JobAnswer] = []
+        try:
+            if node := self._write_question(batch, offset):
+                accept = partial(self._accept_answer, answers)
+                self._block(node, node.used_ms, ANSWER_TIMEOUT_MS, accept)
+        finally:
+            if not answers and self._question:
+                self._ask_back()
+        return answers[0] if answers and answers[0].state else None
+
+    async def aask(self, batch: ProducerBatch, offset: int) -> log_pb2.JobAnswer | None:
+        answers: list[log_pb2.JobAnswer] = []
+        try:
+            if node := self._write_question(batch, offset):
+                await self._await(node.stream, partial(self._accept_answer, answers))
+        finally:
+            if not answers and self._question:
+                self._ask_back()
+        return answers[0] if answers and answers[0].state else None
+
+    def _write_question(self, batch: ProducerBatch, offset: int) -> _Node | None:
+        """The node that has got the question; None if none has."""
+        node = self._nodes.get(batch.address)
+        if (
+            node is None
+            or not node.takes_questions
+            or get_ident() == self._loop_thread
+            or not self._step_lock.acquire(False)
+        ):
+            return None
+        try:
+            if self._pending or self._question or self._in_step is not None:
+                return None
+            request, number = log_pb2.ProduceRequest(), next_question()
+            request.questions.add(
+                id=number, topic_id=batch.topic_id, partition=batch.partition, offset=offset
+            )
+            node.used_ms = self._now_ms()
+            self._in_step, self._question = node.stream, (batch.address, number)
+            is_sent = not self._is_over and node.stream.step(request.SerializeToString())
+            self._in_step = None
+            return node if is_sent else None
+        finally:
+            self._step_lock.release()
+
+    def _block(self, node: _Node, since_ms: float, left_ms: float, accept: _Accept) -> None:
+        """Wait for the next message, and pass it to `accept`."""
+        end_ms = since_ms + left_ms
+        while left_ms > 0 and node.poll(left_ms) and self._read(node.stream, accept):
+            left_ms = end_ms - self._now_ms()
+
+    async def _await(self, stream: LentStream, accept: _Accept) -> None:
+        """As `_block`. The loop ends the loan if the message is late."""
+        loop = asyncio.get_running_loop()
+        while True:
+            news = self._news = loop.create_future()
+            if self._is_over:
+                return
+            loop.add_reader(stream.descriptor, wake, news)
+            try:
+                await news
+            finally:
+                loop.remove_reader(stream.descriptor)
+            if not self._read(stream, accept):
+                return
+
+    def _read(self, stream: LentStream, accept: _Accept) -> bool:
         """Take in what has arrived; return whether to wait for more."""
         if not self._step_lock.acquire(False):
             return False
@@ -233,18 +299,21 @@ class SocketLoan:
             # The copy is atomic, and the loop may take the messages away at any moment.
             if goes_on and (message := next(iter(stream.messages.copy()), None)) is not None:
                 goes_on = False
-                self._accept(stream, message, batch)
+                try:
+                    response = log_pb2.ProduceResponse.FromString(message)
+                except DecodeError:
+                    response = log_pb2.ProduceResponse()
+                accept(stream, response)
             self._in_step = None
             return goes_on
         finally:
             self._step_lock.release()
 
-    def _accept(self, stream: LentStream, message: bytes, batch: ProducerBatch) -> None:
-        """Finish `batch` if `message` acknowledges it. Any other message is left for the loop."""
-        try:
-            results = log_pb2.ProduceResponse.FromString(message).results
-        except DecodeError:
-            return
+    def _accept(
+        self, batch: ProducerBatch, stream: LentStream, response: log_pb2.ProduceResponse
+    ) -> None:
+        """Finish `batch` if `response` acknowledges it."""
+        results = response.results
         if len(results) != 1 or (result := results[0]).id != LENT_ID or result.HasField("error"):
             return
         stream.consume()
@@ -252,6 +321,15 @@ class SocketLoan:
         if self._claim() is not None:
             batch.accept(ack_of(result))
             batch.encoded, batch.done = None, True
+
+    def _accept_answer(
+        self, into: list[log_pb2.JobAnswer], stream: LentStream, response: log_pb2.ProduceResponse
+    ) -> None:
+        answers, question = response.answers, self._question
+        if len(answers) == 1 and question and answers[0].id == question[1]:
+            stream.consume()
+            into.append(answers[0])
+            self._question = None
 
     def _claim(self) -> ProducerBatch | None:
         """Take the batch in flight. None: there is none, or the other side has taken it."""
@@ -262,19 +340,23 @@ class SocketLoan:
 
     # ---- the loop ------------------------------------------------------------------------------
 
-    def add(self, address: str, stream: Stream, recall: Callable[[], None]) -> bool:
+    def add(
+        self, address: str, stream: Stream, recall: Callable[[], None], *, takes_questions: bool
+    ) -> bool:
         try:
             lent = stream.lend(recall) if isinstance(stream, Http2Stream) else None
         except OSError:
             # No descriptor is free.
             return False
         if lent is not None:
-            self._nodes[address] = _Node(lent, self._ended_reader, self._now_ms())
+            self._nodes[address] = _Node(lent, self._ended_reader, self._now_ms(), takes_questions)
         return lent is not None
 
     def is_neglected(self) -> bool:
         """Whether a stream needs the loop: for a late answer, for unread bytes, or for a ping."""
         now_ms, owing = self._now_ms(), [batch.address for batch in self._pending.copy()]
+        if question := self._question:
+            owing.append(question[0])
         for address, node in self._nodes.items():
             idle_ms = now_ms - node.used_ms
             if idle_ms >= ANSWER_TIMEOUT_MS and (
@@ -296,7 +378,7 @@ class SocketLoan:
             # Its loop may be closed.
             with contextlib.suppress(RuntimeError):
                 news.get_loop().call_soon_threadsafe(wake, news)
-        return LoanResult(self._positions.copy(), batch)
+        return LoanResult(self._positions.copy(), batch, self._question)
 
     def __del__(self) -> None:
         for descriptor in self._pipe:

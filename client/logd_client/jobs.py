@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 from typing import Any, Final
 
-from logd_proto.v1 import queue_pb2
 from logd_wire import job_headers
 from logd_wire.errors import ClosedError, ConfigError, LogdError, SerializationError
 from logd_wire.words import printable
@@ -33,6 +32,7 @@ from logd_client._core.job_policy import (
 from logd_client._core.jobs import job_format
 from logd_client._core.jobs.job_types import UNFIT, Codec
 from logd_client._core.jobs.work_session import JobRun, RunResult
+from logd_client._engine.jobs.job_results import EndedJob
 from logd_client._engine.jobs.worker import Worker
 from logd_client.queue_values import Child, moment_of, number_in
 from logd_client.serializers import json_deserializer
@@ -64,7 +64,7 @@ class JobFailedError(LogdError):
     id = reason = error = traceback = ""
 
 
-def failure_of(queue: str, job_id: str, job: queue_pb2.JobDescription) -> JobFailedError:
+def failure_of(queue: str, job_id: str, job: EndedJob) -> JobFailedError:
     """The error for a job that has ended without a result."""
     if job.state == "failed":
         what = f"has failed ({job.reason}): {job.error}".removesuffix(": ")

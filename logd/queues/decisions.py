@@ -102,6 +102,11 @@ class Decisions:
         """Whether `flush` has a turn that cannot wait."""
         return self._urgent or bool(self._turns)
 
+    @property
+    def decided_turn(self) -> int:
+        """The number of the turn that has the latest decision which cannot wait."""
+        return self.state.turn + self._urgent
+
     def force_turn(self) -> None:
         """Let the next `flush` end a turn, even one without steps."""
         self._urgent = True

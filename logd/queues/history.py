@@ -3,28 +3,58 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Final
+from itertools import repeat
+from typing import Final, NamedTuple
 
 from logd.model.units import format_duration
 from logd.queues import steps
 from logd.queues.events import Event, event_of, offsets_of
 from logd.queues.listing import JobDescription, JobEvent
-from logd.queues.steps import Step, Turn
+from logd.queues.steps import JobState, Step, Turn
 
 EVENTS_MAX: Final = 200
 #: With lines of 1 KiB, so many fit one response.
 LINES_MAX: Final = 3_000
 
 
-def ended_in(turn: Turn) -> Iterator[int]:
-    """The jobs that a turn ends by name."""
+class JobEnd(NamedTuple):
+    """What the step that ends a job says about it, as the fields of `JobDescription`."""
+
+    state: JobState
+    ended_ms: int = 0
+    result: bytes = b""
+    started_ms: int = 0
+    reason: str = ""
+    error: str = ""
+    traceback: str = ""
+
+    @property
+    def size(self) -> int:
+        return len(self.result) + len(self.error) + len(self.traceback)
+
+
+def ends_in(turn: Turn) -> Iterator[tuple[int, JobEnd | None]]:
+    """The jobs that a turn ends by name. Those that it removes or revives have None."""
     for step in turn.steps:
-        if isinstance(step, steps.Settled | steps.Discarded | steps.Chained):
-            yield from step.offsets
-        elif isinstance(step, steps.Replaced):
-            yield step.offset
-        elif isinstance(step, steps.Failed):
-            yield from (job.offset for job in step.jobs)
+        if type(step) is steps.Settled:
+            results, starts = step.results or repeat(b""), step.started_ms or repeat(0)
+            for offset, result, started_ms in zip(step.offsets, results, starts, strict=False):
+                yield offset, JobEnd(JobState.DONE, step.at_ms, result, started_ms)
+        elif type(step) is steps.Failed:
+            for offset, *texts in step.jobs:
+                yield offset, JobEnd(JobState.FAILED, step.at_ms, b"", 0, *texts)
+        elif isinstance(step, (steps.Discarded, steps.Chained, steps.Revived)):
+            yield from zip(step.offsets, repeat(None))
+        elif type(step) is steps.Replaced:
+            yield step.offset, None
+
+
+def has_purged(turn: Turn) -> bool:
+    """Whether a turn removes jobs that have not ended, without naming them."""
+    return any(
+        type(step) is steps.Dropped and step.state not in (JobState.DONE, JobState.FAILED)
+        for step in turn.steps
+    )
 
 
 def note(turn: Turn, jobs: Mapping[int, JobDescription]) -> None:

@@ -16,7 +16,7 @@ peers                          what nodes send to each other
 
 The handlers, by subject:
 
-records       `produce`, `produce_parts`, `fetch`, `plain`, `offsets`
+records       `produce`, `produce_parts`, `produce_answers`, `fetch`, `plain`, `offsets`
 coordinators  `group`, `group_values`, `transaction`
 queues        `queue`, `queue_fields`, `work_frames`, `work_lanes`, `exchanges`, `policies`
 the cluster   `handshake`, `admin`, `quorum`, `access`, `backup`, `registry`, `quotas`, `tier`

@@ -93,7 +93,7 @@ class HandshakeHandlers:
             version=identity.version,
             protocol_version_min=PROTOCOL_VERSION_MIN,
             protocol_version_max=PROTOCOL_VERSION_MAX,
-            features=["job-logs", "work-many", "transactions"],
+            features=["job-logs", "job-questions", "transactions", "work-many"],
             limits=LIMITS,
         )
 

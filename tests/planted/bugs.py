@@ -386,6 +386,14 @@ BUGS = (
         r"\brun-without-lease: ",
     ),
     Bug(
+        "a-result-leaves-before-its-commit",
+        "logd/runtime/queues/dispatcher.py",
+        "self.results.uncommitted += turns",
+        "self.results.uncommitted += turns; list(map(self.results._note, turns))",
+        simulation("queues.run_nodes", "0:50"),
+        r"\bresult-before-commit: ",
+    ),
+    Bug(
         "an-answer-is-not-repeated",
         "client/logd_client/_core/jobs/work_session.py",
         "self._sent_answers() | self._answers",

@@ -102,6 +102,10 @@ class NodeConnection:
         task = self._hello
         return task is not None and task.done() and not task.cancelled() and not task.exception()
 
+    def has_feature(self, name: str) -> bool:
+        """False also while the node is not greeted."""
+        return self.is_greeted and self._hello is not None and name in self._hello.result().features
+
     async def ready(self) -> log_pb2.HelloResponse:
         """Return what the node said of itself; asks it unless the connection stands."""
         task = self._hello

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 
-from logd_proto.v1 import queue_pb2
 from logd_wire.errors import ConfigError
 
 from logd_client._core.job_policy import Duration
+from logd_client._engine.jobs.job_results import EndedJob
 from logd_client._jobs.app import BaseApp
-from logd_client._jobs.connection import Work
 from logd_client._jobs.process_pool import ProcessOptions
-from logd_client._jobs.queue import BaseAdded, Q
+from logd_client._jobs.queue import BaseAdded, Q, checked_timeout
 
 
 class BlockingApp(BaseApp[Q]):
@@ -45,10 +45,17 @@ class BlockingAdded(BaseAdded):
 
     __slots__ = ()
 
-    def _await_end(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
+    def _end(self, timeout: float | None) -> EndedJob:
+        """Block until the job's end."""
         if timeout != 0 and self._app._works_on_this_loop():
             raise ConfigError(
                 "result() would block the loop that starts this worker's jobs",
                 hint="await asyncio.to_thread(added.result), or use logd_client.aio.App",
             )
-        return super()._await_end(timeout)
+        connection, timeout, spent_s = self._app._connection, checked_timeout(timeout), 0.0
+        if loan := self._loan(timeout):
+            begin = time.monotonic()
+            if answer := loan.ask(self._receipt.batch, self.offset):
+                return answer
+            spent_s = time.monotonic() - begin
+        return connection.run(self._waiting(timeout, spent_s))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
 from functools import partial
@@ -24,9 +25,11 @@ from logd_client._engine.jobs.app import AppEngine, Bulk
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob, checked_children
 from logd_client._engine.jobs.flow_walk import FlowWalk
 from logd_client._engine.jobs.job_receipt import JobReceipt
+from logd_client._engine.jobs.job_results import EndedJob
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._engine.jobs.worker import Worker
+from logd_client._engine.producer.lender import ANSWER_TIMEOUT_MS, Loan
 from logd_client._jobs import origins
 from logd_client._jobs.connection import HANDLERS_MAX, AppConnection, Work
 from logd_client._jobs.handlers import Handler, Handlers
@@ -54,6 +57,8 @@ P = ParamSpec("P")
 Q = TypeVar("Q", bound="BaseQueue")
 Callback = TypeVar("Callback", bound=Callable[[Job, Any], object])
 
+#: The longest wait on a lent stream, until the loop has noticed that the answer is late.
+_LENT_WAIT_S: Final = 2 * ANSWER_TIMEOUT_MS / 1000
 #: The I/O thread gets so many jobs or bytes of a bulk at a time.
 _CHUNK_JOBS: Final = 2_000
 _CHUNK_BYTES: Final = 256 * 1024
@@ -345,11 +350,25 @@ class BaseAdded:
         """The offset of the job's record."""
         return self._receipt.job_offset()
 
-    def _await_end(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
-        return self._waiting(checked_timeout(timeout))
+    async def _aend(self, timeout: float | None) -> EndedJob:
+        """Wait on this loop for the job's end."""
+        connection, timeout, spent_s = self._app._connection, checked_timeout(timeout), 0.0
+        if loan := self._loan(timeout):
+            begin = time.monotonic()
+            if answer := await loan.aask(self._receipt.batch, self.offset):
+                return answer
+            spent_s = time.monotonic() - begin
+        return await connection.arun(self._waiting(timeout, spent_s))
 
-    def _waiting(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
-        return lambda engine: engine.ended(self._receipt.batch, self.offset, self.id, timeout)
+    def _loan(self, timeout: float | None) -> Loan | None:
+        """The loan on which the caller can ask itself. A bulk's results are rather read ahead."""
+        batch = self._receipt.batch
+        if batch.count > 1 or (timeout is not None and timeout < _LENT_WAIT_S):
+            return None
+        return self._app._connection.life.use().sender_of(batch).producer.lender.loan
+
+    def _waiting(self, timeout: float | None, spent_s: float) -> Work[EndedJob]:
+        return lambda it: it.ended(self._receipt.batch, self.offset, self.id, timeout, spent_s)
 
     def _cancelling(self) -> Work[bool]:
         batch, offset = self._receipt.batch, self.offset
@@ -369,7 +388,7 @@ class BaseAdded:
         await calls.check_topic(self._receipt.batch.topic_id)
         return self.partition, self.offset
 
-    def _result_of(self, job: queue_pb2.JobDescription) -> Any:
+    def _result_of(self, job: EndedJob) -> Any:
         queue = self._envelope.queue
         if job.state != "done":
             raise failure_of(queue, self.id, job)

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from logd_proto.v1 import queue_pb2
 from logd_wire import deferred
 from logd_wire.errors import ConfigError, TimeoutError, UnknownTopicError
 from logd_wire.words import printable
@@ -17,6 +16,7 @@ from logd_wire.words import printable
 from logd_client._engine.jobs.app import AppEngine
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._engine.jobs.flows import Flow
+from logd_client._engine.jobs.job_results import EndedJob
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._jobs.connection import Work
 from logd_client._jobs.queue import BaseAdded, QueueOwner, mixed_jobs
@@ -55,10 +55,13 @@ class BaseStaged(BaseAdded):
     def offset(self) -> NoReturn:
         raise _no_place()
 
-    def _waiting(self, timeout: float | None) -> Work[queue_pb2.JobDescription]:
+    def _loan(self, _timeout: float | None) -> None:
+        return None
+
+    def _waiting(self, timeout: float | None, _spent_s: float) -> Work[EndedJob]:
         queue, job_id = self._envelope.queue, self.id
 
-        async def ended(engine: AppEngine) -> queue_pb2.JobDescription:
+        async def ended(engine: AppEngine) -> EndedJob:
             calls = engine.calls(queue)
             with contextlib.suppress(builtins.TimeoutError):
                 async with asyncio.timeout(timeout or None):

@@ -42,9 +42,7 @@ class Added(BaseAdded, Generic[R]):
 
         Raises JobFailedError, or TimeoutError while the job stays in the queue.
         """
-        return cast(
-            "R", self._result_of(await self._app._connection.arun(self._await_end(timeout)))
-        )
+        return cast("R", self._result_of(await self._aend(timeout)))
 
     async def cancel(self) -> bool:
         """Fail the job as `cancelled`, or tell its worker to stop it. False if it has ended."""

@@ -116,14 +116,50 @@ class PartitionMetadata(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., leader_id: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ProduceRequest(_message.Message):
-    __slots__ = ("batches", "part", "transactional_id")
+    __slots__ = ("batches", "part", "transactional_id", "questions", "withdrawn")
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     PART_FIELD_NUMBER: _ClassVar[int]
     TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
+    QUESTIONS_FIELD_NUMBER: _ClassVar[int]
+    WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
     batches: _containers.RepeatedCompositeFieldContainer[ProduceBatch]
     part: bytes
     transactional_id: str
-    def __init__(self, batches: _Optional[_Iterable[_Union[ProduceBatch, _Mapping]]] = ..., part: _Optional[bytes] = ..., transactional_id: _Optional[str] = ...) -> None: ...
+    questions: _containers.RepeatedCompositeFieldContainer[JobQuestion]
+    withdrawn: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, batches: _Optional[_Iterable[_Union[ProduceBatch, _Mapping]]] = ..., part: _Optional[bytes] = ..., transactional_id: _Optional[str] = ..., questions: _Optional[_Iterable[_Union[JobQuestion, _Mapping]]] = ..., withdrawn: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class JobQuestion(_message.Message):
+    __slots__ = ("id", "topic_id", "partition", "offset", "no_wait", "job_id")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    NO_WAIT_FIELD_NUMBER: _ClassVar[int]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    topic_id: bytes
+    partition: int
+    offset: int
+    no_wait: bool
+    job_id: bytes
+    def __init__(self, id: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., no_wait: bool = ..., job_id: _Optional[bytes] = ...) -> None: ...
+
+class JobAnswer(_message.Message):
+    __slots__ = ("id", "state", "result", "reason", "error", "traceback")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    TRACEBACK_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    state: str
+    result: bytes
+    reason: str
+    error: str
+    traceback: str
+    def __init__(self, id: _Optional[int] = ..., state: _Optional[str] = ..., result: _Optional[bytes] = ..., reason: _Optional[str] = ..., error: _Optional[str] = ..., traceback: _Optional[str] = ...) -> None: ...
 
 class ProduceBatch(_message.Message):
     __slots__ = ("id", "topic_id", "partition", "leader_epoch", "acks", "records", "size")
@@ -144,10 +180,12 @@ class ProduceBatch(_message.Message):
     def __init__(self, id: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., acks: _Optional[int] = ..., records: _Optional[bytes] = ..., size: _Optional[int] = ...) -> None: ...
 
 class ProduceResponse(_message.Message):
-    __slots__ = ("results",)
+    __slots__ = ("results", "answers")
     RESULTS_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
     results: _containers.RepeatedCompositeFieldContainer[ProduceResult]
-    def __init__(self, results: _Optional[_Iterable[_Union[ProduceResult, _Mapping]]] = ...) -> None: ...
+    answers: _containers.RepeatedCompositeFieldContainer[JobAnswer]
+    def __init__(self, results: _Optional[_Iterable[_Union[ProduceResult, _Mapping]]] = ..., answers: _Optional[_Iterable[_Union[JobAnswer, _Mapping]]] = ...) -> None: ...
 
 class ProduceResult(_message.Message):
     __slots__ = ("id", "error", "base_offset", "leader_epoch", "append_time_ms", "synced", "replicas", "log_start_offset", "duplicate", "deduplicated", "is_append_time", "deduplicated_ids")

@@ -7,7 +7,7 @@ records      `records`, `produce_writer`, `gathering`, `poller`, `large_batches`
 topics       `topics`, `topic_finder`, `topic_checks`, `encoded_topics`, `new_names`, `previews`,
              `protection`, `tier`
 groups       `groups`, `classic_groups`, `share_groups`, `transactions`
-jobs         `queues`, `worker_link`, `queue_changes`, `flows`
+jobs         `queues`, `worker_link`, `queue_changes`, `questions`, `flows`
 AMQP         `messages`, `parcels`, `single_publish`, `topology`, `topology_rights`, `policies`,
              `consumer_timeouts`, `quorum_queues`, `monitoring`
 schemas      `schemas`, `schema_intake`, `schema_rights`

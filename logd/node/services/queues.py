@@ -20,6 +20,7 @@ from logd.node.caller import Caller
 from logd.node.checks import INT32_MAX, INT64_MAX, check_count, check_partition, check_range, one_of
 from logd.node.services.flows import check_may_remove
 from logd.node.services.protection import check_may_destroy
+from logd.node.services.questions import QuestionService
 from logd.node.services.queue_changes import QueueChange, apply_change
 from logd.node.services.worker_link import WorkerLink, check_frame, check_notes, within_rights
 from logd.queues.events import EventCursor
@@ -77,6 +78,7 @@ class QueueService:
         self._audit = audit
         self._broker = broker
         self._access = access
+        self.questions = QuestionService(broker, access, self._partition)
 
     def _partition(
         self, caller: Caller, operation: Operation, name_or_id: str | bytes, partition: int

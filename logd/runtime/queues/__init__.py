@@ -15,6 +15,7 @@ intake        batches whose check takes several steps of the loop, or waits for 
 arriving      large batches that enter the machine over several iterations
 listeners     how other work attaches to a queue
 link          one stream of a session
+results       tells callers how jobs have ended, from memory
 inspection    describes jobs from the state and the log
 event_reader  serves a call for events, which `event_scan` reads from the log
 event_seals   ties the cursors of events to the log's history

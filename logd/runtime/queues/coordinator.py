@@ -31,6 +31,7 @@ from logd.runtime.queues.intake import Intake, Unchecked, is_crowded, is_paced, 
 from logd.runtime.queues.job_terms import check_claims
 from logd.runtime.queues.loading import freezing_turn
 from logd.runtime.queues.options import options_of
+from logd.runtime.queues.results import ResultMemory
 from logd.runtime.queues.roles import (
     MOVED_AT_ONCE,
     Admit,
@@ -82,6 +83,7 @@ class QueueCoordinator:
         self._load_listeners: list[LoadListener] = []
         self._intake = Intake(context.clock, spawn)
         self.scheduler = TurnScheduler(context.steady)
+        self.result_memory = ResultMemory()
         self.budget = StateBudget(state_bytes_max, lambda: len(image().nodes) > 1, context.clock)
         self.watch = QueueWatch(
             metrics,
@@ -121,6 +123,7 @@ class QueueCoordinator:
                     self.watch,
                     self._loaded,
                     scheduler=self.scheduler,
+                    memory=self.result_memory,
                 )
             )
 
@@ -171,6 +174,10 @@ class QueueCoordinator:
         """The dispatcher of a partition, without waiting for its load."""
         driver = self._drivers.leading(partition.topic, partition.id.partition)
         return driver.machine if driver is not None and driver.partition is partition else None
+
+    def serving_now(self, partition: Partition) -> Dispatcher | None:
+        """As `loaded_now`, but None also while this node is out of service."""
+        return self.loaded_now(partition) if self._context.serving() else None
 
     async def freezing_batch(self, partition: Partition) -> bytes:
         """The batch that ends the log of a restored queue; empty if the log has it."""

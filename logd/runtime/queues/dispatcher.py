@@ -23,7 +23,6 @@ from logd_wire.errors import LogdError, StaleEpochError
 
 from logd.model.queue_config import QueueConfig
 from logd.model.work import SESSIONS_MAX, WORKER, SessionOptions, WorkAttach, WorkRequest
-from logd.queues.history import ended_in
 from logd.queues.queue import Queue
 from logd.queues.sessions import Session
 from logd.queues.steps import JobState, Turn
@@ -31,12 +30,13 @@ from logd.queues.traffic import Traffic
 from logd.queues.work import Reply
 from logd.runtime.queues.link import Budget, Frame, Link
 from logd.runtime.queues.listeners import QueueListener
+from logd.runtime.queues.results import ResultMemory, Results
 from logd.runtime.queues.turns import SETTLED_DELAY_MS, TurnScheduler
 from logd.runtime.writer.disk_driver import ClockNow
 
 #: How long a busy worker may gather settlements that nothing waits for.
 LINGER_MS: Final = 10
-#: For so long after a caller has waited for a result, workers hold no settlement back.
+#: A reader of events counts as present for so long after its call.
 _WATCHED_MS: Final = 1_000
 #: How long new jobs wait for a turn that has nothing to decide about them.
 ARRIVED_DELAY_MS: Final = 50
@@ -84,7 +84,8 @@ class Dispatcher:
 
     `request_tick` is called before each turn and at the end, for a store that calls `tick` only
     while the queue is active. `led_ms`: since when this node leads it, through any earlier loads.
-    Queues with the same `scheduler` take their turns together.
+    Queues with the same `scheduler` take their turns together, and those with the same `memory`
+    share its bound.
     """
 
     # Without slots, more than 30 attributes slow every access and call.
@@ -92,9 +93,8 @@ class Dispatcher:
         "__dict__", "_appended", "_callers", "_committed", "_due_ms", "_followed_until_ms",
         "_holds_settlements", "_links", "_listeners", "_loop", "_may_hold_long", "_readers",
         "_request_tick", "_scheduler", "_store", "_timer", "_timer_ms", "_uncommitted",
-        "_unwritten", "_watched_until_ms", "_watchers", "_woken", "_worked", "cached_frame",
-        "clock", "closed", "frame", "is_blocked", "led_ms", "purged_ms", "queue", "traffic",
-        "turn_work",
+        "_unwritten", "_woken", "_worked", "cached_frame", "clock", "closed", "frame",
+        "is_blocked", "led_ms", "purged_ms", "queue", "results", "traffic", "turn_work",
     )  # fmt: skip
 
     def __init__(
@@ -106,6 +106,7 @@ class Dispatcher:
         led_ms: int = 0,
         *,
         scheduler: TurnScheduler | None = None,
+        memory: ResultMemory | None = None,
     ) -> None:
         self._scheduler = scheduler or TurnScheduler(clock)
         #: The work of the last turn, and `State.work` at its end.
@@ -129,9 +130,7 @@ class Dispatcher:
         self._uncommitted: deque[tuple[int, dict[Session, Reply], _Callers]] = deque()
         #: Who waits for the open turn.
         self._callers: _Callers = []
-        #: By job: functions that get the offset of the turn that ends it, or -1 to look again.
-        self._watchers: dict[int, dict[Callable[[int], None], None]] = {}
-        self._watched_until_ms = 0
+        self.results = Results(queue, memory or ResultMemory(), clock.monotonic_ms, self.wake)
         #: Settlements have come during a commit. A sender's next jobs follow its end.
         self._holds_settlements = False
         #: The open turn has only one frame of settlements, from a patient session.
@@ -264,12 +263,14 @@ class Dispatcher:
             self._wake_within(wait_ms, now_ms)
         if turns:
             self._unwritten += turns
+            self.results.uncommitted += turns
             self._store.append(turns)
         else:
             self._answer_committed()
 
     def _let_linger(self, replies: dict[Session, Reply], now_ms: int) -> None:
-        if self._watchers or now_ms < self._watched_until_ms or self.queue.config.limits_keys:
+        results = self.results
+        if results.waiters or now_ms < results.expected_until_ms or self.queue.config.limits_keys:
             return
         for reply in replies.values():
             if not (reply.waiting or reply.limited):
@@ -279,15 +280,13 @@ class Dispatcher:
         """The oldest turn that was not written lies at this offset."""
         turn = self._unwritten.popleft()
         self.queue.state.placed(turn.number, offset)
-        for job in ended_in(turn) if self._watchers else ():
-            for notify in self._watchers.get(job, ()):
-                notify(offset)
         if self._woken and not self._unwritten:
             self._scheduler.add(self)
 
     def committed(self) -> None:
         """One more turn is committed."""
         self._committed += 1
+        self.results.committed()
         if self._holds_settlements and self._committed == self._appended:
             self._log_settlements_later(self.clock.monotonic_ms())
         self._answer_committed()
@@ -324,7 +323,7 @@ class Dispatcher:
             self._request_tick()
         for listener in self._listeners:
             listener.on_closed()
-        self._notify_watchers()
+        self.results.close()
 
     def _notify(self, links: list[Link]) -> None:
         for link in links[:ENDED_AT_ONCE]:
@@ -361,7 +360,6 @@ class Dispatcher:
             await (asyncio.sleep(0) if left and steps % _DROPS_PER_COMMIT else self.commit())
         if left and steps:
             await self.commit()
-        self._notify_watchers()
         if steps:
             self.note_purge()
         return count - left
@@ -372,20 +370,6 @@ class Dispatcher:
             self.purged_ms = self.clock.monotonic_ms()
         if self._request_tick is not None:
             self._request_tick()
-
-    @contextlib.contextmanager
-    def watching(self, offsets: Sequence[int], notify: Callable[[int], None]) -> Iterator[None]:
-        """Call `notify` with the offset of a turn that ends one of the jobs; -1: look again."""
-        for offset in offsets:
-            self._watchers.setdefault(offset, {})[notify] = None
-        try:
-            yield
-        finally:
-            self._watched_until_ms = self.clock.monotonic_ms() + _WATCHED_MS
-            for offset in dict.fromkeys(offsets):
-                del self._watchers[offset][notify]
-                if not self._watchers[offset]:
-                    del self._watchers[offset]
 
     @contextlib.contextmanager
     def reading_events(self, reader: str) -> Iterator[None]:
@@ -409,11 +393,6 @@ class Dispatcher:
     def follow_until(self, until_ms: int) -> None:
         """A caller waits for events until then, so settlements are logged promptly."""
         self._followed_until_ms = max(self._followed_until_ms, until_ms + _WATCHED_MS)
-
-    def _notify_watchers(self) -> None:
-        for watchers in self._watchers.values():
-            for notify in watchers:
-                notify(-1)
 
     # --- workers -----------------------------------------------------------------------------
 
@@ -449,7 +428,7 @@ class Dispatcher:
         elif not frame.only_settles:
             if queue.config.rate or not frame.only_offers:
                 self.wake()
-        elif at_once or self._watchers:
+        elif at_once or self.results.waiters:
             self.wake()
         else:
             # A child's parent waits for its report.

@@ -42,6 +42,7 @@ from logd.runtime.queues.delivery import JobReader
 from logd.runtime.queues.dispatcher import Dispatcher
 from logd.runtime.queues.flows import FlowContext
 from logd.runtime.queues.link import Frame
+from logd.runtime.queues.results import ResultMemory
 from logd.runtime.queues.roles import stored_options
 from logd.runtime.queues.turns import TurnScheduler
 from logd.runtime.queues.watch import QueueWatch
@@ -95,10 +96,11 @@ class QueueDriver(Leadership[Dispatcher]):
         on_loaded: LoadListener,
         *,
         scheduler: TurnScheduler,
+        memory: ResultMemory,
     ) -> None:
         super().__init__(partition, context)
         self._image = image
-        self._scheduler = scheduler
+        self._scheduler, self._memory = scheduler, memory
         self._led_ms = context.steady.wall_ms()
         self.clock = QueueClock(context.steady, image().cluster_id)
         self._watch = watch
@@ -187,7 +189,9 @@ class QueueDriver(Leadership[Dispatcher]):
         age_ms = max(min(age_ms, self._checkpoint_interval_ms() - _CHECKPOINT_GRACE_MS), 0)
         self._since = SinceCheckpoint(steady.monotonic_ms() - age_ms)
         led_ms = min(self._led_ms - clock.lag_ms, clock.wall_ms())
-        self._open = Dispatcher(queue, self, clock, self.stir, led_ms, scheduler=self._scheduler)
+        self._open = Dispatcher(
+            queue, self, clock, self.stir, led_ms, scheduler=self._scheduler, memory=self._memory
+        )
         self._watch.loaded(partition, queue, self._context.clock.monotonic_ns() - began_ns)
         self._on_loaded(partition, self._open)
         self._open.wake()

@@ -145,6 +145,36 @@ with member() as consumer:
     jobs.close()
 """
 
+RESULTS = """
+app, worker, parent = App(ADDRESS), App(ADDRESS), os.getpid()
+queue = app.queue(TOPIC + "-jobs")
+worker.queue(queue.name).task(name="echo")(lambda value: value)
+threading.Thread(target=worker.run, daemon=True).start()
+
+def fork_at_point(frame, event, _):
+    global left, child
+    if frame.f_code.co_name == "run":
+        sys.setprofile(None)
+    elif (left := left - (event in ("call", "c_return"))) < 0:
+        sys.setprofile(None)
+        child = fork()
+
+for point in range(0, 80, 8):
+    while app._connection.life.use().producer.lender.loan is None:
+        queue.add("echo", {"value": None})
+    added, left, child = queue.add("echo", {"value": point}), point, None
+    sys.setprofile(fork_at_point)
+    result = added.result(30)
+    sys.setprofile(None)
+    if os.getpid() != parent:
+        os._exit(result != point)
+    assert result == point
+    if child:
+        join(child)
+Producer(ADDRESS).send_and_wait(TOPIC, "both have each result")
+os._exit(0)
+"""
+
 DEAD_PARENT = """
 queue = App(ADDRESS, session_timeout_ms=600_000).queue(TOPIC + "-jobs")
 queue.add("job")
@@ -222,6 +252,10 @@ def test_the_buffer_and_its_callbacks_stay_with_the_parent(node, tmp_path):
 def test_membership_and_leases_stay_with_the_parent(node, tmp_path):
     need_linux("/proc, which shows a process's connections")
     assert sent_by(node, tmp_path, "leases", COMMON + LEASES) == ["before", "child read before"]
+
+
+def test_a_signal_handler_may_fork_in_the_wait_for_a_result(node, tmp_path):
+    assert sent_by(node, tmp_path, "results", COMMON + RESULTS) == ["both have each result"]
 
 
 @pytest.mark.long

@@ -7,12 +7,12 @@ import sys
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import count, pairwise
 
 import pytest
-from logd_client import Admin, App, Consumer, Producer, TopicPartition, aio
+from logd_client import Admin, App, Consumer, JobFailedError, Producer, TopicPartition, aio
 from logd_client import _loan as loan
 from logd_client._engine.producer import lender
 from logd_client._io_thread import io_thread
@@ -365,3 +365,117 @@ def test_a_signal_handler_may_send_a_job_anywhere(server, patient, monkeypatch, 
                 break
         assert point > 80
         assert queue.counts().waiting == len({each.offset for each in added}) == len(added)
+
+
+@pytest.fixture
+def worked(server):
+    """The name of a queue whose jobs return their argument, unless that is `never` or `bad`."""
+    app, name, released = App(server.address), uuid.uuid4().hex, threading.Event()
+
+    @app.queue(name).task(attempts=1)
+    def echo(value=None):
+        assert value != "bad"
+        return released.wait() if value == "never" else value
+
+    thread = threading.Thread(target=app.run, args=(8,))
+    thread.start()
+    assert echo.send(1).result(timeout=30) == 1
+    yield name
+    released.set()
+    app.stop()
+    thread.join(30)
+    app.close()
+
+
+def finished(app, queue, value):
+    """A job that has just ended, and the loan that is out. The node remembers its result."""
+
+    def prepare():
+        lent = lend(app, partial(queue.add, "echo"))
+        added = queue.add("echo", {"value": value})
+        with suppress(JobFailedError):
+            added.result()
+        return is_out(app, lent) and (added, lent)
+
+    return next(filter(None, (prepare() for _ in range(20))))
+
+
+def test_results_need_no_other_thread(server, patient, worked):
+    with App(server.address, **PATIENT) as app:
+        added, _ = finished(app, app.queue(worked), "mine")
+        with io_thread_held():
+            assert added.result() == added.result(timeout=30) == "mine"
+        added, _ = finished(app, app.queue(worked), "bad")
+        with io_thread_held(), pytest.raises(JobFailedError, match="AssertionError"):
+            added.result()
+
+
+async def test_asyncio_callers_ask_on_their_own_loop(server, patient, worked):
+    async with aio.App(server.address, **PATIENT) as app:
+        queue = app.queue(worked)
+
+        async def round_trip():
+            added.append(await queue.add("echo", {"value": len(added)}))
+            assert await added[-1].result() == len(added) - 1
+
+        added = []
+        await alend(app, round_trip)
+        with io_thread_held():
+            assert await added[-1].result() == len(added) - 1
+        waiting = asyncio.create_task((await queue.add("echo", {"value": "never"})).result())
+        await asyncio.sleep(0)
+        assert lender_of(app).loan._question
+        waiting.cancel()
+        await round_trip()
+
+
+def test_a_late_result_is_left_to_the_loop(server, worked):
+    with App(server.address) as app:
+        queue = app.queue(worked)
+        lend(app, partial(queue.add, "echo"))
+        added = queue.add("echo", {"value": "never"})
+        with pytest.raises(TimeoutError, match=r"within 0\.6 s"):
+            added.result(timeout=0.6)
+        assert lender_of(app).loan is None
+        assert queue.add("echo", {"value": 2}).result() == 2
+
+
+def test_a_send_does_not_wait_for_another_threads_result(server, patient, worked):
+    with ThreadPoolExecutor(1) as pool, App(server.address, **PATIENT) as app:
+        queue = app.queue(worked)
+        lent = lend(app, partial(queue.add, "echo"))
+        waiting = pool.submit(queue.add("echo", {"value": "never"}).result)
+        assert comes_true(lambda: lent._question or not is_out(app, lent), 30)
+        assert [queue.add("echo", {"value": n}).result() for n in range(5)] == list(range(5))
+        app.close()
+        assert isinstance(waiting.exception(30), ClosedError)
+
+
+@pytest.mark.parametrize("stride", STRIDES)
+@pytest.mark.parametrize("handler", ["raises", "asks"])
+def test_a_signal_may_come_anywhere_in_the_wait_for_a_result(
+    server, patient, worked, monkeypatch, *, handler, stride
+):
+    monkeypatch.setattr(loan, "_STEP_S", 0.001)
+    with App(server.address, **PATIENT) as app:
+        queue = app.queue(worked)
+
+        def other():
+            assert queue.add("echo", {"value": "other"}).result(timeout=30) == "other"
+
+        def alarm():
+            raise builtins.TimeoutError
+
+        def ask():
+            assert added.result() == point
+
+        for point in count(0, stride):
+            added, lent = finished(app, queue, point)
+            with suppress(builtins.TimeoutError):
+                was_reached = interrupted(ask, point, alarm if handler == "raises" else other)
+                if not was_reached and is_out(app, lent):
+                    break
+                assert handler == "asks" or not was_reached, "the handler's error was swallowed"
+            other()
+            ask()
+        assert point > 40

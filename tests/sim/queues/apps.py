@@ -73,8 +73,9 @@ class WorkerProcess:
 class Sender:
     """Adds jobs while the world is producing, and waits for the results of some."""
 
-    def __init__(self, world, verdict):
+    def __init__(self, world, verdict, read_commits):
         self._world, self._verdict, self._rng = world, verdict, world.rng.child("sender")
+        self._read_commits = read_commits
         #: By offset: the result or the error that `result` gave; None: the job was gone.
         self._results = []
 
@@ -102,7 +103,13 @@ class Sender:
             except JobFailedError as error:
                 outcome = None if error.reason == "gone" else error.error
             self._results.append((added[0].offset, outcome))
+            self._check_committed(added[0].offset)
             self._world.sometimes("result awaited")
+
+    def _check_committed(self, offset):
+        self._read_commits()
+        if offset in self._verdict.twin.unfinished() and not self._world.problems:
+            self._world.problems.append(f"result-before-commit: job {offset}")
 
     def check(self):
         for offset, outcome in self._results:

@@ -151,7 +151,7 @@ class Simulation:
         await within("creation", nodes.create_topics({QUEUE: 1}, len(nodes.ids), self._settings))
         tasks.append(start(self._watch(), name="watch"))
         nemesis.start_workers()
-        sender = Sender(world, self.verdict)
+        sender = Sender(world, self.verdict, self._read_all)
         sending, faults = start(sender.run(), name="sender"), start(nemesis.run(), name="nemesis")
         await asyncio.sleep(PHASE_S)
         faults.cancel()
@@ -196,6 +196,10 @@ class Simulation:
                 is_cleaned = found.log.cleaning.state.cleaned_at_ms > 0
                 self.world.sometimes.counts["log cleaned"] |= is_cleaned
             await asyncio.sleep(0.05)
+
+    def _read_all(self):
+        for process, found in self._replicas():
+            self._read(process, found)
 
     def _read(self, process, found):
         verdict, problems, end = self.verdict, self.world.problems, found.high_watermark

@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from functools import partial
 from typing import Final
 
-from logd_proto.v1 import queue_pb2
 from logd_wire import BatchBuilder, Compression, partition_for_key
 from logd_wire.errors import (
     ClosedError,
@@ -31,7 +30,7 @@ from logd_client._engine.admin.engine import AdminEngine
 from logd_client._engine.jobs.envelope import EncodedJob, Envelope, NewJob
 from logd_client._engine.jobs.flows import Flow
 from logd_client._engine.jobs.job_receipt import FlowReceipt, JobReceipt
-from logd_client._engine.jobs.job_results import JobResults
+from logd_client._engine.jobs.job_results import EndedJob, JobResults
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import (
     Declaration,
@@ -386,24 +385,31 @@ class AppEngine:
     def results_of(self, queue: str, topic_id: bytes, partition: int) -> JobResults:
         key = (topic_id, partition)
         if key not in self._results:
-            self._results[key] = JobResults(self.producer.cluster, queue, *key)
+            self._results[key] = JobResults(self.producer, queue, *key)
         return self._results[key]
 
+    def sender_of(self, batch: ProducerBatch) -> AppEngine:
+        """This engine, or that for handlers."""
+        other = self.for_handlers
+        is_others = other and batch.queue.topic.accumulator is other.producer.accumulator
+        return other if other and is_others else self
+
     async def ended(
-        self, batch: ProducerBatch, offset: int, job_id: str, timeout_s: float | None
-    ) -> queue_pb2.JobDescription:
+        self,
+        batch: ProducerBatch,
+        offset: int,
+        job_id: str,
+        timeout_s: float | None,
+        spent_s: float = 0.0,
+    ) -> EndedJob:
         """Wait for the end of the job at `offset` of the partition that `batch` went to."""
-        if (
-            other := self.for_handlers
-        ) and batch.queue.topic.accumulator is other.producer.accumulator:
-            return await other.ended(batch, offset, job_id, timeout_s)
-        results = self.results_of(batch.topic, batch.topic_id, batch.partition)
+        results = self.sender_of(batch).results_of(batch.topic, batch.topic_id, batch.partition)
         if timeout_s == 0:
             for job in await results.look([offset]):
                 return job
         else:
             with contextlib.suppress(builtins.TimeoutError):
-                async with asyncio.timeout(timeout_s):
+                async with asyncio.timeout(timeout_s and timeout_s - spent_s):
                     return await results.wait(offset, _jobs_after(batch, offset))
         raise TimeoutError(
             f"job {job_id} of queue {batch.topic!r} has not ended within {timeout_s:g} s",

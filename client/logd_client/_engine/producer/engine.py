@@ -175,20 +175,23 @@ class ProducerEngine:
         for send in sends:
             by_address.setdefault(send.leader.address, []).append(send)
         for address, group in by_address.items():
-            link = self._links.get(address)
-            if link is None or link.broken:
-                link = ProduceLink(
-                    self.cluster.connection(address),
-                    self.config.acks,
-                    self.clock,
-                    self._on_result,
-                    self._pump_soon,
-                    retry_log=self._retry_log,
-                    encode_ahead=self._encode_ahead,
-                    transactional_id=self.config.transactional_id,
-                )
-                self._links[address] = link
-            link.send(group)
+            self.link_to(address).send(group)
+
+    def link_to(self, address: str) -> ProduceLink:
+        """The stream to a node. Raises ClosedError."""
+        link = self._links.get(address)
+        if link is None or link.broken:
+            link = self._links[address] = ProduceLink(
+                self.cluster.connection(address),
+                self.config.acks,
+                self.clock,
+                self._on_result,
+                self._pump_soon,
+                retry_log=self._retry_log,
+                encode_ahead=self._encode_ahead,
+                transactional_id=self.config.transactional_id,
+            )
+        return link
 
     def _look_for_silence(self, now_ms: float) -> None:
         """Have others asked who leads what a silent node was sent."""

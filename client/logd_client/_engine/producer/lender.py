@@ -9,12 +9,14 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, Protocol
 
+from logd_proto.v1 import log_pb2
 from logd_wire import Headers
 
 from logd_client._core.producer.batch import PartitionQueue, ProducerBatch, TopicQueues
 from logd_client._core.producer.sender import Sender
 from logd_client._core.producer.sequences import Position
 from logd_client._engine.producer.produce_link import ProduceLink
+from logd_client._engine.producer.questions import FEATURE
 from logd_client._transport.api import Stream
 
 #: A caller waits so long for its answer. Then the loop takes over, because only it can ping a
@@ -40,12 +42,14 @@ class LoanResult(NamedTuple):
     #: The producer id and sequence of the next batch, in each queue that callers have written to.
     positions: dict[PartitionQueue, Position]
     in_flight: ProducerBatch | None
+    #: The address and the id of a question that may be open.
+    question: tuple[str, int] | None
 
 
 class Loan(Protocol):
-    """The produce streams of an idle producer, for one record at a time from any thread.
+    """The streams of an idle producer, for one record or question at a time from any thread.
 
-    The first three methods are for callers, and the others for the loop.
+    The first five methods are for callers, and the others for the loop.
     """
 
     def send(
@@ -65,7 +69,17 @@ class Loan(Protocol):
         """The same on the caller's own loop."""
         ...
 
-    def add(self, address: str, stream: Stream, recall: Callable[[], None]) -> bool:
+    def ask(self, batch: ProducerBatch, offset: int) -> log_pb2.JobAnswer | None:
+        """Block until the job has ended that `batch` has stored. None: the loop has to ask."""
+        ...
+
+    async def aask(self, batch: ProducerBatch, offset: int) -> log_pb2.JobAnswer | None:
+        """The same on the caller's own loop."""
+        ...
+
+    def add(
+        self, address: str, stream: Stream, recall: Callable[[], None], *, takes_questions: bool
+    ) -> bool:
         """Whether `stream` is lent now. Its connection calls `recall` when it needs it back."""
         ...
 
@@ -120,8 +134,12 @@ class Lender:
         loan = self._new_loan() if is_idle and self._new_loan else None
         if loan is None:
             return
-        idle = [(address, link.idle_stream) for address, link in self._links.items()]
-        if sum(loan.add(address, stream, self.recall) for address, stream in idle if stream):
+        lent = [
+            loan.add(at, stream, self.recall, takes_questions=link.connection.has_feature(FEATURE))
+            for at, link in self._links.items()
+            if (stream := link.idle_stream)
+        ]
+        if any(lent):
             self._timer = self._loop.call_later(ANSWER_TIMEOUT_MS / 1000, self._look, loan)
             self.loan = loan
 
@@ -139,9 +157,11 @@ class Lender:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        positions, batch = loan.end()
+        positions, batch, question = loan.end()
         for queue, position in positions.items():
             self._sender.advance(queue, position)
+        if question is not None:
+            self._links[question[0]].withdraw(question[1])
         if batch is not None:
             self._sender.adopt(batch)
             self._links[batch.address].adopt(batch)

@@ -21,6 +21,7 @@ from logd_client._core.refusals import is_refusal
 from logd_client._engine.cluster import NodeConnection
 from logd_client._engine.conversation import Conversation
 from logd_client._engine.ports import Clock
+from logd_client._engine.producer.questions import OnAnswer, Questions
 from logd_client._engine.retry_log import RetryLog
 from logd_client._errors import from_proto
 from logd_client._transport.api import Stream
@@ -84,6 +85,7 @@ class ProduceLink:
         self._queue: deque[Send] = deque()
         self._in_flight: dict[int, ProducerBatch] = {}
         self._next_id = 0
+        self._questions = Questions()
         #: What is not written yet of a batch that travels in parts.
         self._rest = memoryview(b"")
         self._last_request: Outgoing | None = None
@@ -106,7 +108,8 @@ class ProduceLink:
     @property
     def idle_stream(self) -> Stream | None:
         """Its stream, if that is open and nothing is under way on it."""
-        return None if self.broken or self._queue or self._in_flight else self._conversation.stream
+        is_used = self._queue or self._in_flight or not self._questions.is_idle
+        return None if self.broken or is_used else self._conversation.stream
 
     def send(self, sends: list[Send]) -> None:
         """Queue batches; they go out in this order."""
@@ -114,6 +117,16 @@ class ProduceLink:
         if self.suspect_at_ms is None:
             self._expect()
         self._conversation.news()
+
+    def ask(self, topic_id: bytes, partition: int, offset: int, on_answer: OnAnswer) -> int:
+        """Ask how a job ends, unless the link is `broken`. Returns the id of the question."""
+        self._conversation.news()
+        return self._questions.ask(topic_id, partition, offset, on_answer)
+
+    def withdraw(self, question: int) -> None:
+        """Give a question up, also one that was written while the stream was lent."""
+        self._conversation.news()
+        self._questions.withdraw(question)
 
     def adopt(self, batch: ProducerBatch) -> None:
         """Expect the answer to what was written while the stream was lent."""
@@ -202,6 +215,8 @@ class ProduceLink:
         if rest := self._rest:
             self._rest = rest[PART_BYTES:] or memoryview(b"")
             return log_pb2.ProduceRequest(part=bytes(rest[:PART_BYTES]))
+        if self._questions.unsent:
+            return self._questions.next_request()
         while self._queue:
             request = self._next_request()
             if request is not None:
@@ -290,10 +305,13 @@ class ProduceLink:
                 self._on_result(batch, error, True)
             else:
                 self._on_result(batch, ack_of(result), True)
+        if response.answers:
+            self._questions.heard(response.answers[:])
         self._expect()
         self._on_progress()
 
     def _hand_back(self, error: LogdError) -> None:
+        self._questions.close()
         self._all_read.set()
         in_flight, self._in_flight = list(self._in_flight.values()), {}
         queued, self._queue = list(self._queue), deque()
