@@ -59,6 +59,11 @@ PRODUCER_WINDOW_BATCHES: Final = 32
 #: Of the keys with the most waiting jobs in a queue.
 LISTED_KEYS_MAX: Final = 100
 
+#: The keys of one erasure, and their bytes together. They are sent in one request.
+ERASED_KEYS_MAX: Final = 100_000
+ERASED_KEY_BYTES_MAX: Final = 15 * MIB
+
+assert ERASED_KEY_BYTES_MAX + 5 * ERASED_KEYS_MAX < MESSAGE_BYTES_MAX
 assert KEY_BYTES_MAX < BASE_RECORD_BYTES_MAX
 assert HEADER_BYTES_MAX < BASE_RECORD_BYTES_MAX
 assert BASE_RECORD_BYTES_MAX + RECORD_FRAMING_BYTES_MAX + BATCH_HEADER_BYTES < BASE_BATCH_BYTES_MAX

@@ -101,10 +101,13 @@ def left_of(image: ClusterImage, erasure: Erasure) -> Left:
     if erasure.is_finished:
         return Left()
     tiered = erasure.partitions if erasure.topic_id in image.tier.generations else ()
+    # A tier that was turned off keeps its objects until they are swept.
+    is_retired = any(topic_id == erasure.topic_id for topic_id, _ in image.tier.retired)
+    in_tier = (each for each in tiered if each not in erasure.tier_partitions)
     return Left(
         tuple(each for each in erasure.partitions if each not in erasure.ends),
         tuple(each for each in sorted(image.nodes) if not erasure.progress_of(each).is_done),
-        tuple(each for each in tiered if each not in erasure.tier_partitions),
+        tuple(erasure.partitions if is_retired else in_tier),
     )
 
 

@@ -8,8 +8,10 @@ from functools import cached_property
 from hashlib import blake2s
 from typing import Final, NamedTuple, NewType
 
+from logd_wire.limits import ERASED_KEYS_MAX
+
 #: The keys of one erasure. Their digests fit in one entry of the metadata log.
-KEYS_MAX: Final = 100_000
+KEYS_MAX: Final = ERASED_KEYS_MAX
 DIGEST_BYTES: Final = 16
 
 #: The digests of some keys, one after the other.

@@ -7,7 +7,7 @@ stay as they are, and all replicas end up with the same batches.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from operator import itemgetter
 
 from logd_wire import BatchHeader, Buffer, filter_batch, iter_headers, iter_keys
@@ -33,16 +33,17 @@ def without_keys(buffer: Buffer, at: int, keys: set[bytes]) -> bytes:
     return filter_batch(buffer, at, lambda _offset, key, _has_value: key not in keys)
 
 
-def erased(batches: bytes, rules: Sequence[ErasureRule]) -> bytes:
+def erased(batches: bytes, rules: Sequence[ErasureRule], *, is_strict: bool = False) -> bytes:
     """Whole batches without the erased records; the same object if they have none.
 
-    A batch that cannot be read stays, so that it fails where it would without an erasure.
+    A batch that cannot be read stays, so that it fails where it would without an erasure. With
+    `is_strict`, it raises LogdError.
     """
     if not rules:
         return batches
     parts, copied = [], 0
     for at, header in iter_headers(batches):
-        with suppress(LogdError):
+        with nullcontext() if is_strict else suppress(LogdError):
             if keys := holds_erased(batches, at, header, rules):
                 parts += [batches[copied:at], without_keys(batches, at, keys)]
                 copied = at + header.size
