@@ -13,7 +13,6 @@ from logd.metadata import (
     MetadataMachine,
     MetadataSettings,
     RegisterNode,
-    RemoveNode,
     UnfenceNode,
     image_records,
     replay,
@@ -30,6 +29,7 @@ from logd.metadata.erasures import (
     ReportTierErasure,
     left_of,
 )
+from logd.metadata.records import NodeRemoved
 from logd.model.erasure import DIGEST_BYTES, KEYS_MAX, digests_of
 from logd.model.levels import ERASURE_LEVEL, FLOOR_LEVEL
 from logd.model.units import INT64_MAX
@@ -123,7 +123,7 @@ def test_a_removed_node_is_not_waited_for():
     for command in (ERASE, BOUND, done(1), FenceNode(2, bytes([2]) * 16)):
         run(machine, command)
     assert left(machine) == Left(nodes=(2,))
-    run(machine, RemoveNode(2))
+    machine.replay(NodeRemoved(2, bytes([2]) * 16, machine.image.nodes[2].node_epoch))
     run(machine, done(1))
     assert not machine.image.erasures.open
 
@@ -160,5 +160,5 @@ def test_finished_erasures_are_bounded_but_each_topic_keeps_its_last():
         for command in (begin, BoundErasure(key, BOUND.ends), done(1, key)):
             machine.replay(*machine.handle(command, 0).records)
     assert len(machine.image.erasures.by_id) == FINISHED_KEPT + 2
-    run(machine, DeleteTopic(TOPIC))
+    run(machine, DeleteTopic("t"))
     assert [*machine.image.erasures.by_id.values()] == [machine.image.erasures.last_of(other)]
