@@ -52,6 +52,7 @@ nav:
       - Consuming: streams/consuming.md
       - Retries and concurrency: streams/handlers.md
       - Replay: streams/replay.md
+      - Data frames: streams/dataframes.md
       - Share groups: streams/share-groups.md
       - Transactions: streams/transactions.md
       - Schemas: streams/schemas.md

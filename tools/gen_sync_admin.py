@@ -35,6 +35,7 @@ FORMS = {
     r"\[(\w+) async for \1 in (.+)\]$": r"list(\2)",
     r"await _result\((.+)\)$": r"\1",
     r"await until_done\((.+)\)$": r"wait_for(\1, None)",
+    r"await self\._environment\.offload\(([\w.]+)\)$": r"\1()",
     r"await (self\.|life\.|driver\.|run\(|asend\(|astage\(|wait_for_news\()": r"\1",
     r"AsyncGenerator\[(.+)\]": r"Generator[\1, None]",
     r"\.app import BaseApp$": ".blocking import BlockingAdded, BlockingApp",

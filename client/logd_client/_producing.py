@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, TypeVar, Unpack, cast
 
 from logd_wire import Receipt, Runs, deferred
@@ -41,6 +42,7 @@ from logd_client.values import (
 
 if TYPE_CHECKING:
     from logd_client._engine import transactional
+    from logd_client._frames.writing import EncodedFrame
 else:
     transactional = deferred.module("logd_client._engine.transactional")
 
@@ -309,11 +311,9 @@ class Appender:
                 raise serializer_failed("key", key, problem) from problem
             if type(key) is not bytes:
                 key = returned_bytes("key", key)
-        if partition is None and (partitioner := self.partitioner) is not None:
+        if partition is None and self.partitioner is not None:
             key = None if key is None else plain_bytes("key", key)
-            partition = partitioner(topic.name, key, topic.partitions)
-            if type(partition) is not int:
-                check_result("partitioner", partition)
+            partition = self._partition(topic, key)
         return value, key, partition
 
     # ---- appending -------------------------------------------------------------------------
@@ -381,14 +381,42 @@ class Appender:
             batch, index = topic.accumulator.append(topic, queue, stamp, key, value, wire, callback)
         return receipt(batch, index, stamp)
 
+    def encoded(self, frame: object, key: str | None, timestamp: str | None) -> EncodedFrame:
+        """The rows of a data frame as records. Raises ConfigError and SerializationError."""
+        from logd_client._frames.writing import EncodedFrame
+
+        return EncodedFrame(
+            frame,
+            key,
+            timestamp,
+            key_serializer=self._key_serializer,
+            value_serializer=self._value_serializer,
+        )
+
+    def converted_many(self, topic: TopicQueues, values: Iterable[Any]) -> Iterable[Any]:
+        """The argument of `send_many`, as the serializers and the partitioner make it."""
+        check_values(values)
+        return self._all_converted(topic, values) if self.converts else values
+
+    def partitioned(self, topic: TopicQueues, records: Iterable[Any]) -> Iterable[Any]:
+        """Records that are serialized already, with the partitioner's choice."""
+        if self.partitioner is None:
+            return records
+        return (replace(each, partition=self._partition(topic, each.key)) for each in records)
+
+    def _partition(self, topic: TopicQueues, key: bytes | None) -> Any:
+        partition = self.partitioner(topic.name, key, topic.partitions)
+        if type(partition) is not int:
+            check_result("partitioner", partition)
+        return partition
+
     def append_many(self, topic: TopicQueues, values: Iterable[Any], runs: Runs) -> Iterator[bool]:
-        """Append the records of one `send_many`, and their places to `runs`.
+        """Append the converted records of one call, and their places to `runs`.
 
         Yields before each chunk and when the buffer is full: the caller waits for room then. Yields
         True before it refuses a record for its size: the caller looks the topic's limit up.
         """
-        check_values(values)
-        for chunk in chunks_of(self._all_converted(topic, values) if self.converts else values):
+        for chunk in chunks_of(values):
             yield False
             check_uninterrupted(self.lock)
             stamp = self._wall_ms()
@@ -451,20 +479,21 @@ def chunks_of(values: Iterable[object]) -> Iterable[Sequence[object]]:
         for begin in range(0, len(values), CHUNK_RECORDS):
             yield values[begin : begin + CHUNK_RECORDS]
         return
-    chunk: list[object] = []
-    try:
-        for value in values:
-            chunk.append(value)
-            if len(chunk) == CHUNK_RECORDS:
+    rest = iter(values)
+    while True:
+        chunk: list[object] = []
+        try:
+            # `extend` keeps what it got before an exception.
+            chunk.extend(islice(rest, CHUNK_RECORDS))
+        except Exception:
+            # What came before is sent, as where a value cannot be.
+            if chunk:
                 yield chunk
-                chunk = []
-    except Exception:
-        # What came before is sent, as where a value cannot be.
+            raise
         if chunk:
             yield chunk
-        raise
-    if chunk:
-        yield chunk
+        if len(chunk) < CHUNK_RECORDS:
+            return
 
 
 def check_values(values: object) -> None:
@@ -480,6 +509,5 @@ def check_values(values: object) -> None:
     if hasattr(kind, "columns") and hasattr(kind, "shape"):
         raise ConfigError(
             f"send_many would send the columns of this {kind.__name__}, not its rows",
-            hint='pass its to_dict("records") in pandas, to_dicts() in Polars or to_pylist() in '
-            "Arrow, to a producer with value_serializer=json_serializer",
+            hint="use send_dataframe()",
         )

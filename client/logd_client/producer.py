@@ -204,11 +204,48 @@ class Producer(TransactionCalls, Generic[K_contra, V_contra]):
         Raises the errors of `send`. The records before the failing one are still sent, and
         `on_partial` gets their handle before the error is raised.
         """
+        convert = self._appender.converted_many
+        return self._send_all(topic, values, convert=convert, on_partial=on_partial)
+
+    def send_dataframe(
+        self,
+        topic: str,
+        frame: object,
+        *,
+        key: str | None = None,
+        timestamp: str | None = None,
+        on_partial: Callable[[BulkDelivery], object] | None = None,
+    ) -> BulkDelivery:
+        """Queue a record for each row of a Polars, pandas or Arrow frame, as `send_many` does.
+
+        A row becomes a JSON object, or goes to the `value_serializer` as a dict. `key` and
+        `timestamp` name the columns that give a record its key and its time.
+
+        A row that cannot be encoded raises SerializationError or RecordTooLargeError before any
+        is sent. It needs the extra `dataframes`.
+        """
+        appender = self._appender
+        queues = self._topic(topic)
+        rows = appender.encoded(frame, key, timestamp)
+        if not rows.fits(queues.record_bytes_max):
+            self._limit_has_risen(queues)
+            rows.check_size(topic, queues.record_bytes_max)
+        convert = appender.partitioned
+        return self._send_all(topic, rows, convert=convert, on_partial=on_partial)
+
+    def _send_all(
+        self,
+        topic: str,
+        values: Iterable[Any],
+        *,
+        convert: Callable[[TopicQueues, Iterable[Any]], Iterable[Any]],
+        on_partial: Callable[[BulkDelivery], object] | None,
+    ) -> BulkDelivery:
         check_function("on_partial", on_partial, can_await=False)
         queues = self._topic(topic)
         runs: Runs = []
         try:
-            for is_too_large in self._appender.append_many(queues, values, runs):
+            for is_too_large in self._appender.append_many(queues, convert(queues, values), runs):
                 if is_too_large:
                     self._limit_has_risen(queues)
                 if not queues.accumulator.has_room():

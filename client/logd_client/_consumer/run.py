@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
@@ -15,7 +15,7 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import ConfigError, LogdError
 
 from logd_client._config import integer
-from logd_client._consumer.state import idle_waits
+from logd_client._consumer.state import ReadState, idle_waits
 from logd_client._core.consumer.deserializing import deserialized
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader
 from logd_client._core.consumer.unstored import SENDS_WAIT_SECONDS
@@ -23,7 +23,6 @@ from logd_client._core.sends import Progress
 from logd_client._engine.consumer.dead_letters import send_dead_letter
 from logd_client._engine.consumer.engine import ConsumerEngine
 from logd_client._health.probe import probes
-from logd_client._runtime import Lifecycle
 from logd_client._user_functions import check_function
 from logd_client.on_error import (
     Action,
@@ -42,6 +41,8 @@ from logd_client.on_error import (
 from logd_client.values import Record, TopicPartition
 
 if TYPE_CHECKING:
+    import polars
+
     from logd_client._consumer.breaker import StreamBreaker
     from logd_client._consumer.to_end import RunToEnd
     from logd_client._engine.producer.engine import ProducerEngine
@@ -64,16 +65,12 @@ class BatchView(Progress, Generic[K, V]):
     was told to stop by `is_running` or `is_stale`: then with those that are resolved.
     """
 
-    def __init__(
-        self,
-        life: Lifecycle[ConsumerEngine],
-        reader: PartitionReader,
-        records: Sequence[Record[K, V]],
-    ) -> None:
-        self._life = life
-        self._engine = life.use()
-        self._reader = reader
-        self.records = records
+    def __init__(self, state: ReadState, work: Work) -> None:
+        self._state, self._work = state, work
+        self._life = state.life
+        self._engine = state.life.use()
+        self._reader = reader = work.reader
+        self.records: Sequence[Record[K, V]] = work.records
         self.topic = reader.tp.topic
         self.partition = reader.tp.partition
         #: The offset after the partition's last readable record.
@@ -98,6 +95,15 @@ class BatchView(Progress, Generic[K, V]):
 
     def __iter__(self) -> Iterator[Record[K, V]]:
         return iter(self.records)
+
+    def to_dataframe(self, *, schema: Mapping[str, Any] | None = None) -> polars.DataFrame:
+        """Return the records as a Polars frame, with the columns of `Consumer.read_dataframe`.
+
+        Types are guessed from this batch alone, so give a `schema` if they must not vary. Raises
+        SerializationError, with partition and offset, for a record that does not fit.
+        """
+        raw = self._work.raw[: self._work.given]
+        return self._state.frames.of_batch(raw, self.records, schema)
 
     def resolve(self, record: Record[Any, Any] | int) -> None:
         """Mark a record or offset, and all before it, as finished, so they may be committed."""

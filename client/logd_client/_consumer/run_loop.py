@@ -8,6 +8,7 @@ import inspect
 import logging
 import math
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from logd_wire import deferred
@@ -63,7 +64,7 @@ class RunLoop:
         registry.refuse_run()
         self._consumer = consumer
         self._life = consumer._life
-        self._batch_type = batch_type
+        self._new_batch = partial(batch_type, consumer._read_state)
         self._policies = policies
         self._is_bounded = max_records is not None
         count = consumer._read_state.most(max_records)
@@ -196,7 +197,7 @@ class RunLoop:
             driver = units.UnitDriver(
                 self._life,
                 unit,
-                self._batch_type,
+                self._new_batch,
                 self._arguments,
                 self._await_sends,
                 bounded=self._is_bounded,
@@ -247,7 +248,7 @@ class RunLoop:
         return False
 
     def _handle(self, run: OrderedRun, work: Work, handler: RecordHandler) -> None:
-        batch = self._batch_type(self._life, work.reader, work.records)
+        batch = self._new_batch(work)
         try:
             if work.error is not None:
                 raise work.error

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import chain
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from logd_wire import Outlet
 from logd_wire.errors import ConfigError
@@ -37,6 +38,9 @@ from logd_client.values import (
     Time,
     TopicPartition,
 )
+
+if TYPE_CHECKING:
+    from logd_client._frames.consuming import Frames
 
 
 class SessionClock(SystemClock):
@@ -85,6 +89,7 @@ class ReadState:
             milliseconds = number("consumer_timeout_ms", consumer_timeout_ms, 0)
             self.iteration_seconds = milliseconds / 1000
         deserialize = deserializer(key_deserializer, value_deserializer, can_await=can_await)
+        self._deserializers = key_deserializer, value_deserializer
         self._lock = lock = _threads.lock()
 
         def make(call_soon: CallSoon) -> ConsumerEngine:
@@ -123,6 +128,13 @@ class ReadState:
     def fetcher(self) -> Fetcher:
         """The engine's, made now if needed; ForkError or ClosedError where it cannot be used."""
         return self.life.use().fetcher
+
+    @cached_property
+    def frames(self) -> Frames:
+        """Raises ConfigError without Polars, which nothing else imports."""
+        from logd_client._frames.consuming import Frames
+
+        return Frames(self.life, *self._deserializers)
 
     def most(self, max_records: int | None) -> int:
         """How many records a read may return at once; None: as configured."""

@@ -24,6 +24,7 @@ from logd_client.values import Record, TopicPartition
 #: Positions and assignments arrive without ending a wait, so waits are short.
 _WAIT_SECONDS_MIN: Final = 0.002
 _WAIT_SECONDS_MAX: Final = 0.1
+_FRAME_RECORDS: Final = 1000
 _GO_ON: Final = "another call goes on from there"
 
 
@@ -231,6 +232,20 @@ class RunToEnd(ReadToEnd):
 
     def _waits_for_application(self, unfinished: list[PartitionReader]) -> bool:
         return all(each.paused or each.hold & Hold.RESTING for each in unfinished)
+
+
+class FrameToEnd(RunToEnd):
+    """The ends of one step of `read_dataframe`, which takes records as they came."""
+
+    _name = "read_dataframe()"
+    _waits_for_application = ReadToEnd._waits_for_application
+
+    def take_raw(self) -> list[Record[Any, Any]]:
+        """Some records of one partition, if there are any now. Raises what has stopped one."""
+        _, records, error = self.take_batch(_FRAME_RECORDS) or (None, [], None)
+        if error is not None:
+            raise error
+        return records
 
 
 async def subscribed_topics(engine: ConsumerEngine, subscription: Subscription) -> list[str]:

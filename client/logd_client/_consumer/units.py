@@ -195,7 +195,7 @@ class UnitDriver:
         self,
         life: Lifecycle[ConsumerEngine],
         unit: Unit,
-        batch_type: type[BatchView[Any, Any]],
+        new_batch: Callable[[Work], BatchView[Any, Any]],
         arguments: tuple[ConsumerEngine, OnError, int, Callable[[], float]],
         await_sends: Callable[[Sends, Work], Any],
         *,
@@ -209,7 +209,7 @@ class UnitDriver:
             shares_offsets=unit.producer_engine is not None,
         )
         self._unit, self._await_sends = unit, await_sends
-        self._batch_type = batch_type
+        self._new_batch = new_batch
         #: What an error that the unit calls `Fault.RECORD` is due to at this step.
         self._record_fault = Fault.FATAL
 
@@ -285,7 +285,7 @@ class UnitDriver:
         return True
 
     def _call(self, work: Work, handler: Callable[[Any], object]) -> bool:
-        batch = self._batch_type(self._life, work.reader, work.records)
+        batch = self._new_batch(work)
         self.run.handling(work, batch)
         sends = Sends(batch)
         try:

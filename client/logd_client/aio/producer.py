@@ -8,7 +8,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from time import time_ns
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, Unpack, cast, overload
 
 from logd_wire import Runs
 from logd_wire.errors import RecordTooLargeError, TimeoutError
@@ -25,6 +25,9 @@ from logd_client._user_functions import awaited, check_function, check_result
 from logd_client.aio._time_slices import SharesLoop
 from logd_client.aio._transaction import TransactionCalls
 from logd_client.values import HeadersLike, ProducerRecord, RecordMetadata, Serializer, Time
+
+if TYPE_CHECKING:
+    from logd_client._frames.writing import EncodedFrame
 
 K_contra = TypeVar("K_contra", contravariant=True)
 V_contra = TypeVar("V_contra", contravariant=True)
@@ -210,11 +213,50 @@ class Producer(SharesLoop, TransactionCalls, Generic[K_contra, V_contra]):
         Raises the errors of `send`. The records before the failing one are still sent, and
         `on_partial` gets their handle before the error is raised.
         """
+        convert = self._appender.converted_many
+        return await self._send_all(topic, values, convert=convert, on_partial=on_partial)
+
+    async def send_dataframe(
+        self,
+        topic: str,
+        frame: object,
+        *,
+        key: str | None = None,
+        timestamp: str | None = None,
+        on_partial: Callable[[AsyncBulkDelivery], object] | None = None,
+    ) -> AsyncBulkDelivery:
+        """Queue a record for each row of a Polars, pandas or Arrow frame, as `send_many` does.
+
+        A row becomes a JSON object, or goes to the `value_serializer` as a dict. `key` and
+        `timestamp` name the columns that give a record its key and its time.
+
+        A row that cannot be encoded raises SerializationError or RecordTooLargeError before any
+        is sent. It needs the extra `dataframes`.
+        """
+        appender = self._appender
+        queues = await self._topic(topic)
+        rows = cast(
+            "EncodedFrame", await self._environment.offload(appender.encoded, frame, key, timestamp)
+        )
+        if not rows.fits(queues.record_bytes_max):
+            await self._life.arun(appender.use().limit_has_risen(queues))
+            rows.check_size(topic, queues.record_bytes_max)
+        convert = appender.partitioned
+        return await self._send_all(topic, rows, convert=convert, on_partial=on_partial)
+
+    async def _send_all(
+        self,
+        topic: str,
+        values: Iterable[Any],
+        *,
+        convert: Callable[[TopicQueues, Iterable[Any]], Iterable[Any]],
+        on_partial: Callable[[AsyncBulkDelivery], object] | None,
+    ) -> AsyncBulkDelivery:
         check_function("on_partial", on_partial, can_await=True)
         queues = await self._admitted(topic)
         runs: Runs = []
         try:
-            for is_too_large in self._appender.append_many(queues, values, runs):
+            for is_too_large in self._appender.append_many(queues, convert(queues, values), runs):
                 if is_too_large:
                     await self._life.arun(self._appender.use().limit_has_risen(queues))
                 if runs:

@@ -43,7 +43,7 @@ def install(spans: Spans) -> None:
         for kind, name, around in (
             (package.Producer, "send", _send),
             (package.Producer, "send_and_wait", _send),
-            (package.Producer, "send_many", _send_many),
+            (package.Producer, "_send_all", _send_many),
             (package.Queue, "_add", _add),
             (package.Queue, "_add_all", _add_all),
         ):

@@ -20,12 +20,12 @@ from logd_client.schemas.values import Schema
 class FormatCodec(Codec):
     def __init__(self, id: int, schema: Schema, imports: Mapping[str, Schema]) -> None:
         super().__init__(id, schema)
-        self._names: Names = {}
-        self._schema = parsed(schema.text, imports, self._names)
-        self._guard = Guard(self._schema, self._names)
-        self._json = JsonReader(self._schema, self._names, self._guard)
-        self._python = PythonReader(self._schema, self._guard)
-        records = [each["fields"] for each in self._names.values() if "fields" in each]
+        self.names: Names = {}
+        self.schema = parsed(schema.text, imports, self.names)
+        self._guard = Guard(self.schema, self.names)
+        self._json = JsonReader(self.schema, self.names, self._guard)
+        self._python = PythonReader(self.schema, self._guard)
+        records = [each["fields"] for each in self.names.values() if "fields" in each]
         self.field_names = sorted(({f["name"] for f in each} for each in records), key=len)
 
     def _decode(self, data: bytes) -> Any:
@@ -42,5 +42,5 @@ class FormatCodec(Codec):
 
     def _encode(self, value: Any, message: str | None) -> bytes:
         stream = BytesIO()
-        schemaless_writer(stream, self._schema, fitted(self._schema, value, self._names))
+        schemaless_writer(stream, self.schema, fitted(self.schema, value, self.names))
         return stream.getvalue()

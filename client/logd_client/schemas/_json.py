@@ -26,10 +26,10 @@ class FormatCodec(Codec):
 
     def __init__(self, id: int, schema: Schema, imports: Mapping[str, Schema]) -> None:
         super().__init__(id, schema)
-        self._schema = json.loads(schema.text)
-        self._imports = {name: json.loads(each.text) for name, each in imports.items()}
+        self.schema = json.loads(schema.text)
+        self.imports = {name: json.loads(each.text) for name, each in imports.items()}
         self._validator: Any = None
-        self.field_names = sorted(_property_names([self._schema, self._imports]), key=len)
+        self.field_names = sorted(_property_names([self.schema, self.imports]), key=len)
 
     def decode_lazily(self, data: bytes) -> Any:
         try:
@@ -51,7 +51,7 @@ class FormatCodec(Codec):
 
     def encode(self, value: Any, *, message: str | None = None) -> bytes:
         if self._validator is None:
-            self._validator = _validator(self._schema, self._imports)
+            self._validator = _validator(self.schema, self.imports)
         return super().encode(value, message=message)
 
     def _encode(self, value: Any, message: str | None) -> bytes:

@@ -251,6 +251,7 @@ GUIDES = {
     "streams/consuming.md": consuming,
     "streams/handlers.md": handlers,
     "streams/replay.md": replay,
+    "streams/dataframes.md": Reader.follow,
     "streams/transactions.md": transactions,
     "streams/schemas.md": lambda reader, page: reader.follow(before("Moving in", page)),
     "streams/command-line.md": command_line,

@@ -99,7 +99,7 @@ def test_send_many_refuses_a_data_frame_and_takes_the_rows_of_a_query(producer):
     class DataFrame(Rows):
         shape = (1, 1)
 
-    with pytest.raises(ConfigError, match=r'columns of this DataFrame.*to_dict\("records"\)'):
+    with pytest.raises(ConfigError, match=r"columns of this DataFrame.*send_dataframe"):
         producer.send_many("t", DataFrame(["name"]))
     assert producer.send_many("t", Rows(["ann"])).result(30)[0].offset == 0
 

@@ -34,6 +34,7 @@ from logd_client._engine.consumer.reading_watch import ReadingWatcher
 from logd_client._engine.consumer.topic_watch import TopicWatch
 from logd_client._engine.offsets import Spec, all_offsets
 from logd_client._engine.ports import Clock, Rng
+from logd_client._engine.retrying_calls import RetryingCalls
 from logd_client._errors import from_proto
 from logd_client._transport.api import Transport
 from logd_client.values import OffsetAndTimestamp, TopicPartition
@@ -82,6 +83,7 @@ class ConsumerEngine:
         self.cluster = Cluster(transport, clock, rng, config.cluster)
         state = FetchState(config.fetch, lock or FreeLock(), self._wake)
         self.fetcher = fetcher or Fetcher(state, reading or FreeLock(), deserialize)
+        self.calls = RetryingCalls(self.cluster, clock, rng, config.cluster.request_timeout_ms)
         self.subscriptions = Subscriptions(state, rng, self.cluster.metadata.leader)
         self.dead_letters = DeadLetters(transport, clock, rng, config.cluster)
         self.reading = GroupReading(self.fetcher)

@@ -21,6 +21,7 @@ from logd_client._consumer.state import (
     time_questions,
 )
 from logd_client._consumer.time_search import TimeSearch, sought_ms, time_range
+from logd_client._consumer.to_end import FrameToEnd
 from logd_client._core.consumer.fetch_state import News
 from logd_client._core.consumer.fetcher import Fetcher
 from logd_client._delivery import await_outcomes
@@ -45,8 +46,11 @@ from logd_client.values import (
 )
 
 if TYPE_CHECKING:
+    import polars
+
     from logd_client._core.job_breaker import Breaker
     from logd_client._core.job_policy import Duration
+    from logd_client._frames.consuming import FrameRead
     from logd_client._producing import BaseProducer
     from logd_client.aio._consumer import units
 else:
@@ -290,6 +294,54 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         search = TimeSearch(self._life.use(), wanted, time_range(since, until))
         while not search.is_done:
             yield await self._life.arun(search.step())
+
+    async def read_dataframe(
+        self,
+        since: Time | None = None,
+        until: Time | None = None,
+        *,
+        schema: Mapping[str, Any] | None = None,
+    ) -> polars.DataFrame:
+        """Return the records of `read_between(since, until)` as a Polars frame; by default all.
+
+        The columns are the fields of the values, then `_partition`, `_offset`, `_timestamp` and
+        `_key`. A value is a JSON object, or has a schema in the registry. `schema` gives the Polars
+        types of some columns, and the others are the registry's or are guessed. A tombstone is a
+        row whose fields are null.
+
+        Raises SerializationError, with partition and offset, for a record that does not fit, and
+        the errors of `read_between`. It needs the extra `dataframes`.
+        """
+        state, times = self._read_state, time_range(since, until)
+        if state.config.group is not None:
+            raise ConfigError(
+                "read_dataframe() takes no group, which would commit records before you have them",
+                hint="use a Consumer without group_id, or batch.to_dataframe() in run(each_batch=)",
+            )
+        offsets = await self._offsets_to_replay()
+        frame = state.frames.read(schema, times, {tp.topic for tp in offsets})
+        search = TimeSearch(self._life.use(), offsets, times)
+        while not search.is_done:
+            read = FrameToEnd(state, self._membership, self._environment.monotonic_s)
+            step = await self._life.arun(search.step())
+            await self._life.arun(read.narrow_to(step))
+            await self._read_into(frame, read)
+        await self._environment.offload(frame.convert)
+        return frame.whole()
+
+    async def _read_into(self, frame: FrameRead, read: FrameToEnd) -> None:
+        fetcher = await self._reader()
+        while True:
+            await self._tell()
+            if fetcher.heavy():  # asyncio only
+                await self._prepare(fetcher, None)
+            if records := read.take_raw():
+                if frame.add(records):
+                    await self._environment.offload(frame.convert)
+            elif (deadline := read.wait_until_s()) is None:
+                return
+            elif not await self._wait(fetcher, None, deadline):
+                read.check_wakeup()
 
     async def _offsets_to_replay(self) -> dict[TopicPartition, range]:
         if self._read_state.config.group is not None:

@@ -1,0 +1,26 @@
+"""Records as Polars data frames, and frames as records. Only its first use imports this package.
+
+consuming    a consumer's side: its deserializers, its registry, and the chunks of a read
+reading      records as a frame, with the columns that say where each one is
+json_rows    JSON values as columns
+shapes       the types of JSON fields, and the check that a value fits them
+text_types   the types that JSON holds as text, such as times and decimals
+registered   the values of a schema in the registry as columns, with `schema_types` and `avro_rows`
+writing      a frame as records
+json_values  rows as JSON
+sources      frames of pandas and Arrow as those of Polars
+columns      nested types, reserved names, and the search for a failing row
+"""
+
+from __future__ import annotations
+
+from logd_wire.errors import ConfigError
+from logd_wire.installing import install_command
+
+try:
+    import polars  # noqa: F401
+except ModuleNotFoundError as missing:
+    raise ConfigError(
+        "data frames need the package polars, which is not installed",
+        hint=install_command("polars", "pyarrow"),
+    ) from missing

@@ -1,0 +1,126 @@
+"""What reading and writing share: nested types, reserved names, and finding a failing row."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
+
+import polars as pl
+
+#: The columns that describe a record, and are not fields of its value.
+RECORD_COLUMNS: Final[dict[str, pl.DataType]] = {
+    "_topic": pl.String(),
+    "_partition": pl.Int32(),
+    "_offset": pl.Int64(),
+    "_timestamp": pl.Datetime("ms", "UTC"),
+    "_key": pl.Binary(),
+}
+
+#: A panic is no Exception.
+POLARS_ERRORS: Final = (pl.exceptions.PolarsError, pl.exceptions.PanicException)
+
+#: Converts the values of a type that is not nested. None leaves them as they are.
+Convert = Callable[[pl.Expr, Any], pl.Expr | None]
+
+
+class RowError(Exception):
+    """The row with this index cannot be converted."""
+
+    def __init__(self, row: int, problem: str, hint: str = "") -> None:
+        super().__init__(problem)
+        self.row, self.problem, self.hint = row, problem, hint
+
+
+def converted(values: pl.Expr, dtype: Any, convert: Convert) -> pl.Expr | None:
+    """`values` with `convert` applied at every depth; None if it changes nothing.
+
+    Arrays and maps that it changes become lists.
+    """
+    if isinstance(dtype, pl.Struct):
+        # By position, because a name such as "*" would be a pattern.
+        old = [(values.struct[at], field) for at, field in enumerate(dtype.fields)]
+        new = [converted(each, field.dtype, convert) for each, field in old]
+        if all(each is None for each in new):
+            return None
+        fields = [
+            (same if each is None else each).alias(field.name)
+            for each, (same, field) in zip(new, old, strict=True)
+        ]
+        return pl.when(values.is_not_null()).then(pl.struct(fields))
+    if isinstance(dtype, pl.Map):
+        entry = pl.Struct({"key": dtype.key, "value": dtype.value})
+        return converted(values.map.entries(), pl.List(entry), convert)
+    if isinstance(dtype, pl.List | pl.Array):
+        item = converted(pl.element(), dtype.inner, convert)
+        return None if item is None else values.cast(pl.List(dtype.inner)).list.eval(item)
+    return convert(values, dtype)
+
+
+def first_flagged(column: pl.Series, flag: Convert) -> int | None:
+    """The first row in which `flag` is true of a value at any depth."""
+    flags = _flagged(pl.first(), column.dtype, flag)
+    rows = [] if flags is None else evaluated(column, flags.arg_true())[:1].to_list()
+    return rows[0] if rows else None
+
+
+def _flagged(values: pl.Expr, dtype: Any, flag: Convert) -> pl.Expr | None:
+    if isinstance(dtype, pl.Struct):
+        each = (_flagged(values.struct[at], it.dtype, flag) for at, it in enumerate(dtype.fields))
+        fields = [it for it in each if it is not None]
+        return pl.any_horizontal(fields) if fields else None
+    if isinstance(dtype, pl.Map):
+        return _flagged(values.map.values(), pl.List(dtype.value), flag)
+    if isinstance(dtype, pl.List | pl.Array):
+        item = _flagged(pl.element(), dtype.inner, flag)
+        items = values.cast(pl.List(dtype.inner)).list
+        return None if item is None else items.eval(item).list.any()
+    return flag(values, dtype)
+
+
+def with_leaves(dtype: Any, leaf: Callable[[Any], Any]) -> Any:
+    """`dtype` with `leaf` of each type that is not nested, lists for arrays, and text as keys."""
+    if isinstance(dtype, pl.Struct):
+        return pl.Struct({each.name: with_leaves(each.dtype, leaf) for each in dtype.fields})
+    if isinstance(dtype, pl.Map):
+        return pl.Map(pl.String, with_leaves(dtype.value, leaf))
+    if isinstance(dtype, pl.List | pl.Array):
+        return pl.List(with_leaves(dtype.inner, leaf))
+    return leaf(dtype)
+
+
+def evaluated(column: pl.Series, expression: pl.Expr) -> pl.Series:
+    """The result of an expression over `pl.first()`, under the column's name."""
+    return column.alias("column").to_frame().select(expression).to_series().alias(column.name)
+
+
+def first_failing(rows: int, attempt: Callable[[int], object], errors: Any = POLARS_ERRORS) -> int:
+    """The index of the first bad row, where `attempt(count)` converts the first `count` rows."""
+
+    def fails(row: int) -> bool:
+        try:
+            attempt(row + 1)
+        except errors:
+            return True
+        return False
+
+    return bisect_left(range(rows - 1), True, key=fails)
+
+
+def by_group(
+    values: Sequence[bytes], kinds: Iterable[object], parse: Callable[[list[bytes]], pl.DataFrame]
+) -> pl.DataFrame:
+    """The rows of `values` in their order, where `parse` takes those of one kind at a time."""
+    groups: dict[object, list[int]] = defaultdict(list)
+    for row, kind in enumerate(kinds):
+        groups[kind].append(row)
+    frames = []
+    for rows in groups.values():
+        try:
+            frames.append(parse([values[row] for row in rows]))
+        except RowError as error:
+            error.row = rows[error.row]
+            raise
+    order = pl.Series([row for rows in groups.values() for row in rows]).arg_sort()
+    return pl.concat(frames, how="diagonal_relaxed")[order]

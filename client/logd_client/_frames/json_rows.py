@@ -1,0 +1,113 @@
+"""JSON values as the rows of a frame."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+import polars as pl
+from logd_wire import exact_json
+
+from logd_client._frames.columns import (
+    POLARS_ERRORS,
+    RowError,
+    converted,
+    evaluated,
+    first_failing,
+)
+from logd_client._frames.shapes import Fields, MisfitError, Walk, as_json, declared
+from logd_client._frames.text_types import parsed
+
+#: So many values widen the shape before its pattern is tried on the rest, and then ever more.
+_FIRST_PORTION: Final = 16
+_DESERIALIZE: Final = "a value_deserializer can turn it into a dict"
+
+
+def _constant(name: str) -> str | None:
+    """Python's `json` writes these. NaN is how pandas spells a missing value of any type."""
+    if name != "NaN":
+        raise ValueError(f"{name} is no JSON number")
+    return None
+
+
+_loads = partial(json.loads, parse_float=exact_json.number, parse_constant=_constant)
+
+
+class JsonRows:
+    """Parses JSON objects. A field keeps its type from one call to the next, or gets a wider one.
+
+    `types` are those of the fields that are not guessed.
+    """
+
+    def __init__(self, types: Mapping[str, Any]) -> None:
+        self._shape = Fields({name: declared(dtype) for name, dtype in types.items()})
+        self._walk = Walk()
+        self._pattern, self._pattern_at = "", -1
+
+    def frame(self, values: Sequence[bytes], column: pl.Series | None = None) -> pl.DataFrame:
+        """One row for each value. `column` has the same values. Raises RowError."""
+        lines = list(values)
+        column = pl.Series(lines, dtype=pl.Binary) if column is None else column
+        try:
+            self._fit_unusual(lines, column.cast(pl.String))
+            frame = self._parsed(lines)
+        except POLARS_ERRORS:
+            # Polars does not say which value it minds.
+            lines = [self._fitted(row, value) for row, value in enumerate(values)]
+            frame = self._parsed(lines)
+        types = {name: shape.dtype() for name, shape in self._shape.fields.items()}
+        typed = [_typed(each, types[each.name]) for each in frame if each.dtype != types[each.name]]
+        return frame.with_columns(typed) if typed else frame
+
+    def _fit_unusual(self, lines: list[bytes], texts: pl.Series) -> None:
+        rows, portion = self._unusual(texts), _FIRST_PORTION
+        while len(rows):
+            for row in rows[:portion]:
+                lines[row] = self._fitted(row, lines[row])
+            rows, portion = rows[portion:], portion * 8
+            if len(rows) and self._pattern_at != self._walk.changes:
+                rows = rows.gather(self._unusual(texts.gather(rows)))
+
+    def _unusual(self, texts: pl.Series) -> pl.Series:
+        """The indexes of the values that Polars might change."""
+        if self._pattern_at != self._walk.changes:
+            self._pattern = f"^{self._shape.pattern()}[ \t\r]*$"
+            self._pattern_at = self._walk.changes
+        return evaluated(texts, pl.first().str.contains(self._pattern).not_().arg_true())
+
+    def _fitted(self, row: int, data: bytes) -> bytes:
+        try:
+            value = _loads(data)
+            if type(value) is not dict:
+                raise RowError(row, "its value is JSON, but not an object", _DESERIALIZE)
+            return as_json(self._shape.fit(value, self._walk)).encode()
+        except MisfitError as error:
+            raise _misfit(row, error.path, str(error)) from None
+        except (ValueError, RecursionError) as error:
+            raise RowError(row, f"its value is not JSON: {error}", _DESERIALIZE) from None
+
+    def _parsed(self, lines: list[bytes]) -> pl.DataFrame:
+        schema = {name: shape.stored() for name, shape in self._shape.fields.items()}
+        if not schema:
+            return pl.DataFrame(height=len(lines))
+        if not lines:
+            return pl.DataFrame(schema=schema)
+        return pl.read_ndjson(b"\n".join(lines), schema=schema)
+
+
+def _typed(column: pl.Series, dtype: Any) -> pl.Series:
+    values = converted(pl.first(), dtype, parsed)
+    expression = (pl.first() if values is None else values).cast(dtype)
+    try:
+        return evaluated(column, expression)
+    except POLARS_ERRORS:
+        row = first_failing(len(column), lambda count: evaluated(column[:count], expression))
+    shown = as_json(column[row : row + 1].to_list()[0])[:60]
+    raise _misfit(row, [column.name], f"is {shown}, which does not fit its type {dtype}")
+
+
+def _misfit(row: int, path: list[str], problem: str) -> RowError:
+    hint = f"schema={{{path[0][:80]!r}: polars.String}} reads any value as text"
+    return RowError(row, f"the field {'.'.join(path)[:200]!r} {problem}", hint)

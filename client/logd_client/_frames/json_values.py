@@ -1,0 +1,100 @@
+"""The rows of a frame as JSON objects."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+import polars as pl
+
+from logd_client._frames.columns import RowError, converted, evaluated, first_flagged, with_leaves
+from logd_client.serializers import json_serializer
+
+#: About the years -250,000 to 250,000, beyond which Polars cannot spell a date.
+_DAYS_MAX: Final = 90_000_000
+_UNITS_PER_DAY: Final = {"ms": 86_400_000, "us": 86_400_000_000}
+
+
+def json_objects(frame: pl.DataFrame) -> pl.Series:
+    """Each row as bytes. Raises RowError, whose problem begins with the column."""
+    typed = [_ready(column) for column in frame if column.dtype != pl.Object]
+    members = [_members(column) for column in frame if column.dtype == pl.Object]
+    if typed:
+        objects = pl.DataFrame(typed).to_struct().struct.json_encode()
+        if not members:
+            return objects.cast(pl.Binary)
+        members.insert(0, objects.str.slice(1).str.head(-1))
+    if not members:
+        return pl.repeat(b"{}", len(frame), eager=True)
+    joined = pl.select(pl.concat_str([pl.lit(each) for each in members], separator=","))
+    return ("{" + joined.to_series() + "}").cast(pl.Binary)
+
+
+def _ready(column: pl.Series) -> pl.Series:
+    """The column in types that Polars writes unchanged."""
+    if (row := first_flagged(column, _is_unwritable)) is not None:
+        what = f"a value of type {column.dtype}"
+        if column.dtype.is_float():
+            what = str(column[row])
+        hint = "replace it, or convert the column to text"
+        raise RowError(row, f"column {column.name!r}: JSON cannot hold {what}", hint)
+    if not column.dtype.is_nested() and _writable(pl.first(), column.dtype) is None:
+        return column
+    values = converted(pl.first(), column.dtype, _writable)
+    written = with_leaves(column.dtype, _written_type)
+    return evaluated(column, (pl.first() if values is None else values).cast(written))
+
+
+def _writable(values: pl.Expr, dtype: Any) -> pl.Expr | None:
+    if dtype == pl.Datetime and dtype.time_zone not in (None, "UTC"):
+        # An offset is written in whole minutes, which old ones are not.
+        return values.dt.convert_time_zone("UTC")
+    return values.bin.encode("base64") if dtype == pl.Binary else None
+
+
+def _written_type(dtype: Any) -> Any:
+    if dtype == pl.Datetime and dtype.time_zone:
+        return pl.Datetime(dtype.time_unit, "UTC")
+    return pl.String if dtype == pl.Binary else dtype
+
+
+def _is_unwritable(values: pl.Expr, dtype: Any) -> pl.Expr | None:
+    """Polars would write null for an infinity, and the number behind an extension's value."""
+    if dtype.is_float():
+        return values.is_infinite()
+    if isinstance(dtype, pl.BaseExtension):
+        return values.is_not_null()
+    if dtype == pl.Date or (dtype == pl.Datetime and dtype.time_unit != "ns"):
+        most = _DAYS_MAX * (1 if dtype == pl.Date else _UNITS_PER_DAY[dtype.time_unit])
+        return values.to_physical().is_between(-most, most).not_()
+    return None
+
+
+def _members(column: pl.Series) -> pl.Series:
+    name, members = json.dumps(column.name, ensure_ascii=False), []
+    for row, cell in enumerate(column.to_list()):
+        try:
+            members.append(f"{name}:{json_serializer(_plain(cell)).decode()}")
+        except (TypeError, ValueError, RecursionError) as error:
+            problem = f"column {column.name!r}: JSON cannot hold {cell!r:.60}: {error}"
+            raise RowError(row, problem, "replace it, or convert the column to text") from error
+    return pl.Series(members, dtype=pl.String)
+
+
+def _plain(cell: Any) -> Any:
+    """A cell of pandas as `json_serializer` takes it."""
+    if type(cell).__module__ == "numpy":
+        if cell.dtype.kind == "M":
+            # As a Python value, a time in nanoseconds would be a bare number.
+            return list(map(_plain, cell)) if cell.ndim else None if cell != cell else str(cell)  # noqa: PLR0124
+        cell = cell.tolist()
+    if isinstance(cell, Mapping):
+        return {key: _plain(each) for key, each in cell.items()}
+    if isinstance(cell, list | tuple):
+        return [_plain(each) for each in cell]
+    if isinstance(cell, bytes):
+        return base64.b64encode(cell).decode()
+    # NaN and NaT equal nothing, and NA has no truth value.
+    return None if type(cell).__name__ == "NAType" or cell != cell else cell  # noqa: PLR0124

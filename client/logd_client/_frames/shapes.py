@@ -1,0 +1,395 @@
+"""The types of JSON fields, and the check that a value fits them.
+
+Given types, Polars drops the fields that they lack, turns numbers into text and rounds. Its own
+guess parses everything twice, and does the same but for the fields. So a `Shape` has a regular
+expression for the values that Polars reads unchanged. Only the others go through `fit`, in Python,
+which widens the shape, rewrites the value or refuses it.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections import defaultdict
+from decimal import Decimal
+from typing import Any, Final
+
+import polars as pl
+from logd_wire import exact_json
+from logd_wire.exact_json import Digits
+
+from logd_client._frames.text_types import text_pattern
+
+#: Beyond these, the names of an object are data, and each would cost a cell in every row.
+FIELDS_MAX: Final = 5000
+DEPTH_MAX: Final = 32
+
+_SPACE: Final = "[ \t\r]*"
+#: Without half of a surrogate pair, which Polars reads as a zero byte.
+_TEXT: Final = (
+    r'"(?:[^"\\\n]|\\[^u\n]|\\u(?:[0-9a-ce-fA-CE-F]|[dD][0-7])'
+    r'|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F])*"'
+)
+#: Commas are left to the parser, so this keeps one number from passing as two.
+_END: Final = r"(?-u:\b)"
+_FLOAT: Final = rf"-?(?:[0-9]{{1,15}}|[0-9]+(?:\.[0-9]+|(?:\.[0-9]+)?[eE][+-]?[0-9]+)){_END}"
+_EXACT_IN_FLOAT: Final = 2**53
+_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
+_RANGES: Final[dict[Any, range]] = {
+    **{getattr(pl, f"Int{n}"): range(-(2 ** (n - 1)), 2 ** (n - 1)) for n in (8, 16, 32, 64, 128)},
+    **{getattr(pl, f"UInt{n}"): range(2**n) for n in (8, 16, 32, 64, 128)},
+}
+_FLOAT_LIMITS: Final[dict[Any, float]] = {pl.Float16: 65520.0, pl.Float32: 2.0**128 - 2.0**103}
+
+
+class MisfitError(ValueError):
+    """A value does not fit its field. `path` leads to that from the top."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(problem)
+        self.path: list[str] = []
+
+
+class Shape:
+    """The type of a field of which only nulls are known. Each subclass is one of the others."""
+
+    def dtype(self) -> Any:
+        """The type of its column."""
+        return pl.Null()
+
+    def stored(self) -> Any:
+        """The type as which Polars parses it."""
+        return self.dtype()
+
+    def pattern(self) -> str:
+        """The JSON, other than null, that needs no `fit`."""
+        return "null"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        """What Polars is to parse for a value that is not None. Raises MisfitError."""
+        raise NotImplementedError
+
+    def misfit(self, value: Any) -> MisfitError:
+        shown = exact_json.dumps(value)
+        shown = shown if len(shown) <= 60 else f"{shown[:57]}..."
+        return MisfitError(f"is {shown}, which does not fit its type {str(self.dtype())[:200]}")
+
+
+class Walk:
+    """Fits values into shapes, and counts what that changes."""
+
+    def __init__(self) -> None:
+        #: How often a shape was widened.
+        self.changes = 0
+        self.fields = 0
+        self._depth = 0
+
+    def fit(self, shape: Shape, value: Any) -> tuple[Shape, Any]:
+        """The shape that takes the place of `shape`, and the value as Polars is to parse it."""
+        if value is None:
+            return shape, None
+        if type(shape) is Shape:
+            shape = _GUESSES[type(value)]()
+            self.changes += 1
+        if self._depth > DEPTH_MAX:
+            raise MisfitError(f"is nested more than {DEPTH_MAX} levels deep")
+        self._depth += 1
+        try:
+            return shape, shape.fit(value, self)
+        finally:
+            self._depth -= 1
+
+
+class _Boolean(Shape):
+    def dtype(self) -> Any:
+        return pl.Boolean()
+
+    def pattern(self) -> str:
+        return "true|false"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if type(value) is not bool:
+            raise self.misfit(value)
+        return value
+
+
+class _Number(Shape):
+    """A guessed number: Int64, until a larger one or a fraction comes."""
+
+    def __init__(self) -> None:
+        self._dtype: Any = pl.Int64
+        #: Whether it has had an integer that a float may not hold.
+        self._is_large = False
+
+    def dtype(self) -> Any:
+        return self._dtype()
+
+    def pattern(self) -> str:
+        if self._dtype is pl.Float64:
+            return _FLOAT
+        largest = _RANGES[self._dtype][-1] if self._is_large else 10**15 - 1
+        return f"-?{_up_to(largest)}{_END}"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        before = self._dtype, self._is_large
+        if type(value) is int and self._dtype is not pl.Float64 and value in _RANGES[pl.Int128]:
+            self._is_large |= abs(value) > _EXACT_IN_FLOAT
+            self._dtype = self._dtype if value in _RANGES[pl.Int64] else pl.Int128
+        elif type(value) in (int, float, Digits) and not self._is_large and _is_float(value):
+            self._dtype, value = pl.Float64, float(str(value))
+        else:
+            raise self.misfit(value)
+        walk.changes += before != (self._dtype, self._is_large)
+        return value
+
+
+def _is_float(number: int | float | Digits) -> bool:
+    """Whether it is in a float's range and, if it is an integer, keeps its digits there."""
+    nearest = float(str(number))
+    if type(number) is not int:
+        return math.isfinite(nearest)
+    return number in (nearest, Decimal(repr(nearest)))
+
+
+def _up_to(largest: int) -> str:
+    """The pattern of the integers from 0 to `largest`."""
+    digits = str(largest)
+    if set(digits) == {"9"}:
+        return f"[0-9]{{1,{len(digits)}}}"
+    smaller = [
+        f"{digits[:at]}[0-{int(digit) - 1}][0-9]{{{len(digits) - at - 1}}}"
+        for at, digit in enumerate(digits)
+        if digit != "0"
+    ]
+    return f"(?:{'|'.join([f'[0-9]{{1,{len(digits) - 1}}}', *smaller, digits])})"
+
+
+class _Text(Shape):
+    """Guessed text."""
+
+    def dtype(self) -> Any:
+        return pl.String()
+
+    def pattern(self) -> str:
+        return _TEXT
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if type(value) is not str:
+            raise self.misfit(value)
+        return value
+
+
+class _Declared(Shape):
+    """A type that is given, and not nested. It takes each value that it holds unchanged."""
+
+    def __init__(self, dtype: Any) -> None:
+        self._dtype = dtype
+
+    def dtype(self) -> Any:
+        return self._dtype
+
+
+class _Integer(_Declared):
+    def pattern(self) -> str:
+        held = _RANGES[self._dtype.base_type()]
+        return f"{'-?' if held.start else ''}{_up_to(held[-1])}{_END}"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        number = value if type(value) is int else _decimal(value)
+        if number is None or int(number) != number:
+            raise self.misfit(value)
+        if int(number) not in _RANGES[self._dtype.base_type()]:
+            raise self.misfit(value)
+        return int(number)
+
+
+def _decimal(value: Any) -> Decimal | None:
+    """A number, or text that spells one, unless its exponent is beyond any column's."""
+    if type(value) not in (int, float, Digits, str):
+        return None
+    is_number = re.fullmatch(r"-?[0-9]{1,99}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?", str(value))
+    return Decimal(str(value)) if is_number else None
+
+
+class _Float(_Declared):
+    #: Only text takes NaN and the infinities through JSON.
+    _is_text = False
+
+    def stored(self) -> Any:
+        return pl.String() if self._is_text else pl.Float64()
+
+    def pattern(self) -> str:
+        if self._dtype == pl.Float64:
+            return _FLOAT
+        return rf"-?[0-9]{{1,{4 if self._dtype == pl.Float16 else 30}}}(?:\.[0-9]+)?{_END}"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if value in _NOT_FINITE:
+            self._is_text = True
+            return value
+        if type(value) not in (int, float, Digits) and _decimal(value) is None:
+            raise self.misfit(value)
+        number = float(str(value))
+        if abs(number) >= _FLOAT_LIMITS.get(self._dtype.base_type(), math.inf):
+            raise self.misfit(value)
+        return number
+
+
+class _AnyText(_Declared):
+    """Text, or categories. Another value becomes its JSON."""
+
+    def stored(self) -> Any:
+        return pl.String()
+
+    def pattern(self) -> str:
+        return _TEXT
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        return value if type(value) is str else as_json(value)
+
+
+class _Spelled(_Declared):
+    """One of `text_types`."""
+
+    def __init__(self, dtype: Any, pattern: str) -> None:
+        super().__init__(dtype)
+        self._pattern = re.compile(pattern)
+
+    def stored(self) -> Any:
+        return pl.String()
+
+    def pattern(self) -> str:
+        return f'"{self._pattern.pattern}"'
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        text = value
+        if self._dtype == pl.Decimal and (number := _decimal(value)) is not None:
+            text = f"{number:f}"
+        if type(text) is not str or not self._pattern.fullmatch(text):
+            raise self.misfit(value)
+        return text
+
+
+class _List(Shape):
+    def __init__(self, item: Shape | None = None, size: int | None = None) -> None:
+        self._item, self._size = item or Shape(), size
+
+    def dtype(self) -> Any:
+        item = self._item.dtype()
+        return pl.List(item) if self._size is None else pl.Array(item, self._size)
+
+    def stored(self) -> Any:
+        return pl.List(self._item.stored())
+
+    def pattern(self) -> str:
+        return rf"\[{_SPACE}(?:(?:null|{self._item.pattern()})[ \t\r,]*)*\]"
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if type(value) is not list:
+            raise self.misfit(value)
+        for at, each in enumerate(value):
+            self._item, value[at] = walk.fit(self._item, each)
+        return value
+
+
+class _Map(Shape):
+    def __init__(self, key: Any, item: Shape) -> None:
+        self._key, self._item = key, item
+
+    def dtype(self) -> Any:
+        return pl.Map(self._key, self._item.dtype())
+
+    def stored(self) -> Any:
+        return pl.Map(pl.String, self._item.stored())
+
+    def pattern(self) -> str:
+        return _object([(_TEXT, self._item.pattern())])
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if type(value) is not dict:
+            raise self.misfit(value)
+        for name, each in value.items():
+            self._item, value[name] = walk.fit(self._item, each)
+        return value
+
+
+class Fields(Shape):
+    """An object. It takes further fields, also if its type is given."""
+
+    def __init__(self, fields: dict[str, Shape] | None = None) -> None:
+        self.fields = fields or {}
+
+    def dtype(self) -> Any:
+        return pl.Struct({name: each.dtype() for name, each in self.fields.items()})
+
+    def stored(self) -> Any:
+        return pl.Struct({name: each.stored() for name, each in self.fields.items()})
+
+    def pattern(self) -> str:
+        # Fields of one type share its pattern, which keeps the automaton small.
+        names: dict[str, list[str]] = defaultdict(list)
+        for name, each in self.fields.items():
+            spellings = {json.dumps(name), json.dumps(name, ensure_ascii=False)}
+            names[each.pattern()] += [pl.escape_regex(it) for it in sorted(spellings)]
+        return _object([("|".join(each), pattern) for pattern, each in names.items()])
+
+    def fit(self, value: Any, walk: Walk) -> Any:
+        if type(value) is not dict:
+            raise self.misfit(value)
+        for name, each in value.items():
+            try:
+                shape = self.fields.get(name) or self._new_field(name, walk)
+                self.fields[name], value[name] = walk.fit(shape, each)
+            except MisfitError as error:
+                error.path.insert(0, name)
+                raise
+        return value
+
+    def _new_field(self, name: str, walk: Walk) -> Shape:
+        walk.changes += 1
+        walk.fields += 1
+        if walk.fields > FIELDS_MAX:
+            raise MisfitError(f"is one more than the {FIELDS_MAX} fields that are guessed")
+        return Shape()
+
+
+def _object(members: list[tuple[str, str]]) -> str:
+    either = "|".join(f"(?:{name}){_SPACE}:{_SPACE}(?:null|{value})" for name, value in members)
+    return rf"\{{{_SPACE}(?:(?:{either})[ \t\r,]*)*\}}"
+
+
+_GUESSES: Final[dict[type, type[Shape]]] = {
+    bool: _Boolean,
+    int: _Number,
+    float: _Number,
+    Digits: _Number,
+    str: _Text,
+    list: _List,
+    dict: Fields,
+}
+
+
+def declared(dtype: Any) -> Shape:
+    """The shape of a given type. Null leaves it to the guess. Raises TypeError."""
+    dtype = dtype() if isinstance(dtype, type) else dtype
+    if isinstance(dtype, pl.Struct):
+        return Fields({each.name: declared(each.dtype) for each in dtype.fields})
+    if isinstance(dtype, pl.List | pl.Array):
+        return _List(declared(dtype.inner), getattr(dtype, "size", None))
+    if isinstance(dtype, pl.Map):
+        return _Map(dtype.key, declared(dtype.value))
+    if dtype in (pl.Null, pl.Boolean):
+        return Shape() if dtype == pl.Null else _Boolean()
+    if dtype.is_integer() or dtype.is_float():
+        return _Integer(dtype) if dtype.is_integer() else _Float(dtype)
+    if dtype in (pl.String, pl.Categorical, pl.Enum):
+        return _AnyText(dtype)
+    if pattern := text_pattern(dtype):
+        return _Spelled(dtype, pattern)
+    raise TypeError(f"JSON holds no {dtype}")
+
+
+def as_json(value: Any) -> str:
+    """A parsed value on one line, with the digits that its numbers had."""
+    return exact_json.dumps(value, separators=(",", ":"), ensure_ascii=False)

@@ -1,0 +1,84 @@
+"""The frames of pandas and Arrow as those of Polars, with nothing rounded on the way."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any, Final
+
+import polars as pl
+from logd_wire.errors import ConfigError, SerializationError
+from logd_wire.installing import install_command
+
+from logd_client._frames.columns import POLARS_ERRORS
+
+_DECIMAL_BITS_MAX: Final = 128
+
+
+def as_polars(frame: Any) -> pl.DataFrame:
+    """Cells that no type of Polars is sure to hold stay Python objects, with None if missing."""
+    if isinstance(frame, pl.DataFrame):
+        return frame
+    pandas, arrow = sys.modules.get("pandas"), sys.modules.get("pyarrow")
+    if pandas is not None and isinstance(frame, pandas.DataFrame):
+        named = [name for name in frame.index.names if name is not None and name not in frame]
+        columns = [(name, frame.index.get_level_values(name)) for name in named]
+        return _joined(
+            [_of_pandas(pandas, str(name), it) for name, it in [*columns, *frame.items()]]
+        )
+    if arrow is not None and isinstance(frame, arrow.Table | arrow.RecordBatch):
+        return _joined(list(map(_of_arrow, frame.column_names, frame.columns)))
+    raise ConfigError(
+        f"send_dataframe takes a frame of Polars, pandas or Arrow, not a {type(frame).__name__}",
+        hint="collect() a LazyFrame first; send_many takes a list of values",
+    )
+
+
+def _joined(columns: list[pl.Series]) -> pl.DataFrame:
+    names: set[str] = set()
+    for column in columns:
+        if column.name in names:
+            raise _refusal(column.name, "another column has the same name", "rename one of them")
+        names.add(column.name)
+    return pl.DataFrame({column.name: column for column in columns})
+
+
+def _of_pandas(pandas: Any, name: str, column: Any) -> pl.Series:
+    try:
+        import pyarrow
+    except ModuleNotFoundError as missing:
+        raise ConfigError(
+            "a frame of pandas needs the package pyarrow, which is not installed",
+            hint=install_command("pyarrow"),
+        ) from missing
+    if isinstance(column.dtype, pandas.CategoricalDtype):
+        column = column.astype(object)
+    # Arrow's guess would cut a datetime among dates to its day, and drop a time's zone.
+    if column.dtype != object or pandas.api.types.infer_dtype(column) == "string":
+        try:
+            return _of_arrow(name, pyarrow.array(column, from_pandas=True))
+        except (pyarrow.ArrowException, UnicodeError, TypeError):
+            # The encoding of single cells says which one is at fault.
+            pass
+    cells = [None if gap else it for it, gap in zip(column, column.isna(), strict=True)]
+    return pl.Series(name, cells, pl.Object)
+
+
+def _of_arrow(name: str, column: Any) -> pl.Series:
+    arrow, kind = sys.modules["pyarrow"], column.type
+    if arrow.types.is_timestamp(kind) and kind.tz:
+        # Polars knows few zones that are a plain offset.
+        column = column.cast(arrow.timestamp(kind.unit, "UTC"))
+    elif arrow.types.is_decimal(kind) and kind.bit_width > _DECIMAL_BITS_MAX:
+        column = column.cast(arrow.string())
+    elif getattr(kind, "extension_name", "") == "arrow.uuid":
+        return pl.Series(name, column.to_pylist(), pl.Object)
+    try:
+        return pl.Series(column).alias(name)
+    except POLARS_ERRORS as error:
+        raise _refusal(name, f"Polars has no type for {kind}", "convert it to text") from error
+
+
+def _refusal(name: str, problem: str, hint: str) -> SerializationError:
+    return SerializationError(
+        f"the column {name!r} cannot be sent: {problem}", hint=f"{hint}; no row was sent"
+    )
