@@ -58,6 +58,7 @@ nav:
       - Schemas: streams/schemas.md
       - Command line: streams/command-line.md
       - Admin client: streams/admin.md
+      - Other languages: streams/grpc.md
       - Databases: streams/databases.md
       - Database setup: streams/database-setup.md
       - Outbox relay: streams/relay.md

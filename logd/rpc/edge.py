@@ -9,13 +9,14 @@ from dataclasses import dataclass, field
 from typing import Protocol, TypeVar
 
 from logd_proto.v1 import common_pb2
-from logd_wire.errors import NotCoordinatorError
+from logd_wire.errors import ErrorCode, LogdError, NotLeaderError
 
 from logd.metadata import PartitionImage
 from logd.metadata.image import NodeImage
 from logd.model.ids import NodeId
 from logd.node.services.services import Services
 from logd.observe import RequestMeters
+from logd.rpc.errors import to_proto
 from logd.runtime.ports import Clock
 
 T = TypeVar("T")
@@ -69,12 +70,22 @@ class Edge:
         )
 
     async def redirecting(self, work: Awaitable[T]) -> T:
-        """The answer; a refusal says where clients of this listener find the coordinator."""
+        """The answer; a refusal says where clients of this listener find the leader."""
         try:
             return await work
-        except NotCoordinatorError as error:
-            error.leader_address = self._address_by_id(NodeId(error.leader_id))
+        except NotLeaderError as error:
+            self._add_address(error)
             raise
+
+    def refusal(self, error: LogdError) -> common_pb2.Error:
+        """`error` as part of a response, with the leader's address as in `redirecting`."""
+        if isinstance(error, NotLeaderError):
+            self._add_address(error)
+        return to_proto(error)
+
+    def _add_address(self, error: NotLeaderError) -> None:
+        if error.code is not ErrorCode.NOT_CONTROLLER:
+            error.leader_address = self._address_by_id(NodeId(error.leader_id))
 
     def _address_by_id(self, node_id: NodeId) -> str:
         node = self.services.cluster.node_of(node_id)

@@ -7,6 +7,7 @@ a gRPC status, so that generic tools understand it, and the same `logd.v1.Error`
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import grpc
@@ -20,6 +21,9 @@ from logd_wire.words import shortened
 MESSAGE_CHARACTERS_MAX: Final = 600
 HINT_CHARACTERS_MAX: Final = 300
 DETAILS_CHARACTERS_MAX: Final = 900
+
+#: `to_proto`, or what adds to it.
+Refusal = Callable[[LogdError], common_pb2.Error]
 
 _STATUS: Final[dict[ErrorCode, grpc.StatusCode]] = {
     ErrorCode.UNKNOWN_SERVER_ERROR: grpc.StatusCode.INTERNAL,

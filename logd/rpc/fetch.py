@@ -19,7 +19,7 @@ from logd_wire.limits import MIB
 from logd.node.incidents import presentable
 from logd.rpc.api import ServerStream
 from logd.rpc.edge import Edge
-from logd.rpc.errors import to_proto
+from logd.rpc.errors import Refusal, to_proto
 from logd.runtime.readers.fetch_frames import FetchFrame
 from logd.runtime.readers.fetch_session import PUSHED_FRAMES_MAX
 from logd.runtime.signal import until_either_ends
@@ -45,6 +45,7 @@ class FetchStream:
         self._stream = stream
         self._reader = edge.services.records.reader(stream.caller)
         self._clock = edge.clock
+        self._refusal = edge.refusal
         self._configured = False
         #: Both tasks write: frames the one, refusals the other.
         self._write_lock = asyncio.Lock()
@@ -99,7 +100,7 @@ class FetchStream:
         response = log_pb2.FetchResponse()
         response.partitions.add(
             subscription_id=wanted.subscription_id,
-            error=to_proto(error),
+            error=self._refusal(error),
             high_watermark=-1,
             log_start_offset=-1,
             next_offset=wanted.offset,
@@ -133,11 +134,11 @@ class FetchStream:
             async with self._write_lock:
                 while frames:
                     # Not kept in a variable: while a client stalls, one copy of the data is enough.
-                    await self._stream.write(next_response(frames))
+                    await self._stream.write(next_response(frames, self._refusal))
             self._reader.sent()
 
 
-def next_response(frames: list[FetchFrame]) -> Outgoing:
+def next_response(frames: list[FetchFrame], refusal: Refusal = to_proto) -> Outgoing:
     """Take as many frames off the end of the list as go into one `FetchResponse`, at least one."""
     size = 0
     response = log_pb2.FetchResponse()
@@ -148,16 +149,16 @@ def next_response(frames: list[FetchFrame]) -> Outgoing:
         size += len(frame.records) + FRAME_OVERHEAD_BYTES
         taken.append(frame.records)
         size += ABORTED_BYTES * len(frame.aborted)
-        _entry(add, frame).subscription_id = frame.subscription_id
+        _entry(add, frame, refusal).subscription_id = frame.subscription_id
     return with_records(response, "partitions", taken)
 
 
 def _entry(
-    make: Callable[..., log_pb2.FetchedPartition], frame: FetchFrame
+    make: Callable[..., log_pb2.FetchedPartition], frame: FetchFrame, refusal: Refusal
 ) -> log_pb2.FetchedPartition:
     """All of a frame but its subscription id and its records."""
     entry = make(
-        error=None if frame.error is None else to_proto(presentable(frame.error, METHOD)),
+        error=None if frame.error is None else refusal(presentable(frame.error, METHOD)),
         high_watermark=frame.high_watermark,
         log_start_offset=frame.log_start_offset,
         next_offset=frame.next_offset,
@@ -178,7 +179,7 @@ def _entry(
 @lru_cache(maxsize=PUSHED_FRAMES_MAX)
 def _shared_part(frame: FetchFrame) -> bytes:
     """The fields of an entry that are the same on every stream."""
-    entry = _entry(log_pb2.FetchedPartition, frame)
+    entry = _entry(log_pb2.FetchedPartition, frame, to_proto)
     entry.records = frame.records
     return entry.SerializeToString()
 

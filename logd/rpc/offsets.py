@@ -16,7 +16,6 @@ from logd.node.limits import OFFSET_QUERIES_MAX
 from logd.node.services.new_partitions import PartitionWait
 from logd.node.services.records import OffsetSpec
 from logd.rpc.edge import Edge
-from logd.rpc.errors import to_proto
 from logd.runtime.pacing import Pacer
 
 METHOD: Final = "/logd.v1.Log/ListOffsets"
@@ -28,6 +27,7 @@ class OffsetHandlers:
     def __init__(self, edge: Edge) -> None:
         self._records = edge.services.records
         self._clock = edge.clock
+        self._refusal = edge.refusal
 
     async def list_offsets(
         self, request: log_pb2.ListOffsetsRequest, caller: Caller
@@ -57,7 +57,7 @@ class OffsetHandlers:
                 wait=wait,
             )
         except Exception as error:
-            failure = to_proto(presentable(error, METHOD))
+            failure = self._refusal(presentable(error, METHOD))
             return log_pb2.OffsetAnswer(error=failure, offset=-1, timestamp_ms=-1, leader_epoch=-1)
         return log_pb2.OffsetAnswer(
             offset=offset, timestamp_ms=timestamp_ms, leader_epoch=leader_epoch

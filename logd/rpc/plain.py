@@ -57,8 +57,10 @@ class PlainHandlers:
             encode=partial(self._encoded, request, size),
         )
         named = request.partition if request.HasField("partition") else None
-        partition, result = await self._edge.services.records.append(
-            caller, request.topic, named, records, acks=request.acks
+        partition, result = await self._edge.redirecting(
+            self._edge.services.records.append(
+                caller, request.topic, named, records, acks=request.acks
+            )
         )
         return log_pb2.AppendResponse(
             partition=partition,
@@ -77,7 +79,7 @@ class PlainHandlers:
 
     async def read(self, request: log_pb2.ReadRequest, caller: Caller) -> log_pb2.ReadResponse:
         """Read records from an offset on; may wait for the first one."""
-        chunk = await self._edge.services.records.read(
+        reading = self._edge.services.records.read(
             caller,
             request.topic,
             request.partition,
@@ -86,6 +88,7 @@ class PlainHandlers:
             wait_ms=request.max_wait_ms,
             read_committed=not request.read_uncommitted,
         )
+        chunk = await self._edge.redirecting(reading)
         count = request.max_records or READ_RECORDS_DEFAULT
         return await self._decoded(chunk, request.offset, count)
 

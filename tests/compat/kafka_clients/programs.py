@@ -32,11 +32,11 @@ def built(source, *command):
     need_program(command[0])
     files = sorted(path for path in (HERE / source).iterdir() if path.is_file())
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in files)).hexdigest()[:16]
-    target = install.cache() / "kafka-clients" / f"{source}-{digest}"
+    target = install.cache() / "kafka-clients" / f"{Path(source).name}-{digest}"
     if not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=target.parent) as scratch:
-            copy = shutil.copytree(HERE / source, Path(scratch) / source)
+            copy = shutil.copytree(HERE / source, Path(scratch) / Path(source).name)
             subprocess.run(command, cwd=copy, check=True, env={**os.environ, "CGO_ENABLED": "0"})
             if not target.exists():
                 copy.rename(target)

@@ -129,7 +129,9 @@ async def test_errors_keep_their_kind_and_what_comes_with_it(
     edge: Serving, producer: Producer
 ) -> None:
     failure = NotLeaderError("led elsewhere", hint="go there")
-    failure.leader_id, failure.leader_epoch, failure.leader_address = 3, 9, "other:7171"
+    failure.leader_id, failure.leader_epoch = 3, 9
+    edge.broker.register(3, "other:7171")
+    edge.broker.view.follow()
     edge.broker.hold = True
     await producer.send(producer.entry(1, batch()))
     await eventually(lambda: bool(edge.broker.held))
