@@ -50,7 +50,7 @@ class AvroRows:
             _, *columns, marks = pl.read_avro(BytesIO(data))
         except (*POLARS_ERRORS, OSError):
             return None
-        if len(marks) != len(values) or not (marks == self._mark).all():
+        if len(marks) != len(values) or marks.unique().to_list() != [self._mark]:
             return None
         pairs = zip(columns, self._types.items(), strict=True)
         return pl.DataFrame([column.alias(name).cast(dtype) for column, (name, dtype) in pairs])

@@ -28,8 +28,10 @@ Convert = Callable[[pl.Expr, Any], pl.Expr | None]
 class RowError(Exception):
     """The row with this index cannot be converted."""
 
-    def __init__(self, row: int, problem: str, hint: str = "") -> None:
+    def __init__(self, row: int, problem: str, hint: str = "", field: str | None = None) -> None:
         super().__init__(problem)
+        #: The field of the value that is at fault, if it is a single one.
+        self.field = field
         self.row, self.problem, self.hint = row, problem, hint
 
 

@@ -32,7 +32,7 @@ def _constant(name: str) -> str | None:
     return None
 
 
-_loads = partial(json.loads, parse_float=exact_json.number, parse_constant=_constant)
+load_json = partial(json.loads, parse_float=exact_json.number, parse_constant=_constant)
 
 
 class JsonRows:
@@ -79,7 +79,7 @@ class JsonRows:
 
     def _fitted(self, row: int, data: bytes) -> bytes:
         try:
-            value = _loads(data)
+            value = load_json(data)
             if type(value) is not dict:
                 raise RowError(row, "its value is JSON, but not an object", _DESERIALIZE)
             return as_json(self._shape.fit(value, self._walk)).encode()
@@ -110,4 +110,4 @@ def _typed(column: pl.Series, dtype: Any) -> pl.Series:
 
 def _misfit(row: int, path: list[str], problem: str) -> RowError:
     hint = f"schema={{{path[0][:80]!r}: polars.String}} reads any value as text"
-    return RowError(row, f"the field {'.'.join(path)[:200]!r} {problem}", hint)
+    return RowError(row, f"the field {'.'.join(path)[:200]!r} {problem}", hint, path[0])

@@ -53,7 +53,7 @@ class FrameReader:
         self._converts_keys, self._converts_values = converts_keys, converts_values
         try:
             types = dict(pl.Schema(schema or {}, check_dtypes=False))
-            self._types = {_field_of(name): types[name] for name in types if _is_field(name)}
+            self._types = {field_of(name): types[name] for name in types if _is_field(name)}
             self._plain = JsonRows(self._types)
         except (TypeError, ValueError) as error:
             raise ConfigError(
@@ -95,7 +95,7 @@ class FrameReader:
 
     def _framed(self, values: list[bytes], column: pl.Series) -> pl.DataFrame:
         headers = column.bin.slice(0, HEADER_BYTES)
-        if (headers == headers[0]).all():
+        if headers.n_unique() == 1:
             return self._of_schema(values)
         kinds = [value[:HEADER_BYTES] if value[:1] == b"\0" else b"" for value in values]
         return by_group(values, kinds, self._of_schema)
@@ -150,7 +150,7 @@ def _column_of(field: str) -> str:
     return _PREFIX + field if _RESERVED.fullmatch(field) else field
 
 
-def _field_of(column: str) -> str:
+def field_of(column: str) -> str:
     return column.removeprefix(_PREFIX) if _RESERVED.fullmatch(column) else column
 
 
@@ -184,6 +184,7 @@ def _common(old: Any, new: Any, path: tuple[str, ...]) -> Any:
         0,
         f"the field {'.'.join(path)!r} is {new} here, and {old} in other records",
         f"schema={{{path[0]!r}: polars.String}} reads any value as text",
+        path[0],
     )
 
 

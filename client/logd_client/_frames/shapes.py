@@ -208,8 +208,9 @@ def _decimal(value: Any) -> Decimal | None:
     """A number, or text that spells one, unless its exponent is beyond any column's."""
     if type(value) not in (int, float, Digits, str):
         return None
-    is_number = re.fullmatch(r"-?[0-9]{1,99}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?", str(value))
-    return Decimal(str(value)) if is_number else None
+    # With a leading zero it is a code.
+    number = r"-?(0|[1-9][0-9]{0,98})(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?"
+    return Decimal(str(value)) if re.fullmatch(number, str(value)) else None
 
 
 class _Float(_Declared):
@@ -229,6 +230,8 @@ class _Float(_Declared):
             self._is_text = True
             return value
         if type(value) not in (int, float, Digits) and _decimal(value) is None:
+            raise self.misfit(value)
+        if type(value) is int and self._dtype == pl.Float64 and not _is_float(value):
             raise self.misfit(value)
         number = float(str(value))
         if abs(number) >= _FLOAT_LIMITS.get(self._dtype.base_type(), math.inf):
