@@ -145,9 +145,10 @@ class RpcServer:
             path: grpc_handler(method, share_of, urgent=path in URGENT_METHODS)
             for path, method in bound.items()
         }
-        handlers |= self._probes.health() | (self._probes.reflection() if reflects else {})
+        health = self._probes.health()
         self._transport = Transport(
-            handlers,
+            handlers | health | (self._probes.reflection() if reflects else {}),
+            urgent={*URGENT_METHODS, *health},
             options=transport_options(self.calls.limits, metadata_bytes_max),
             rpcs_max=self.calls.limits.calls_max + _REFUSALS_MAX,
         )

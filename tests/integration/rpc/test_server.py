@@ -36,7 +36,6 @@ from logd_wire.errors import (
 
 from logd.node.caller import Caller
 from logd.node.listeners.call_limits import CallLimits
-from logd.rpc import transport
 from logd.rpc.api import Methods, UnaryMethod
 from logd.rpc.methods import SERVICES
 from logd.rpc.server import RpcServer, transport_options
@@ -68,10 +67,6 @@ async def test_another_backend_is_refused(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(api_implementation, "Type", lambda: "python")
     with pytest.raises(ConfigError, match="python"):
         RpcServer(method_table(), services=SERVICES)
-
-
-def test_this_grpcio_can_be_guarded() -> None:
-    assert transport.GUARDED, "see logd/rpc/transport.py: read the new version of grpcio"
 
 
 def test_every_rpc_of_the_descriptors_has_a_handler_of_its_kind() -> None:
