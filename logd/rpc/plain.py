@@ -7,10 +7,12 @@ a few milliseconds is done off the event loop.
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
+from google.protobuf.message import Message
 from logd_proto.v1 import common_pb2, log_pb2
 from logd_wire import (
     BatchHeader,
@@ -25,6 +27,7 @@ from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 
 from logd.node.caller import Caller
+from logd.node.limits import READ_BYTES_MAX
 from logd.node.services.records import PlainRecords
 from logd.rpc.edge import Edge
 from logd.runtime.replicas.outcomes import ReadOutcome
@@ -32,6 +35,10 @@ from logd.runtime.replicas.outcomes import ReadOutcome
 READ_RECORDS_DEFAULT: Final = 100
 #: Plain bytes after which one Read stops; at least one record is answered.
 READ_ANSWER_BYTES: Final = 8 * MIB
+
+#: A Read tries with so few bytes first, because it must copy and verify all that it takes.
+_FIRST_READ_BYTES: Final = 4 * KIB
+_RECORD_BYTES_GUESS: Final = KIB
 
 #: Work beyond these is done off the event loop: about two milliseconds.
 INLINE_BYTES: Final = 256 * KIB
@@ -79,27 +86,29 @@ class PlainHandlers:
 
     async def read(self, request: log_pb2.ReadRequest, caller: Caller) -> log_pb2.ReadResponse:
         """Read records from an offset on; may wait for the first one."""
-        reading = self._edge.services.records.read(
+        offset, count = request.offset, request.max_records or READ_RECORDS_DEFAULT
+        read = partial(
+            self._edge.services.records.read,
             caller,
             request.topic,
             request.partition,
-            request.offset,
+            offset,
             max_records=request.max_records,
-            wait_ms=request.max_wait_ms,
             read_committed=not request.read_uncommitted,
         )
-        chunk = await self._edge.redirecting(reading)
-        count = request.max_records or READ_RECORDS_DEFAULT
-        return await self._decoded(chunk, request.offset, count)
-
-    async def _decoded(self, chunk: ReadOutcome, offset: int, count: int) -> log_pb2.ReadResponse:
-        headers = [
-            _Batch(position, header)
-            for position, header in iter_headers(chunk.records)
-            if header.next_offset > offset and not header.is_control
-        ]
-        work = partial(_decode, chunk, headers, offset, count)
-        if not _decodes_long(headers):
+        guess = min(_FIRST_READ_BYTES + count * _RECORD_BYTES_GUESS, READ_BYTES_MAX)
+        chunk = await self._edge.redirecting(read(bytes_max=guess, wait_ms=request.max_wait_ms))
+        batches, is_enough = _batches_for(chunk, offset, count)
+        if not is_enough and guess < READ_BYTES_MAX and chunk.next_offset < chunk.high_watermark:
+            chunk = await self._edge.redirecting(read())
+            batches, is_enough = _batches_for(chunk, offset, count)
+        response = log_pb2.ReadResponse(
+            next_offset=batches[-1].header.next_offset if is_enough else chunk.next_offset,
+            high_watermark=chunk.high_watermark,
+            log_start_offset=chunk.log_start_offset,
+        )
+        work = partial(_decode, chunk, batches, response, offset, count)
+        if not _decodes_long(batches):
             return work()
         # One at a time: each may hold a whole batch in its full size.
         async with self._decoding:
@@ -112,26 +121,37 @@ class _Batch(NamedTuple):
 
 
 def _encode(records: Sequence[common_pb2.Record], now_ms: int) -> bytes:
-    return encode_batch(_wire_record(index, record, now_ms) for index, record in enumerate(records))
+    return encode_batch(map(_wire_record, records, itertools.count(), itertools.repeat(now_ms)))
 
 
-def _wire_record(index: int, record: common_pb2.Record, now_ms: int) -> WireRecord:
-    if record.timestamp_ms < 0:
+def _wire_record(record: common_pb2.Record, index: int, now_ms: int) -> WireRecord:
+    if (timestamp_ms := record.timestamp_ms) < 0:
         raise InvalidRecordError(
-            f"record {index}: timestamp_ms is {record.timestamp_ms}",
+            f"record {index}: timestamp_ms is {timestamp_ms}",
             code=ErrorCode.INVALID_TIMESTAMP,
             hint="use milliseconds since the Unix epoch, or 0 for the node's clock",
         )
-    return WireRecord(
-        index,
-        record.timestamp_ms or now_ms,
-        record.key if record.HasField("key") else None,
-        record.value if record.HasField("value") else None,
-        tuple(
-            (header.key, header.value if header.HasField("value") else None)
-            for header in record.headers
-        ),
-    )
+    headers = [(each.key, each.value or _empty(each, "value")) for each in record.headers[:]]
+    key, value = record.key or _empty(record, "key"), record.value or _empty(record, "value")
+    return WireRecord(index, timestamp_ms or now_ms, key, value, tuple(headers))
+
+
+def _empty(message: Message, field: str) -> bytes | None:
+    """Empty or null: protobuf reads both as empty."""
+    return b"" if message.HasField(field) else None
+
+
+def _batches_for(chunk: ReadOutcome, offset: int, count: int) -> tuple[list[_Batch], bool]:
+    """The batches with the first `count` records from `offset` on, and whether it has so many."""
+    batches: list[_Batch] = []
+    for position, header in iter_headers(chunk.records):
+        if header.next_offset > offset and not header.is_control:
+            batches.append(_Batch(position, header))
+            # A lower bound, since compaction may have removed records before `offset`.
+            count -= max(header.records_count - max(offset - header.base_offset, 0), 0)
+            if count <= 0:
+                return batches, True
+    return batches, False
 
 
 def _decodes_long(batches: Sequence[_Batch]) -> bool:
@@ -144,14 +164,13 @@ def _decodes_long(batches: Sequence[_Batch]) -> bool:
 
 
 def _decode(
-    chunk: ReadOutcome, batches: Iterable[_Batch], offset: int, count: int
+    chunk: ReadOutcome,
+    batches: Iterable[_Batch],
+    response: log_pb2.ReadResponse,
+    offset: int,
+    count: int,
 ) -> log_pb2.ReadResponse:
     """Decode batch after batch until there are `count` records or enough bytes."""
-    response = log_pb2.ReadResponse(
-        next_offset=chunk.next_offset,
-        high_watermark=chunk.high_watermark,
-        log_start_offset=chunk.log_start_offset,
-    )
     taking = _Taking(response, offset, count)
     for batch in batches:
         try:
@@ -179,6 +198,7 @@ class _Taking:
 
     def __init__(self, response: log_pb2.ReadResponse, offset: int, count: int) -> None:
         self._response = response
+        self._add = response.records.add
         self._offset = offset
         self._count = count
         self._room = READ_ANSWER_BYTES
@@ -194,25 +214,18 @@ class _Taking:
     ) -> None:
         if self.ended or offset < self._offset:
             return
-        records = self._response.records
-        self._room -= _size_of(key, value, headers)
-        if len(records) == self._count or (self._room < 0 and records):
+        # Bytes in the answer, at least.
+        self._room -= 64 + len(key or b"") + len(value or b"")
+        for name, text in headers:
+            self._room -= 16 + len(name) + len(text or b"")
+        if not self._count or (self._room < 0 and self._response.records):
             self._response.next_offset = offset
             self.ended = True
             return
-        records.add(
-            key=key,
-            value=value,
-            headers=[common_pb2.Header(key=name, value=text) for name, text in headers],
-            timestamp_ms=timestamp,
-            offset=offset,
-        )
-
-
-def _size_of(key: bytes | None, value: bytes | None, headers: Headers) -> int:
-    """Bytes of one record in an answer, at least."""
-    size = 64 + len(key or b"") + len(value or b"")
-    return size + sum(len(name) + len(text or b"") + 16 for name, text in headers)
+        self._count -= 1
+        record = self._add(key=key, value=value, timestamp_ms=timestamp, offset=offset)
+        for name, text in headers:
+            record.headers.add(key=name, value=text)
 
 
 assert READ_ANSWER_BYTES <= BATCH_BYTES_MAX

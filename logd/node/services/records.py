@@ -259,6 +259,7 @@ class RecordService:
         offset: int,
         *,
         max_records: int = 0,
+        bytes_max: int = limits.READ_BYTES_MAX,
         wait_ms: int = 0,
         read_committed: bool = True,
     ) -> ReadOutcome:
@@ -275,7 +276,7 @@ class RecordService:
             topic.topic_id,
             partition,
             offset,
-            bytes_max=min(throttle.read_bytes_max or INT32_MAX, limits.READ_BYTES_MAX),
+            bytes_max=min(throttle.read_bytes_max or INT32_MAX, bytes_max),
             wait_ms=wait_ms,
             read_committed=read_committed,
         )

@@ -150,6 +150,25 @@ async def test_read_stops_before_the_answer_is_too_large(edge: Serving) -> None:
     assert read.next_offset == len(read.records)
 
 
+@pytest.mark.parametrize("size", [10, 30_000])
+async def test_read_answers_as_many_records_as_asked_and_takes_little_more(
+    edge: Serving, size: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = edge.broker.log(await make_topic(edge), 0)
+    for _ in range(min(600_000 // size, 1_000)):
+        log.append(encode_batch([WireRecord(n, 1, None, bytes(size), ()) for n in (0, 1)]))
+    taken, read = [], type(log).read
+    monkeypatch.setattr(type(log), "read", lambda *asked: taken.append(read(*asked)) or taken[-1])
+    offset, seen = 1, []
+    for count in (2, 3, 2):
+        request = log_pb2.ReadRequest(topic="orders", offset=offset, max_records=count)
+        answer = await call(edge.channel, LOG + "Read", request, log_pb2.ReadResponse)
+        seen.append([record.offset for record in answer.records])
+        offset = answer.next_offset
+    assert seen == [[1, 2], [3, 4, 5], [6, 7]]
+    assert size > 10 or sum(len(records) for records, _ in taken) < 30_000
+
+
 async def test_read_waits_for_the_first_record(edge: Serving) -> None:
     await make_topic(edge)
     request = log_pb2.ReadRequest(topic="orders", max_wait_ms=20_000)
