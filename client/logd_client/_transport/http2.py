@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from hpack import Decoder, HPACKError
 from logd_wire.http2 import frames
-from logd_wire.http2.frames import UINT31_MAX, Piece, ProtocolError
+from logd_wire.http2.frames import UINT31_MAX, Piece
+from logd_wire.http2.headers import HeaderReader
 from logd_wire.http2.multiplexer import Limits, Multiplexer
 from logd_wire.http2.status import Code, Status
 
@@ -34,7 +34,7 @@ class Http2(Multiplexer[Call]):
         self._waiting: dict[Call, None] = {}
         self._next_id = first_id
         self._block_start = frames.NO_HEADER_TABLE
-        self._decoder = Decoder(limits.header_bytes)
+        self._headers = HeaderReader(limits.header_bytes)
 
     @property
     def has_calls(self) -> bool:
@@ -135,11 +135,7 @@ class Http2(Multiplexer[Call]):
 
     def _on_headers(self, stream: int, block: bytes, *, is_last: bool) -> None:
         self._check_opened(stream)
-        try:
-            # Also for a call that has ended: the block may change the table.
-            fields: dict[bytes, bytes] = dict(self._decoder.decode(block, raw=True))
-        except (HPACKError, ValueError) as error:
-            raise ProtocolError(f"headers cannot be read ({type(error).__name__})") from None
+        fields = self._headers.read(block)
         call = self._open.get(stream)
         if call is None or (status := call.on_headers(fields, is_last=is_last)) is None:
             return

@@ -113,6 +113,8 @@ def _string_at(block: bytes, at: int) -> tuple[bytes, int]:
 def header_frames(stream: int, block: bytes) -> bytes:
     """HEADERS, and CONTINUATION for what one frame cannot hold."""
     size = DEFAULT_FRAME_BYTES
+    if len(block) <= size:
+        return frame(HEADERS, END_HEADERS, stream, block)
     return b"".join(
         frame(
             CONTINUATION if at else HEADERS,

@@ -22,7 +22,6 @@ SELDOM_USED: dict[str, dict[str, object]] = {
     "google.protobuf.descriptor_database": {},
     "google.protobuf.internal.python_message": {},
     "google.protobuf.text_encoding": {},
-    "hpack.huffman_table": {"decode_huffman": ...},
     "json": {},
     # The client only calls these names, mostly to run handlers or to join a group.
     "logd_client._consumer.cancellations": {"CancellationGuard": ...},

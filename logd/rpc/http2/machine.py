@@ -5,13 +5,12 @@ from __future__ import annotations
 import base64
 import logging
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
 
-from hpack import Decoder, HPACKError
 from logd_wire.http2 import frames
 from logd_wire.http2.frames import Piece, ProtocolError, frame, header_block
+from logd_wire.http2.headers import HeaderReader
 from logd_wire.http2.multiplexer import PREFIX, Limits, Multiplexer, StreamState
 from logd_wire.http2.status import ERROR_TRAILER, Code, Status
 from logd_wire.limits import KIB, MESSAGE_BYTES_MAX
@@ -29,10 +28,6 @@ LIMITS: Final = Limits(
 )
 #: A call with more is refused, and its connection goes on.
 METADATA_BYTES_MAX: Final = 8 * KIB
-
-#: A connection remembers a few small header blocks, because a client repeats its calls.
-_KNOWN_BLOCKS_MAX: Final = 3
-_KNOWN_BLOCK_BYTES_MAX: Final = 512
 
 #: The ping of logd's client, and its answer.
 KEEPALIVE: Final = frame(frames.PING, 0, 0, bytes(8))
@@ -97,9 +92,7 @@ class Http2Server(Multiplexer[ServedCall]):
         self._metadata_max = metadata_bytes_max
         self._preface = frames.PREFACE
         self._is_draining = False
-        #: Made at the first compressed header block, which the Python client never sends.
-        self._decoder: Decoder | None = None
-        self._known_blocks: dict[bytes, Mapping[bytes, bytes]] = {}
+        self._headers = HeaderReader(metadata_bytes_max)
 
     @property
     def has_calls(self) -> bool:
@@ -235,32 +228,11 @@ class Http2Server(Multiplexer[ServedCall]):
         details = f"Received message larger than max ({size} vs. {self._limits.message_bytes})"
         return Status(Code.RESOURCE_EXHAUSTED, details)
 
-    def _fields(self, block: bytes) -> Mapping[bytes, bytes]:
-        known = self._known_blocks
-        if (fields := known.get(block)) is not None:
-            return fields
-        # Plain literals are read much faster without `hpack`, and leave its table as it is.
-        with suppress(ProtocolError):
-            fields = frames.header_fields(block)
-            if len(block) <= _KNOWN_BLOCK_BYTES_MAX:
-                if len(known) == _KNOWN_BLOCKS_MAX:
-                    known.clear()
-                known[block] = fields
-            return fields
-        if len(block) > self._metadata_max:
-            raise ProtocolError(f"compressed headers have {len(block)} bytes")
-        self._decoder = self._decoder or Decoder(self._metadata_max)
-        try:
-            return dict(self._decoder.decode(block, raw=True))
-        except (HPACKError, ValueError) as error:
-            raise ProtocolError(f"headers cannot be read ({type(error).__name__})") from None
-
     def _on_headers(self, stream: int, block: bytes, *, is_last: bool) -> None:
         if not stream & 1 or stream < self._next_id:
             raise ProtocolError(f"stream {stream} cannot begin")
         self._next_id = stream + 2
-        # Also for a call that is refused: its block may change the table.
-        fields = self._fields(block)
+        fields = self._headers.read(block)
         if self._is_draining or len(self._open) >= self._open_max:
             self._reset(stream, frames.REFUSED_STREAM)
             return

@@ -62,11 +62,16 @@ import logging, threading
 from logd_client import Producer
 producer, log, relayed = Producer(ADDRESS), logging.getLogger("app"), threading.Event()
 
+def report(*_):
+    import hpack
+    # The I/O thread does this with the headers of a proxy.
+    hpack.Decoder().decode(b"")
+    log.info("from a callback")
+
 class Shipper(logging.Handler):
     def emit(self, record):
         text = record.getMessage()
-        report = (lambda *_: log.info("from a callback")) if text == "first" else None
-        producer.send(TOPIC, text, on_delivery=report).result()
+        producer.send(TOPIC, text, on_delivery=report if text == "first" else None).result()
         if text == "from a callback":
             relayed.set()
 
