@@ -37,6 +37,8 @@ WORKLOADS = {
     "fetch": Workload("fetch", 48_000, partitions=12, port="kafka"),
     "fetch-small": Workload("fetch_small", 48_000, partitions=12, port="kafka"),
     "lone": Workload("lone", 40),
+    "append": Workload("append", 20),
+    "read-one": Workload("read_one", 20),
     "commit": Workload("commit", 15),
     "transaction": Workload("transaction", 6),
     "jobs": Workload("jobs", 500),

@@ -25,7 +25,7 @@ from bench.crowd.kafka_admin import places_of
 from bench.crowd.kafka_links import KafkaWriter
 from bench.crowd.load import Crowd, Values
 from bench.crowd.loads import add_readers
-from bench.drivers import amqp, bare_fetch, catch_up, confluent, logd
+from bench.drivers import amqp, bare_fetch, catch_up, confluent, generated, logd
 from bench.drivers.worker import STALLED_SECONDS, VALUE, check_count, until
 from bench.task import Task
 from logd.cli.benchmark.events import Deliveries, events
@@ -110,6 +110,14 @@ def lone(task: Task, stack: ExitStack) -> Turn:
     return _one_by_one(
         task, lambda: producer.send_and_wait(task.topic, VALUE, partition=next(places))
     )
+
+
+def append(task: Task, stack: ExitStack) -> Turn:
+    return _one_by_one(task, generated.appender(task, stack, 1))
+
+
+def read_one(task: Task, stack: ExitStack) -> Turn:
+    return _one_by_one(task, generated.reader(task, stack, 1))
 
 
 def commit(task: Task, stack: ExitStack) -> Turn:
@@ -297,6 +305,7 @@ _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
     for each in (
         *(send, read, group, lone, commit, transaction, jobs, result, results, flow),
         *(fetch, fetch_small, copy_small, kafka, producers, readers, fanout, lookup),
+        *(append, read_one),
     )
 }
 
