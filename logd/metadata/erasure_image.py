@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -19,7 +20,7 @@ from logd.metadata.erasure_records import (
 )
 from logd.metadata.records import PartitionImage
 from logd.model.erasure import Digests, ErasedKeys, ErasureRule
-from logd.model.ids import LeaderEpoch, NodeId, TopicId
+from logd.model.ids import NO_NODE, LeaderEpoch, NodeId, TopicId
 from logd.model.units import INT64_MAX
 
 #: So many finished erasures are remembered for those who wait, beside the last of each topic.
@@ -50,6 +51,13 @@ class Erasure:
 
     def progress_of(self, node_id: NodeId) -> ErasureProgressed:
         return self.nodes.get(node_id) or ErasureProgressed(self.erasure_id, node_id)
+
+    def has_reached(self, node_id: NodeId, partition: int) -> bool:
+        """Whether a node has reported that its replica has no erased record."""
+        if (told := self.nodes.get(node_id)) is None:
+            return False
+        at = bisect_left(told.partitions, partition)
+        return told.is_done or told.partitions[at : at + 1] == (partition,)
 
     def rule(self, state: PartitionImage) -> ErasureRule | None:
         """None: the partition is not concerned, or its leader is about to fix the end.
@@ -91,9 +99,15 @@ class ErasureImage:
             (it for it in reversed([*self.by_id.values()]) if it.topic_id == topic_id), None
         )
 
-    def rules(self, topic_id: bytes, state: PartitionImage) -> tuple[ErasureRule, ...]:
-        """What the open erasures remove from a partition."""
-        found = (each.rule(state) for each in self.open if each.topic_id == topic_id)
+    def rules(
+        self, topic_id: bytes, state: PartitionImage, left_on: NodeId = NO_NODE
+    ) -> tuple[ErasureRule, ...]:
+        """What the open erasures remove from a partition, or have yet to remove on a node."""
+        found = (
+            each.rule(state)
+            for each in self.open
+            if each.topic_id == topic_id and not each.has_reached(left_on, state.partition)
+        )
         return tuple(rule for rule in found if rule is not None)
 
     def records(self) -> Iterator[ErasureRecord]:

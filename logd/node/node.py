@@ -47,6 +47,7 @@ from logd.runtime.cluster.membership import Membership
 from logd.runtime.cluster.peer_service import PeerService
 from logd.runtime.cluster.timekeeper import Timekeeper
 from logd.runtime.compaction.cleaner import Cleaner
+from logd.runtime.compaction.erasure_keeper import ErasureKeeper
 from logd.runtime.groups.coordinator import GroupCoordinator
 from logd.runtime.machines.driver import LeaderContext
 from logd.runtime.pacing import Pausing, unpaced
@@ -136,6 +137,7 @@ class Node:
         )
         self._points = self._spawn(points.run(self.config.recovery_point), "recovery points")
         self._cleaner.start(self._spawn)
+        self._erasures.start()
         self._tier.start()
         self._spawn(self._scrubber.run(), "scrubber")
         self.broker.quotas.follow()
@@ -323,6 +325,7 @@ class Node:
         self._repair(member)
         self._replicate(member)
         self._keep_tier(member)
+        self._erase(member)
         await member.begin(self.peers, self._introduce(member.incarnation_id), self.meters.repair)
         await member.register()
         self._founding.check(member.metadata.image)
@@ -413,6 +416,7 @@ class Node:
 
     def _follow(self, image: ClusterImage) -> None:
         self._groups.follow(image)
+        self._erasures.follow(image)
         if hasattr(self, "services"):
             self.services.security.follow()
             self.broker.quotas.follow()
@@ -437,6 +441,16 @@ class Node:
             meters,
             ports.disk,
             ports.clock,
+        )
+
+    def _erase(self, member: Membership) -> None:
+        self._erasures = ErasureKeeper(
+            own_id=self.config.node.id,
+            partitions=self._partitions,
+            eraser=self._cleaner.key_eraser,
+            metadata=member.metadata,
+            clock=self.ports.clock,
+            spawn=self._spawn,
         )
 
     def _keep_tier(self, member: Membership) -> None:
@@ -541,6 +555,7 @@ class Node:
         marker: the next start looks at every log as after a crash."""
         self.broker.begin_stop()
         self._queues.stop()
+        await self._erasures.stop()
         await self._cleaner.stop()
         await self._tier.stop()
         # They would find logs closed, and take that for a failure.

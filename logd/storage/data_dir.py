@@ -49,7 +49,7 @@ from logd.storage.files import (
     remove_tree,
     write_atomic,
 )
-from logd.storage.journal_format import expected_files
+from logd.storage.journal_format import JOURNAL, expected_files
 from logd.storage.ledger import LogKey, partition_label
 
 FORMAT_VERSION = 2
@@ -380,6 +380,21 @@ class DataDirectory:
             if key is not None and is_spare(key):
                 return self._purge(name, is_dir)
         return None
+
+    def purge_topic_in_quarantine(self, topic_id: bytes) -> list[str]:
+        """Delete whatever may have records of a topic, durably; return its names."""
+        names = [
+            self._purge(name, is_dir)
+            for _, name, is_dir in self._quarantined()
+            if name.partition("-")[2].startswith((topic_id.hex(), JOURNAL))
+        ]
+        self.files.sync_dir(QUARANTINE)
+        return names
+
+    def directories_of(self, topic_id: bytes) -> list[LogKey | None]:
+        """The logs of a topic in `partitions/`; None stands for one that is being unlinked."""
+        names = (entry.name for entry in self.files.list_dir(PARTITIONS))
+        return [parse_partition_name(name) for name in names if name.startswith(topic_id.hex())]
 
     def _quarantined(self) -> list[tuple[int, str, bool]]:
         """The time and name of each entry that a node has made, and whether it is a directory."""

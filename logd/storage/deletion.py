@@ -95,8 +95,11 @@ class Deletion:
         """Whether a file waits to be unlinked."""
         return bool(self._to_rename or self._renamed or self._due)
 
-    def hurry(self, now_ms: int) -> None:
-        """Shorten the delay of every renamed file to what the reads that are under way need."""
+    def hurry(self, now_ms: int) -> int:
+        """Shorten the delay of every renamed file to what the reads that are under way need.
+
+        Returns when the last of them is due.
+        """
         self._schedule(now_ms + _REPLACED_READ_MS)
         hurried = []
         for due_ms, path, segment in self._due:
@@ -104,6 +107,7 @@ class Deletion:
             latest_ms = now_ms + (_REMOVED_READ_MS if is_removed else _REPLACED_READ_MS)
             hurried.append(_Unlink(min(due_ms, latest_ms), path, segment))
         self._due = sorted(hurried, key=_due_ms)
+        return self._due[-1].due_ms if self._due else now_ms
 
     def is_due(self, now_ms: int) -> bool:
         """Whether `unlink_due` has something to do. Any thread."""

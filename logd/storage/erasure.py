@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import dataclass
 from operator import itemgetter
 
 from logd_wire import BatchHeader, Buffer, filter_batch, iter_headers, iter_keys
@@ -16,6 +17,16 @@ from logd_wire.errors import LogdError
 from logd.model.erasure import ErasureRule, erased_among
 
 _KEY = itemgetter(1)
+
+
+@dataclass(slots=True)
+class Erasing:
+    """The open erasures of one log. All its views share it, also those that were taken earlier."""
+
+    #: What must not enter the log.
+    rules: tuple[ErasureRule, ...] = ()
+    #: Those for which the log is not rewritten yet, so that its reads are filtered.
+    hidden: tuple[ErasureRule, ...] = ()
 
 
 def holds_erased(

@@ -17,6 +17,7 @@ from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.storage.damage import Damage, DamageMap
 from logd.storage.epochs import LeaderEpochs
+from logd.storage.erasure import Erasing
 from logd.storage.files import Files, Readable, Salvaged
 from logd.storage.handles import Handle, HandleCache
 from logd.storage.segment import LOG_SUFFIX, Segment, SegmentIndex
@@ -40,6 +41,7 @@ class LogContext:
     epochs: LeaderEpochs
     opened_ms: int
     damage: DamageMap = field(default_factory=DamageMap)
+    erasing: Erasing = field(default_factory=Erasing)
 
 
 def new_context(

@@ -16,6 +16,7 @@ from logd.storage.cleaner.output import gap_batches
 from logd.storage.cleaner.result import CleanedFile
 from logd.storage.cleaner.swap import discard
 from logd.storage.damage import READ_ERROR, Damage
+from logd.storage.erasure import erased
 from logd.storage.files import join, pwrite_all, write_plain
 from logd.storage.holes import hole_batch
 from logd.storage.layout import CLEANED_SUFFIX
@@ -37,6 +38,8 @@ class SegmentRebuild:
         self.old = old
         #: Of the log when the rebuild began.
         self.generation = generation
+        #: The erasures that it applies to what it is given.
+        self.rules = context.erasing.rules
         #: The damage that the new file still has.
         self.holes: list[Damage] = []
         self._context = context
@@ -72,7 +75,7 @@ class SegmentRebuild:
             if header.leader_epoch != self._context.epochs.epoch_at(offset):
                 raise CorruptBatchError(f"the batch at offset {offset} is of another leader epoch")
             position += header.size
-        self._add(batches, end, append_ms)
+        self._add(erased(batches, self.rules), end, append_ms)
 
     def add_hole(self, end: int) -> None:
         """Keep the offsets below `end` damaged."""

@@ -37,6 +37,7 @@ from logd.runtime.compaction.cleaning_pass import (
 )
 from logd.runtime.compaction.cleaning_room import CleaningRoom
 from logd.runtime.compaction.eraser import Eraser
+from logd.runtime.compaction.key_eraser import KeyEraser
 from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Ports, Spawn, Task
 from logd.runtime.replicas.partition import Partition
@@ -150,6 +151,7 @@ class Cleaner:
         self._open: dict[Lane, OpenPass] = {}
         self._candidates: dict[Lane, Candidate] = {}
         self._eraser = Eraser(partitions, self._context, steady, ports.rng, self._limit)
+        self.key_eraser = KeyEraser(self._context, steady, ports.rng, self._limit, self._wake.set)
         #: Since when each log has been due without a pass having ended.
         self._due_since_ms: dict[TopicPartitionId, int] = {}
         #: Since when each log is behind, and the offset up to which it has to be cleaned.
@@ -269,6 +271,9 @@ class Cleaner:
     def _pass_of(self, partition: Partition) -> OpenPass | None:
         return next((each for each in self._open.values() if each.partition is partition), None)
 
+    def _is_taken(self, partition: Partition) -> bool:
+        return self._pass_of(partition) is not None or self.key_eraser.holds(partition)
+
     def _kept_outcome(self, key: TopicPartitionId) -> CompactionOutcome | None:
         outcome, until_ms = self._outcomes.pop(key, (None, 0))
         return outcome if self._clock.monotonic_ms() < until_ms else None
@@ -288,11 +293,14 @@ class Cleaner:
         try:
             while True:
                 self._wake.clear()
-                if await self._eraser.work(self._pass_of, self._turn_bytes, _TURN_MS):
+                if await self._eraser.work(self._is_taken, self._turn_bytes, _TURN_MS):
+                    self._wake.set()
+                if await self.key_eraser.work(self._pass_of, self._turn_bytes, _TURN_MS):
                     self._wake.set()
                 await self._fill_lanes(await self._waiting())
                 await self._work_until_next_look()
         finally:
+            await self.key_eraser.close()
             for running in self._open.values():
                 await running.close()
 
@@ -343,7 +351,7 @@ class Cleaner:
 
     def _waits(self, candidate: Candidate, moment: Moment) -> bool:
         partition, status = candidate
-        if self._pass_of(partition):
+        if self._is_taken(partition):
             return False
         trouble = self._troubles.get(partition.id)
         if trouble is not None and self._clock.monotonic_ms() < trouble.retry_at_ms:

@@ -7,6 +7,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple
 
+from logd_wire.limits import MIB
+
 from logd.observe.meters import CleanerMeters
 from logd.runtime.compaction.cleaning_room import CleaningRoom
 from logd.runtime.ports import Cleaning, CleaningWorker, Clock, Disk
@@ -18,6 +20,7 @@ from logd.storage.cleaner.swap import discard_pass
 
 #: Tiny segments cost syncs rather than bytes.
 _TURN_STEPS_MAX: Final = 64
+_INLINE_BYTES_MAX: Final = MIB
 
 
 class PassInterruptedError(CleaningError):
@@ -95,6 +98,12 @@ class PassContext:
     room: CleaningRoom
     meters: CleanerMeters
 
+    def fitted_to(self, plan: CleaningPlan) -> PassContext:
+        """For a pass without a key map: a small one costs less than the start of a process."""
+        if sum(source.size for source in plan.sources) > _INLINE_BYTES_MAX:
+            return self
+        return replace(self, cleaning=InlineCleaning(self.files, self.disk))
+
 
 class OpenPass:
     """A pass that has begun. `close` ends it."""
@@ -108,7 +117,8 @@ class OpenPass:
         self._plan = plan
         self._context = context
         self._worker = context.cleaning.begin(plan)
-        self._from_offset = plan.rewritten_end
+        #: The segments below it are done, and in place.
+        self.rewritten_end = plan.rewritten_end
         self._uses_reserve = False
         self._is_long = False
         self._is_outdated = False
@@ -167,7 +177,7 @@ class OpenPass:
         room = await self._context.room.measure(uses_reserve=self._uses_reserve)
         self._uses_reserve = room.uses_reserve
         self._check_current()
-        from_offset = max(self._from_offset, self._log.start_offset)
+        from_offset = max(self.rewritten_end, self._log.start_offset)
         elapsed_ms = self._context.clock.monotonic_ms() - self._begun_ms
         step = CleaningStep(from_offset, io_bytes, room.free_bytes_min, elapsed_ms)
         try:
@@ -203,7 +213,7 @@ class OpenPass:
         return bool(result.sources) and first_end <= self._log.start_offset
 
     def _note(self, result: CleaningResult) -> None:
-        self._from_offset = result.rewritten_end
+        self.rewritten_end = result.rewritten_end
         if result.sources:
             self.groups.append(replace(result, file=None))
         if result.file is not None:

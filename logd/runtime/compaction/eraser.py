@@ -10,15 +10,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
 from logd_wire.errors import LogdError
-from logd_wire.limits import MIB
 
-from logd.runtime.compaction.cleaning_pass import InlineCleaning, OpenPass, PassContext
+from logd.runtime.compaction.cleaning_pass import OpenPass, PassContext
 from logd.runtime.pacing import Pacer
 from logd.runtime.partitions.partitions import Partitions
 from logd.runtime.ports import Rng
@@ -28,8 +26,6 @@ from logd.storage import CleaningError, CleaningPlan, PartitionLog
 
 _logger = logging.getLogger("logd.cleaner")
 
-#: A smaller segment costs less than the start of a process.
-_INLINE_BYTES_MAX: Final = MIB
 #: A rolled segment is in the ledger and committed a moment later.
 _SETTLED_POLL_MS: Final = 20
 _SETTLED_MS_MAX: Final = 2_000
@@ -48,7 +44,6 @@ class Eraser:
     ) -> None:
         self._partitions = partitions
         self._context = context
-        self._inline = replace(context, cleaning=InlineCleaning(context.files, context.disk))
         self._steady = steady
         self._rng = rng
         self._limit_of = limit_of
@@ -131,7 +126,7 @@ class Eraser:
     async def _run(
         self, partition: Partition, log: PartitionLog, plan: CleaningPlan, io_bytes: int
     ) -> None:
-        context = self._inline if plan.sources[0].size <= _INLINE_BYTES_MAX else self._context
+        context = self._context.fitted_to(plan)
         running = OpenPass(partition, log, plan, context)
         try:
             while await running.take_turn(io_bytes) is None:

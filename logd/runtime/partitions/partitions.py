@@ -54,6 +54,7 @@ from logd.storage import (
     set_aside_unknown,
 )
 from logd.storage.deletion import STEP_BYTES, STEP_SEGMENTS
+from logd.storage.erasure import Erasing
 from logd.storage.idle_producers import IdleProducers
 from logd.storage.producers import KnownProducer
 from logd.storage.sequence_gaps import SequenceGaps
@@ -222,6 +223,8 @@ class Partitions:
         self._nodes, self._evicted = nodes, after.evicted_nodes
         if not self._partitions:
             return
+        if before.erasures is not after.erasures:
+            self._follow_erasures(before, after)
         for topic_id in after.topics_touched_since(before) if same_nodes else after.topics:
             old, topic = before.topics.get(topic_id), after.topics.get(topic_id)
             if topic is None or (same_nodes and old is topic):
@@ -240,6 +243,17 @@ class Partitions:
                 if not (same_nodes and partition.state is state and partition.min_isr == min_isr):
                     self._lead_or_copy(partition, state, min_isr)
 
+    def _follow_erasures(self, before: ClusterImage, after: ClusterImage) -> None:
+        topic_ids = {each.topic_id for each in before.erasures.open + after.erasures.open}
+        for topic in filter(None, map(after.topics.get, topic_ids)):
+            for state in topic.partitions:
+                if partition := self.get(TopicPartitionId(topic.topic_id, state.partition)):
+                    self._hide_erased(partition, state)
+
+    def _hide_erased(self, partition: Partition, state: PartitionImage) -> None:
+        rules = partial(self._newest.erasures.rules, partition.id.topic_id, state)
+        partition.follow_erasures(Erasing(rules(), rules(left_on=self._config.node.id)))
+
     def _lead_or_copy(
         self, partition: Partition, state: PartitionImage, min_isr: int | None
     ) -> None:
@@ -249,6 +263,7 @@ class Partitions:
         if own_id not in state.replicas:
             self._left[partition.id] = None
         partition.evicted = self._evicted
+        self._hide_erased(partition, state)
         partition.follow(state, self._nodes, min_isr)
         self._ticks.watch(partition)
         if self._fetcher is None:
@@ -453,6 +468,7 @@ class Partitions:
 
         work = partial(self._make_anew, partition, offset, left)
         made = self.driver.call(work, partition, sync=True)
+        made.add_done_callback(lambda _: self._hide_erased(partition, partition.state))
         made.add_done_callback(unlink_left)
         return made
 

@@ -52,6 +52,7 @@ from logd.runtime.writer.disk_operations import (
     reply_to,
 )
 from logd.storage import AppendedWithTime, LogKey, LogView, PartitionLog
+from logd.storage.erasure import Erasing
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +138,11 @@ class Partition(Replica):
         if is_finished:
             # Readers beyond the end are out of range from here on.
             self._notify()
+
+    def follow_erasures(self, erasing: Erasing) -> None:
+        if self.log.erasing != erasing:
+            self.log.follow_erasures(erasing)
+            self._note_change()
 
     def attach(self, decider: Decider) -> None:
         """Let `decider` see the writes, and decide in place of any earlier one."""
@@ -260,6 +266,8 @@ class Partition(Replica):
         may_write = not any(rule.applies(self) for rule in RULES if not rule.is_compiled)
         # A transaction that holds readers back needs the list of those that were aborted.
         may_read = self.readable_end(committed=True) == self.high_watermark
+        # The tail would serve erased records.
+        may_read = may_read and not self.log.erasing.hidden
         is_served = not self.log.closed and (not self.has_followers or self.node_serves)
         return TailTerms(
             self.leader_epoch if may_write else -1,

@@ -34,7 +34,7 @@ from logd.runtime.retention.queue_needs import QueueNeeds
 from logd.runtime.signal import take_wake, until_either_ends
 from logd.runtime.steady_clock import SteadyClock
 from logd.runtime.writer.disk_driver import DiskDriver
-from logd.storage import DataDirectory, LogKey, Moment
+from logd.storage import DataDirectory, LogKey, Moment, PartitionLog
 from logd.storage.retention_check import EXPIRED_MAX
 
 T = TypeVar("T")
@@ -45,6 +45,7 @@ _logger = logging.getLogger("logd.partitions")
 TICK_MS: Final = 1_000
 _SHORT_MS: Final = 500
 _RELAXED_MS: Final = 5_000
+_UNLINK_POLL_MS: Final = 100
 #: On a full disk the active segment of a queue or a tiered log is closed at this size, to be freed.
 _EARLY_SEGMENT_BYTES: Final = MIB
 
@@ -246,6 +247,28 @@ class Reclaimer:
         while partition.log.retention.deletion.is_due(now_ms) and self._is_open(partition):
             await self._driver.call(partial(_unlink, partition, now_ms), partition)
 
+    async def unlink_pending(self, partition: Partition) -> None:
+        """Return once the files are gone that a log has removed or replaced so far."""
+        log, now_ms = partition.log, self._steady.wall_ms
+        await self._unlink_due(partition, now_ms())
+        hurry = partial(log.retention.deletion.hurry, now_ms())
+        last_ms = await self._driver.call(hurry, partition)
+        while log.retention.deletion.is_due(last_ms) and not log.closed:
+            await self._clock.sleep_ms(_UNLINK_POLL_MS)
+            await self._unlink_due(partition, now_ms())
+        await self._driver.call(partial(_sync_names, self._directory, log), partition, apart=True)
+
+    async def remove_strays(self, topic_id: bytes) -> bool:
+        """Empty the quarantine of a topic. False: it has a log here that is yet to be deleted."""
+        keys = await self.remove_directories(partial(self._directory.directories_of, topic_id))
+        if not all(key in self._partitions for key in keys):
+            return False
+        async with self._purging:
+            purge = partial(self._directory.purge_topic_in_quarantine, topic_id)
+            for name in await self.remove_directories(purge):
+                _logger.warning("quarantine/%s is deleted early, for an erasure", name)
+        return True
+
     async def _make_room(self) -> None:
         holders = await paced(self._clock, disk_holders(list(self._partitions.values())))
         self._driver.shortage.small_logs = holders.small_logs(self._free_bytes_min)
@@ -329,6 +352,12 @@ def _unlink(partition: Partition, now_ms: int) -> None:
     """On the writer, with the log that the partition has by then."""
     if not partition.log.closed:
         partition.log.unlink_deleted(now_ms)
+
+
+def _sync_names(directory: DataDirectory, log: PartitionLog) -> None:
+    """On the writer. A loss of power must not bring an unlinked file back."""
+    if not log.closed:
+        directory.files.sync_dir(log.view.directory)
 
 
 def _roll(partition: Partition) -> None:

@@ -11,6 +11,7 @@ from logd_wire import iter_headers, iter_keys
 from logd_wire.errors import StorageFailedError, StorageFullError
 from logd_wire.limits import KIB
 
+from logd.model.erasure import ErasureRule
 from logd.storage.cleaner.plan import (
     CleaningPlan,
     CleaningRequest,
@@ -200,8 +201,40 @@ class CleaningControl:
         end, limit = first.next_offset, min(limit_offset, inputs.durable_end)
         if len(inputs.segments) == 1 or not first.base_offset < start < end <= limit:
             return None
-        shape = LogShape((first, inputs.segments[-1]), start, limit, self.state, None)
-        status = CleaningStatus(Verdict.ASKED, start, end, 0, first.size, 0, 0, None)
+        return self._plan_erasing(moment, (first,), end, tag)
+
+    def plan_key_erasure(
+        self,
+        moment: Moment,
+        limit_offset: int,
+        rules: tuple[ErasureRule, ...],
+        *,
+        from_offset: int,
+        tag: str,
+    ) -> CleaningPlan:
+        """The pass that searches the segments from an offset on, also the active one.
+
+        All batches must be in their files. OSError: a segment cannot be looked at.
+        """
+        inputs, end = self._log.cleaning_inputs(), max(rule.end_offset for rule in rules)
+        sources = [
+            each
+            for each in inputs.segments
+            if max(from_offset, each.base_offset) < each.next_offset and each.base_offset < end
+        ]
+        plan = self._plan_erasing(moment, sources, inputs.segments[-1].next_offset, tag)
+        limit = min(limit_offset, inputs.durable_end, inputs.segments[-1].base_offset)
+        return replace(
+            plan, rules=rules, rewritten_end=from_offset, end_offset=end, replaced_end=limit
+        )
+
+    def _plan_erasing(
+        self, moment: Moment, sources: Sequence[Segment], end: int, tag: str
+    ) -> CleaningPlan:
+        inputs = self._log.cleaning_inputs()
+        start = inputs.start_offset
+        shape = LogShape((*sources, inputs.segments[-1]), start, end, self.state, None)
+        status = CleaningStatus(Verdict.ASKED, start, end, 0, 0, 0, 0, None)
         windows = inputs.producers.batch_offsets(start)
         request = CleaningRequest(inputs.generation, windows, tag, KIB, replicated_end=0)
         plan = plan_cleaning(self._context, shape, inputs.config, moment, status, request=request)

@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum
 from typing import Any, NamedTuple
 
+from logd.model.erasure import Digests, ErasedKeys, ErasureRule
 from logd.storage.cleaner.progress import Progress
 from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD, CleanState
 from logd.storage.config import LogConfig
@@ -140,8 +141,11 @@ class CleaningPlan:
     horizon_ms: int = NO_HORIZON
     #: After so many bytes the mapping may end early, if nearly all are outdated; None: it may not.
     mapped_bytes_min: int | None = None
-    #: It only removes what lies below `start_offset`, from the first segment.
+    #: It compacts nothing, and only removes what lies below `start_offset` and what `rules` name.
     erases: bool = False
+    #: Of an erasure of keys. It ends at a segment that has some and reaches beyond `replaced_end`.
+    rules: tuple[ErasureRule, ...] = ()
+    replaced_end: int = 0
 
     @property
     def first_unmapped(self) -> int:
@@ -152,14 +156,19 @@ class CleaningPlan:
         """What JSON can carry."""
         # `asdict` would copy their numbers one by one.
         lists = {"needed": self.needed, "aborted": self.aborted}
-        return asdict(replace(self, needed=None, aborted=None)) | lists
+        rules = [(it.keys.topic_id.hex(), it.keys.digests.hex(), *it[1:]) for it in self.rules]
+        return asdict(replace(self, needed=None, aborted=None, rules=())) | lists | {"rules": rules}
 
     @classmethod
     def from_plain(cls, plain: dict[str, Any]) -> CleaningPlan:
         """The plan that `to_plain` was called on."""
         tuples = {name: tuple(plain[name]) for name in ("epochs", "epoch_starts", "kept_batches")}
         sources = tuple(Source(**source) for source in plain["sources"])
-        return cls(**{**plain, **tuples, "sources": sources})
+        rules = tuple(
+            ErasureRule(ErasedKeys(bytes.fromhex(topic), Digests(bytes.fromhex(digests))), *bounds)
+            for topic, digests, *bounds in plain["rules"]
+        )
+        return cls(**{**plain, **tuples, "sources": sources, "rules": rules})
 
 
 def cleaning_status(

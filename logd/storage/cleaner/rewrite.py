@@ -53,6 +53,7 @@ from logd.storage.cleaner.result import CleaningError
 from logd.storage.cleaner.state import NO_HORIZON, UNTIL_NEXT_RECORD
 from logd.storage.damage import Damage
 from logd.storage.epochs import LeaderEpochs
+from logd.storage.erasure import holds_erased
 from logd.storage.files import Files, join
 from logd.storage.pinned_offsets import PinnedOffsets
 from logd.storage.segment import LOG_SUFFIX, segment_name
@@ -361,6 +362,39 @@ class TrimRewriter(Rewriter):
             or self._is_in_a_window(header.base_offset)
         ):
             writer.put(_filtered(found, [offset >= start for offset, _, _ in _keys(found)], None))
+
+
+class KeyRewriter(TrimRewriter):
+    """Removes the records of erased keys too. Their batches stay, if necessary without records."""
+
+    def search(self, source: Source) -> Generator[None, None, bool]:
+        """Return whether a segment may have such a record. Nobody reads what is trimmed."""
+        start, expected = self._plan.start_offset, source.base_offset
+        for found in self._batches(source):
+            header = found.header
+            has_trimmed = header.records_count and not header.is_control
+            if header.base_offset > expected or (has_trimmed and header.base_offset < start):
+                return True
+            if self._erased_in(found):
+                return True
+            if (expected := header.next_offset) >= self._plan.end_offset:
+                break
+            yield
+        return expected < min(source.next_offset, self._plan.end_offset)
+
+    def _rewrite_batch(self, writer: GroupWriter, found: Found) -> None:
+        start = self._plan.start_offset
+        if found.header.next_offset > start and (keys := self._erased_in(found)):
+            verdicts = [offset >= start and key not in keys for offset, key, _ in _keys(found)]
+            writer.put(_filtered(found, verdicts, None))
+        else:
+            super()._rewrite_batch(writer, found)
+
+    def _erased_in(self, found: Found) -> set[bytes]:
+        try:
+            return holds_erased(found.buffer, found.at, found.header, self._plan.rules)
+        except LogdError as error:
+            raise _unreadable(found, error) from error
 
 
 def _horizon_after(time_ms: int, retention_ms: int) -> int:

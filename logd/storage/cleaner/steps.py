@@ -21,7 +21,7 @@ from logd_wire.limits import MIB
 from logd.storage.cleaner.output import GroupWriter
 from logd.storage.cleaner.plan import CleaningPlan, Source
 from logd.storage.cleaner.result import CleaningError, CleaningResult, NoRoomError
-from logd.storage.cleaner.rewrite import QueueRewriter, Rewriter, TrimRewriter
+from logd.storage.cleaner.rewrite import KeyRewriter, QueueRewriter, Rewriter, TrimRewriter
 from logd.storage.cleaner.swap import discard_pass
 from logd.storage.files import Files, is_no_space
 from logd.storage.segment import RELATIVE_OFFSET_MAX
@@ -62,7 +62,7 @@ class CleaningPass:
         self._files = files
         self._plan = plan
         self._pace = pace
-        rules = TrimRewriter if plan.erases else Rewriter if plan.needed is None else QueueRewriter
+        rules = _rules_of(plan)
         self._rewriter = rules(files, plan, self._count)
         self._step = CleaningStep()
         self._io_bytes = 0
@@ -137,7 +137,7 @@ class CleaningPass:
             if self._sources:
                 return self._map(self._sources[0])
         # A group that was lost is not formed again, or frequent trims could undo it every time.
-        count = 1 if offset < self._unmerged_end else _GROUP_SEGMENTS_MAX
+        count = 1 if offset < self._unmerged_end or self._plan.rules else _GROUP_SEGMENTS_MAX
         sources = self._sources_from(offset, count)
         if not sources:
             return None
@@ -146,6 +146,8 @@ class CleaningPass:
         self._margin_bytes = room // 4
         self._sources = next(grouped(sources, min(self._plan.segment_bytes, room // 2)))
         self._unmerged_end = max(self._unmerged_end, self._sources[-1].next_offset)
+        if isinstance(self._rewriter, KeyRewriter):
+            return self._erase(self._rewriter, sources[0])
         return self._rewrite(self._sources)
 
     def _sources_from(self, offset: int, count: int) -> list[Source]:
@@ -173,6 +175,17 @@ class CleaningPass:
             return False
         left = self._clean_bytes + mapped * rewriter.key_count / max(rewriter.mapped_records, 1)
         return left <= mapped * _EARLY_END_SHARE
+
+    def _erase(
+        self, rewriter: KeyRewriter, source: Source
+    ) -> Generator[CleaningResult | None, None, None]:
+        if not (yield from rewriter.search(source)):
+            yield self._result(source.next_offset)
+        elif source.next_offset <= self._plan.replaced_end:
+            yield from self._rewrite([source])
+        else:
+            rewriter.mapped_end = source.base_offset
+            yield self._result(source.base_offset)
 
     def _rewrite(self, group: list[Source]) -> Generator[CleaningResult | None, None, None]:
         rewriter = self._rewriter
@@ -218,6 +231,12 @@ class CleaningPass:
         ):
             wanted = sum(source.size for source in self._sources)
             raise NoRoomError(f"no space for a cleaned segment of up to {wanted} bytes")
+
+
+def _rules_of(plan: CleaningPlan) -> type[Rewriter]:
+    if plan.erases:
+        return KeyRewriter if plan.rules else TrimRewriter
+    return Rewriter if plan.needed is None else QueueRewriter
 
 
 def grouped(sources: Iterable[Source], segment_bytes: int) -> Iterator[list[Source]]:

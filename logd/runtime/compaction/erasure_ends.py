@@ -1,0 +1,42 @@
+"""Where erasures end in the partitions that this node leads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from logd.metadata.erasure_image import Erasure
+from logd.metadata.erasures import LedEnd
+from logd.model.ids import LeaderEpoch, TopicPartitionId
+from logd.model.units import INT64_MAX
+from logd.runtime.replicas.partition import Partition
+
+
+class ErasureEnds:
+    """The leader's view of one erasure."""
+
+    def __init__(self, find: Callable[[TopicPartitionId], Partition | None]) -> None:
+        self._find = find
+        #: By partition: the first end that this leadership has seen. Later records stay.
+        self._seen: dict[int, LedEnd] = {}
+
+    def to_propose(self, erasure: Erasure) -> tuple[LedEnd, ...]:
+        """Those that are committed, and missing from the metadata or below what it has."""
+        return tuple(
+            end
+            for partition, end in self._look(erasure)
+            if end.end_offset <= partition.high_watermark
+            and end.end_offset < erasure.ends.get(end.partition, INT64_MAX)
+        )
+
+    def _look(self, erasure: Erasure) -> Iterator[tuple[Partition, LedEnd]]:
+        for number, epoch in enumerate(erasure.leader_epochs):
+            partition = self._find(TopicPartitionId(erasure.topic_id, number))
+            if partition is None or partition.led_epoch is None:
+                continue
+            seen = self._seen.get(number)
+            if seen is None or seen.leader_epoch != partition.led_epoch:
+                view = partition.view
+                known_epoch, end = view.end_offset_for_epoch(epoch)
+                end = view.start_offset if known_epoch < 0 else end
+                seen = self._seen[number] = LedEnd(number, end, LeaderEpoch(partition.led_epoch))
+            yield partition, seen
