@@ -35,7 +35,8 @@ class Hub:
     A batch joins the open run of its partition's `tail`, if the tail's terms cover it and its topic
     is not in `full_topics`. Otherwise it goes to `submit` as a run of its own. `on_answers` asks
     for a `flush`, and says whether one answer waits alone. `on_deadline` asks for an `expire` at
-    `deadline_ns`.
+    `deadline_ns`. A request is left alone unless `takes_jobs` accepts each of its batches for a
+    partition that `is_queue`.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class Hub:
         submit: Callable[[Any, Run], None],
         on_answers: Callable[[bool], None],
         on_deadline: Callable[[], None],
+        takes_jobs: Callable[[Any, bytes], bool],
         records_max: int,
         bounds_ns: tuple[int, ...],
     ) -> None: ...

@@ -102,6 +102,20 @@ static int is_ordinary(span bytes, int64_t records_max)
                   == get_be(at + CRC_FIELD_POSITION, 4);
 }
 
+/* A queue has the last word on each of its batches. */
+static int suits_partition(const hub *owner, const checked_batch *it)
+{
+    PyObject *verdict = PyObject_GetAttr(it->partition, names.is_queue);
+    if (verdict == Py_True)
+        Py_SETREF(verdict, PyObject_CallFunction(owner->takes_jobs, "Oy#", it->partition,
+                                                 it->bytes.at, (Py_ssize_t)it->bytes.size));
+    else if (verdict != NULL)
+        Py_SETREF(verdict, Py_NewRef(Py_True));
+    const int result = verdict == NULL ? -1 : verdict == Py_True;
+    Py_XDECREF(verdict);
+    return result;
+}
+
 int check_batch(const inlet *self, PyObject *topic_id, int32_t partition, checked_batch *into)
 {
     const int is_allowed = PySet_Contains(self->streams, topic_id);
@@ -113,7 +127,7 @@ int check_batch(const inlet *self, PyObject *topic_id, int32_t partition, checke
         into->partition = Py_XNewRef(PyDict_GetItemWithError(self->hub->partitions, key));
     Py_XDECREF(index);
     Py_XDECREF(key);
-    return into->partition != NULL ? 1 : PyErr_Occurred() ? -1 : 0;
+    return into->partition != NULL ? suits_partition(self->hub, into) : PyErr_Occurred() ? -1 : 0;
 }
 
 void forget_batches(checked_batch *batches, Py_ssize_t count)

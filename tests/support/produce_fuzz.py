@@ -150,7 +150,7 @@ def kafka_frame(rng, oddness):
 class _Partition(PartitionCounters):
     def __init__(self, key, tails, tail_terms):
         self.key, self.traffic, self.tail_terms = key, Traffic(), tail_terms
-        self.tail = compiled.Tail(tails, self)
+        self.tail, self.is_queue = compiled.Tail(tails, self), key[1] == PARTITIONS[0]
 
 
 class Rig:
@@ -177,6 +177,7 @@ class Rig:
             submit=self._submit,
             on_answers=lambda _: None,
             on_deadline=lambda: None,
+            takes_jobs=self._takes_jobs,
             records_max=BATCH_RECORDS_MAX,
             bounds_ns=BOUNDS_NS,
         )
@@ -208,6 +209,10 @@ class Rig:
         self.refused.append(batch_id)
         self._disturb()
         return error
+
+    def _takes_jobs(self, _partition, _batch):
+        gc.collect(0)
+        return True
 
     def _terms(self):
         self._disturb()

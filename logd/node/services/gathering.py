@@ -44,6 +44,7 @@ class Gathering:
             submit=self._submit,
             on_answers=self._on_answers,
             on_deadline=self._on_deadline,
+            takes_jobs=broker.queues.may_gather,
             records_max=BATCH_RECORDS_MAX,
             bounds_ns=BOUNDS_NS,
         )

@@ -28,7 +28,6 @@ from logd_wire.records import Buffer
 from logd.model.access import Mode, Operation
 from logd.model.compression import is_enforced
 from logd.model.ids import TopicId, TopicPartitionId
-from logd.model.queue_config import is_queue
 from logd.model.quotas import Measure
 from logd.model.sequences import UnknownProducerError
 from logd.model.transactions import Transactional
@@ -147,7 +146,7 @@ class ProduceWriter:
         #: The topics that the caller has been allowed to write. False: the rights have changed
         #: since, so the next batch is checked again.
         self._authorized: dict[bytes, bool] = {}
-        #: Those of them that are no queues and enforce no codec, under `_rights`.
+        #: Those of them that enforce no codec, under `_rights`.
         self._streams: set[bytes] = set()
         #: The transactional id that the caller has been allowed last, under `_rights`.
         self._transactional: Transactional | None = None
@@ -346,7 +345,7 @@ class ProduceWriter:
 
     def _is_stream(self, topic_id: bytes) -> bool:
         topic = self._broker.image.topics.get(TopicId(topic_id))
-        return topic is not None and not (is_queue(config := topic.config) or is_enforced(config))
+        return topic is not None and not is_enforced(topic.config)
 
     def _passes(self, batch: Batch) -> bool:
         """Whether the batch may be written. One that may not is answered with its refusal."""
@@ -457,7 +456,9 @@ class ProduceWriter:
         return None
 
     def _needs_rest(self, batch: Batch, begun_ns: int) -> bool:
-        if batch.topic_id in self._streams and not self._broker.quotas.topics.full:
+        key = TopicPartitionId(TopicId(batch.topic_id), batch.partition)
+        partition = self._broker.partitions_by_id.get(key)
+        if partition is None or not (partition.is_queue or self._broker.quotas.topics.full):
             return False
         worked_ns = self._now_ns() - begun_ns
         self._rest_ms = worked_ns // _WORKED_NS_PER_RESTED_MS

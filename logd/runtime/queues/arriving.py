@@ -23,25 +23,25 @@ class Arriving:
 
     def __init__(self, on_empty: Callable[[], None]) -> None:
         self._on_empty = on_empty
-        self._line: deque[Pausing[None]] = deque()
+        self.line: deque[Pausing[None]] = deque()
 
     def __bool__(self) -> bool:
-        return bool(self._line)
+        return bool(self.line)
 
     def add(self, work: Pausing[None]) -> None:
-        if not self._line:
+        if not self.line:
             asyncio.get_running_loop().call_soon(self._step)
-        self._line.append(work)
+        self.line.append(work)
 
     def then(self, call: Callable[[Unpack[Ts]], None], *arguments: *Ts) -> None:
         """Make the call behind all that is in line, which is usually at once."""
-        if self._line:
-            self._line.append(_later(call, *arguments))
+        if self.line:
+            self.line.append(_later(call, *arguments))
         else:
             call(*arguments)
 
     def _step(self) -> None:
-        line = self._line
+        line = self.line
         try:
             while line:
                 for _ in line[0]:

@@ -30,7 +30,7 @@ from logd.runtime.queues.inspection import Inspection
 from logd.runtime.queues.intake import Intake, Unchecked, is_crowded, is_paced, pauses
 from logd.runtime.queues.job_terms import check_claims
 from logd.runtime.queues.loading import freezing_turn
-from logd.runtime.queues.options import options_of
+from logd.runtime.queues.options import has_plain_jobs, options_of
 from logd.runtime.queues.results import ResultMemory
 from logd.runtime.queues.roles import (
     MOVED_AT_ONCE,
@@ -228,6 +228,18 @@ class QueueCoordinator:
             self._intake.add(partition, Unchecked(steps, partial(self._append, *terms), reply))
         else:
             self._append(partition, records, header, options, leader_epoch, acks, reply)
+
+    def may_gather(self, partition: Partition, batch: bytes) -> bool:
+        """Whether `submit` would only queue this batch, so that an inlet may do it instead."""
+        driver = self._drivers.running.get((partition.topic, partition.id.partition))
+        return (
+            driver is not None
+            and driver.partition is partition
+            and driver.takes_jobs_at_once
+            and partition not in self._intake.waiting
+            and not self.budget.is_low
+            and has_plain_jobs(batch)
+        )
 
     def state_by_queue(self) -> Counter[str]:
         """The bytes of each loaded queue, as last measured."""

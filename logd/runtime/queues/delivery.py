@@ -11,16 +11,14 @@ from operator import attrgetter
 from typing import Final
 
 from logd_wire import (
-    Buffer,
     RecordView,
     WireRecord,
     decode_batch,
     encode_batch,
     iter_headers,
     iter_records,
-    read_header,
 )
-from logd_wire.batch import CODEC_MASK, stamp
+from logd_wire.batch import CODEC_MASK, CONTROL_BIT
 from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import KIB, MIB
 
@@ -39,16 +37,16 @@ _READ_BYTES_MAX: Final = 256 * KIB
 _SCATTERED_INLINE_MAX: Final = 16
 #: Fewer jobs in a row are taken from the batch that the reader keeps.
 RUN_JOBS_MIN: Final = 128
-#: Of the batches whose jobs are kept from their arrival to their delivery.
+#: Of the batches from which a frame is made at once.
 FRESH_BYTES_MAX: Final = 32 * KIB
 _FIELDS: Final = attrgetter(*WireRecord._fields)
+_OFFSET: Final = attrgetter("offset")
 
 
 class JobReader:
     """A reader of the records of one partition's jobs.
 
-    It keeps the batch that it decoded last, because the next job is usually in it, and new jobs
-    that are about to be delivered.
+    It keeps the batch that it decoded last, because the next job is usually in it.
     """
 
     def __init__(self, partition: Partition, disk: Disk) -> None:
@@ -56,60 +54,29 @@ class JobReader:
         self._disk = disk
         # Replaced, never changed: several threads may read it.
         self._kept: Mapping[int, RecordView] = {}
-        self._used = self._outlasts_tick = False
-        #: New jobs: batches and their counts by first offset, and the records of divided batches.
-        self._whole: dict[int, Frame] = {}
-        self._fresh: dict[int, RecordView] = {}
-        self._fresh_bytes = 0
+        self._used = False
 
     @property
     def keeps_batch(self) -> bool:
-        return bool(self._kept or self._whole or self._fresh)
+        return bool(self._kept)
 
     def tick(self) -> None:
-        """Free the new jobs unless `keep` spares them, and the batch unless it is in use."""
-        if not self._outlasts_tick:
-            self._whole.clear()
-            self._fresh.clear()
+        """Free the batch unless it is in use."""
         if not self._used:
             self._kept = {}
-        self._used = self._outlasts_tick = False
-
-    def keep(self, batch: Buffer, base_offset: int) -> None:
-        """Keep the jobs of a small, uncompressed batch that is just written."""
-        size = len(batch) + (self._fresh_bytes if self._whole or self._fresh else 0)
-        # Their leases may still wait for a commit then. Many batches would take later ones' room.
-        self._outlasts_tick = size <= max(FRESH_BYTES_MAX // 4, len(batch))
-        is_restamped = self._partition.config.uses_append_time
-        if size > FRESH_BYTES_MAX or is_restamped:
-            return
-        if (header := read_header(batch)).attributes & CODEC_MASK:
-            return
-        self._fresh_bytes = size
-        if header.attributes or header.base_offset or header.base_timestamp < 0:
-            # No frame has such a header.
-            self._divide(base_offset, batch)
-        else:
-            self._whole[base_offset] = bytes(batch), header.records_count
-
-    def _divide(self, base_offset: int, batch: Buffer) -> None:
-        try:
-            for record in decode_batch(stamp(batch, base_offset, 0), verify=False):
-                self._fresh[record.offset] = record
-        except LogdError:
-            # Reading it from the log tells what is wrong.
-            return
+        self._used = False
 
     def cached_frame(self, offsets: Sequence[int]) -> Frame | None:
-        """See `Store.cached_frame`. A batch that is leased whole is its own frame."""
-        whole, fresh, first = self._whole, self._fresh, offsets[0]
-        if first in whole and list(offsets) == list(range(first, first + whole[first][1])):
-            return whole.pop(first)
-        for base_offset in list(filter(max(offsets).__ge__, whole)):
-            self._divide(base_offset, whole.pop(base_offset)[0])
-        if not all(map(fresh.__contains__, offsets)):
+        """See `Store.cached_frame`. New jobs are in the log's tail."""
+        tail, first, end = self._partition.tail, min(offsets), max(offsets) + 1
+        # A lease of a few jobs must not decode many others.
+        records_max = 4 * len(offsets) + 16
+        if tail is None or end - first > records_max:
             return None
-        return frame_of(map(fresh.pop, offsets))
+        found = tail.read(self._partition.log.active_segment, first, FRESH_BYTES_MAX, end)
+        if found is None or found[1] < end or len(found[0]) > FRESH_BYTES_MAX:
+            return None
+        return _frame_from(found[0], offsets, records_max)
 
     async def frame(self, offsets: Sequence[int], revisions: Mapping[int, Revision]) -> Frame:
         """See `Store.frame`."""
@@ -165,6 +132,29 @@ class JobReader:
                 if offset not in kept:
                     raise DataLossError(f"{self._partition.name} has no record at offset {offset}")
             yield kept[offset]
+
+
+def _frame_from(batches: bytes, offsets: Sequence[int], records_max: int) -> Frame | None:
+    """None: these batches need more work than the loop can spare, or an error to be told."""
+    records: list[WireRecord] = []
+    try:
+        for position, header in iter_headers(batches):
+            if header.attributes & CONTROL_BIT:
+                continue
+            if header.attributes & CODEC_MASK or header.records_count > records_max:
+                return None
+            is_frame = not (position or header.attributes) and header.base_timestamp >= 0
+            if is_frame and list(offsets) == list(range(header.base_offset, header.next_offset)):
+                return batches, len(offsets)
+            if len(offsets) >= RUN_JOBS_MIN:
+                return None
+            records += decode_batch(batches, position, verify=False)
+    except LogdError:
+        return None
+    by_offset = dict(zip(map(_OFFSET, records), records, strict=True))
+    if not all(map(by_offset.__contains__, offsets)):
+        return None
+    return frame_of(map(by_offset.__getitem__, offsets))
 
 
 def _gathered(view: LogView, offsets: Sequence[int]) -> list[WireRecord]:

@@ -30,6 +30,7 @@ from logd.queues.traffic import Traffic
 from logd.queues.work import Reply
 from logd.runtime.queues.link import Budget, Frame, Link
 from logd.runtime.queues.listeners import QueueListener
+from logd.runtime.queues.pace import Pace
 from logd.runtime.queues.results import ResultMemory, Results
 from logd.runtime.queues.turns import SETTLED_DELAY_MS, TurnScheduler
 from logd.runtime.writer.disk_driver import ClockNow
@@ -91,8 +92,8 @@ class Dispatcher:
     # Without slots, more than 30 attributes slow every access and call.
     __slots__ = (
         "__dict__", "_appended", "_callers", "_committed", "_due_ms", "_followed_until_ms",
-        "_holds_settlements", "_links", "_listeners", "_loop", "_may_hold_long", "_readers",
-        "_request_tick", "_scheduler", "_store", "_timer", "_timer_ms", "_uncommitted",
+        "_holds_settlements", "_links", "_listeners", "_loop", "_may_hold_long", "_pace",
+        "_readers", "_request_tick", "_scheduler", "_store", "_timer", "_timer_ms", "_uncommitted",
         "_unwritten", "_woken", "_worked", "cached_frame", "clock", "closed", "frame",
         "is_blocked", "led_ms", "purged_ms", "queue", "results", "traffic", "turn_work",
     )  # fmt: skip
@@ -119,6 +120,7 @@ class Dispatcher:
         self.purged_ms: int | None = None
         self._store = store
         self._request_tick = request_tick
+        self._pace = Pace()
         self._listeners: list[QueueListener] = []
         self.frame, self.cached_frame = store.frame, store.cached_frame
         self._loop = asyncio.get_running_loop()
@@ -168,12 +170,21 @@ class Dispatcher:
             if not self._unwritten:
                 self._scheduler.add(self)
 
-    def arrived(self) -> None:
-        """The queue has taken a producer's batch."""
-        if self.queue.may_decide_on_arrivals:
-            self.wake()
+    def arrived(self, *, may_wait: bool = False) -> None:
+        """The queue has taken jobs. `may_wait`: their producer's answer needs no turn."""
+        now_ms = self.clock.monotonic_ms()
+        if not self.queue.may_decide_on_arrivals:
+            self._wake_within(ARRIVED_DELAY_MS, now_ms)
+        elif may_wait and (wait_ms := self._pace.arrived(now_ms)) and self._may_gather(now_ms):
+            self._pace.is_gathering = True
+            self._wake_within(wait_ms, now_ms)
         else:
-            self._wake_within(ARRIVED_DELAY_MS, self.clock.monotonic_ms())
+            self.wake()
+
+    def _may_gather(self, now_ms: int) -> bool:
+        """Not if somebody waits for the ends of jobs, or if waiting jobs take others' room."""
+        is_followed = now_ms < max(self.results.expected_until_ms, self._followed_until_ms)
+        return not (is_followed or self.results.waiters or self.queue.config.is_bounded)
 
     def _wake_within(self, wait_ms: int, now_ms: int) -> None:
         if self._due_ms <= now_ms:
@@ -247,6 +258,7 @@ class Dispatcher:
         turns, replies = queue.flush(everything=everything)
         self._appended += len(turns)
         self.traffic.note(now_ms)
+        self._pace.turned(now_ms)
         work = queue.state.work
         self.turn_work, self._worked = _TURN_WORK + work - self._worked, work
         self._scheduler.release(self)
@@ -423,6 +435,8 @@ class Dispatcher:
         # A worker sends no third frame of answers before its first is confirmed.
         is_first = not queue.has_decided
         queue.on_frame(session, frame, now_ms, self.clock.wall_ms())
+        if self._pace.is_gathering and not at_once and (frame.only_settles or frame.only_offers):
+            return
         if queue.state.waiting:
             self.wake()
         elif not frame.only_settles:

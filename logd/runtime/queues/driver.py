@@ -16,6 +16,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import Final
 
 from logd_wire import Buffer, read_header
@@ -24,6 +25,7 @@ from logd_wire.limits import MIB
 
 from logd.metadata import ClusterImage
 from logd.model.queue_config import QueueConfig
+from logd.native import compiled
 from logd.queues import checkpoint
 from logd.queues.arrivals import Options
 from logd.queues.footprint import state_bytes
@@ -77,6 +79,7 @@ _WANTED_BYTES_PER_MS: Final = 256
 
 #: Gets the partition and the dispatcher of a queue that is loaded, before its first turn.
 LoadListener = Callable[[Partition, Dispatcher], None]
+_SIZE: Final = attrgetter("size")
 _Written = tuple[Buffer, Appended, Options | None]
 
 
@@ -144,6 +147,13 @@ class QueueDriver(Leadership[Dispatcher]):
             return False
         is_kept = self._alarm is not None or dispatcher.queue.state.work == self._since.work
         return is_kept and not self._since.under_way
+
+    @property
+    def takes_jobs_at_once(self) -> bool:
+        """Whether the next batch will be in the queue as soon as it is written."""
+        if self._machine is None or self.arriving.line:
+            return False
+        return not self.incoming or max(map(_SIZE, self.incoming)) <= ARRIVING_AT_ONCE
 
     def dispatcher(self) -> Dispatcher:
         """Raises NotCoordinatorError, CoordinatorLoadingError, or why the log cannot be loaded."""
@@ -248,6 +258,11 @@ class QueueDriver(Leadership[Dispatcher]):
             else:
                 self.arriving.then(self._take, dispatcher, batch, appended, options)
 
+    def on_run_written(self, run: compiled.Run) -> None:
+        self._since.log_bytes += run.size
+        first, end = run.base_offset, run.next_offset
+        self.on_written(b"", Appended(first, end, run.append_ms, False), Options(end - first))
+
     def _take(
         self, dispatcher: Dispatcher, batch: Buffer, appended: Appended, options: Options | None
     ) -> None:
@@ -257,9 +272,7 @@ class QueueDriver(Leadership[Dispatcher]):
             self._arrive(dispatcher.queue, batch, appended, options)
         except Exception as error:
             self.on_failure(error)
-        if dispatcher.queue.sessions.with_capacity:
-            self.reader.keep(batch, appended.base_offset)
-        dispatcher.arrived()
+        dispatcher.arrived(may_wait=options is not None and not options.may_have_duplicates)
 
     def _arrive_in_parts(
         self, dispatcher: Dispatcher, first: int, options: Options

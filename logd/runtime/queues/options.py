@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from hashlib import blake2b
-from operator import sub
+from operator import itemgetter, sub
 from typing import Final
 
 from logd_wire import (
@@ -18,7 +18,7 @@ from logd_wire import (
 )
 from logd_wire.batch import CODEC_MASK
 from logd_wire.compression import decompress
-from logd_wire.errors import InvalidRecordError
+from logd_wire.errors import InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_HEADER_BYTES
 
 from logd.model.queue_config import QUORUM, QUORUM_PRIORITY_MAX, QueueConfig
@@ -50,6 +50,9 @@ _OPTION: Final = re.compile(
 _TASK: Final = re.compile(job_headers.NAME.encode())
 _QUORUM_OPTION: Final = re.compile(rb"-priority")
 _PLACEMENTS: Final[dict[bytes | None, str]] = {each.encode(): each.value for each in Placement}
+#: The byte of a batch's header that has its codec.
+_CODEC_AT: Final = 22
+_KEY: Final = itemgetter(1)
 #: Name, value, and the rule that the value breaks.
 _BadHeader = tuple[str, bytes | None, str]
 
@@ -74,6 +77,16 @@ def options_of(batch: Buffer, config: QueueConfig, header: BatchHeader | None = 
     if config.max_length_bytes >= 0:
         options.sizes = list(map(body_bytes, iter_records(batch)))
     return options
+
+
+def has_plain_jobs(batch: bytes) -> bool:
+    """Whether the records of a verified batch decode, and have neither keys nor options."""
+    if batch[_CODEC_AT] & CODEC_MASK or _OPTION.search(batch) or _QUORUM_OPTION.search(batch):
+        return False
+    try:
+        return set(map(_KEY, iter_keys(batch, verify=False))) == {None}
+    except LogdError:
+        return False
 
 
 def key_hash(key: bytes | None) -> int:

@@ -426,6 +426,12 @@ class Partition(Replica):
             raise end_unknown(self.name)
 
 
+def _looks_at_each_job(config: TopicConfig) -> bool:
+    """Whether it is a queue that may refuse even the jobs that `takes_jobs` lets an inlet take."""
+    queue = config.queue
+    return queue is not None and (queue.is_bounded or config.compacts or bounds_ages(config))
+
+
 class Rule(NamedTuple):
     """A condition on batches, in those states of a partition in which it `applies`."""
 
@@ -444,6 +450,7 @@ RULES: Final = (
     Rule(lambda _: True, lambda it, offer: it.check_epoch(offer.leader_epoch), is_compiled=True),
     Rule(lambda it: len(it.state.isr) < it.min_isr, Partition._refuse_all_acks),
     Rule(lambda _: True, Partition._verify, is_compiled=True),
-    # A queue reads each batch, and none may pass those that the compressor holds.
-    Rule(lambda it: it.is_queue or it._uses_compressor, None),
+    Rule(lambda it: _looks_at_each_job(it.config), None),
+    # No batch may pass those that the compressor holds.
+    Rule(lambda it: it._uses_compressor, None),
 )

@@ -255,7 +255,7 @@ class DiskDriver:
     def _queue_run(self, target: WrittenLog, run: compiled.Run) -> None:
         queued = GatheredRun(target, run, self.calendar_ms)
         target.appended_bytes += run.size
-        if target.checks_records:
+        if queued.needs_checks:
             queued.split()
         if run.size <= self.shortage.room or len(run) == 1:
             self.submit(queued)

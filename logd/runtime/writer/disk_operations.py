@@ -60,6 +60,10 @@ class Decider(Protocol):
         """Its `WriteListener`."""
         ...
 
+    def on_run_written(self, run: compiled.Run) -> None:
+        """In place of `on_written`, for all the batches that it has let an inlet gather."""
+        ...
+
     def decision_before_sync(self) -> Decide | None:
         """Asked before producers' batches are written. The function that it returns is called after
         `on_written`, and the decision that it appends shares their sync."""
@@ -242,6 +246,14 @@ class QueuedAppend:
                     self.entries.append(entry)
         return passed
 
+    def tell_listeners(self) -> None:
+        if not self.results:
+            return
+        for (batch, _, _, _, options), result in zip(self.entries, self.results, strict=True):
+            if not result.duplicate:
+                for listener in tuple(self.target.write_listeners):
+                    listener(batch, result, options)
+
     def answer_refused(self) -> None:
         if not self._unanswered:
             return
@@ -411,16 +423,9 @@ def announce_appends(operations: Iterable[Operation]) -> None:
             target = each.target
             if each.refused:
                 each.answer_refused()
-            if target.write_listeners and each.results:
-                _tell_listeners(each)
+            if target.write_listeners:
+                each.tell_listeners()
             if not target.sync_before_ack:
                 unsynced[target] = None
     for target in unsynced:
         target.published()
-
-
-def _tell_listeners(run: QueuedAppend) -> None:
-    for (batch, _, _, _, options), result in zip(run.entries, run.results, strict=True):
-        if not result.duplicate:
-            for listener in tuple(run.target.write_listeners):
-                listener(batch, result, options)

@@ -51,17 +51,27 @@ class GatheredRun(QueuedAppend):
         self.count, self.gathered = len(entries), None
 
     @property
+    def needs_checks(self) -> bool:
+        """A queue has checked its records before it let them be gathered."""
+        return self.target.checks_records and not self.target.is_queue
+
+    @property
     def suits_tail(self) -> bool:
-        return super().suits_tail if self.gathered is None else not self.target.checks_records
+        return super().suits_tail if self.gathered is None else not self.needs_checks
 
     def enter_tail(self, tail: compiled.Tail, *, is_journaled: bool) -> bool:
         if self.gathered is None:
             return super().enter_tail(tail, is_journaled=is_journaled)
-        if tail.append(self.gathered, self.leader_epoch, is_journaled) is None:
-            return False
-        if self.target.write_listeners:
-            self.split()
-        return True
+        return tail.append(self.gathered, self.leader_epoch, is_journaled) is not None
+
+    def tell_listeners(self) -> None:
+        run, target = self.gathered, self.target
+        if run is not None and target.decider is not None and len(target.write_listeners) == 1:
+            if run.next_offset:
+                target.decider.on_run_written(run)
+            return
+        self.split()
+        super().tell_listeners()
 
     def perform(self, now_ms: int) -> None:
         self.split()

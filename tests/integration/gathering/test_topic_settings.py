@@ -80,7 +80,7 @@ IRRELEVANT = {
     "errors.deadletterqueue.group.enable": "Only the writer of dead letters checks it.",
     "mirror.complete.ms": "It only reports a mirror's progress.",
     **{
-        each.name: "Python admits each batch of a queue, as the trial of `queue` shows."
+        each.name: "test_jobs.py has those that refuse jobs. The queue's machine reads the others."
         for each in QUEUE_SETTINGS
         if each.name != "queue"
     },

@@ -1,16 +1,18 @@
-"""What a consumer without a prefetch limit tells its queue, and how long new jobs are kept."""
+"""What a consumer without a prefetch limit tells its queue, and where new jobs come from."""
 
 import asyncio
-from types import SimpleNamespace
 
 import pytest
-from logd_wire import WireRecord, decode_batch, encode_batch
+from logd_wire import WireRecord, decode_batch
 
 from logd.model.work import LEASES_MAX
 from logd.queues.queue import Queue
-from logd.runtime.queues.delivery import JobReader
 from logd.testing import run
+from tests.integration.jobs.scenes import in_memory
+from tests.integration.runtime.test_idle_queues import calls_in, drivers_of
+from tests.support.flows import Queues
 from tests.support.message_client import Client
+from tests.support.needs import compiled_only
 
 
 @pytest.mark.parametrize(("settings", "reports"), [({}, 0), ({"rate": "100/1s"}, 1)])
@@ -52,59 +54,37 @@ def test_a_consumer_that_never_acknowledges_gets_a_backlog_without_waiting_for_h
     run(scenario)
 
 
-def test_a_new_job_outlasts_a_tick_during_its_commit_and_is_freed_by_the_next():
-    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
-    batch = encode_batch([WireRecord(0, 1, None, b"a")])
-    reader.keep(batch, 7)
-    reader.keep(batch, 8)
-    reader.tick()
-    assert reader.cached_frame([7]) == (batch, 1)
-    reader.tick()
-    assert not reader.keeps_batch
+async def reader_with_two_batches(cluster):
+    """Returns it with the offsets of their six jobs, whose values are 0 to 5."""
+    queues, offsets = await Queues(cluster).create("q"), []
+    # The first batch of a segment enters no tail.
+    await queues.add("q", WireRecord(0, 1, None, b""))
+    for first in (0, 3):
+        added = await queues.add(
+            "q", *(WireRecord(0, 1, None, b"%d" % (first + n)) for n in range(3))
+        )
+        offsets += range(added.base_offset, added.base_offset + 3)
+        await queues.jobs("q", "waiting")
+    (driver,) = drivers_of(cluster.process)
+    return driver.reader, offsets
 
 
-def test_a_larger_batch_outlasts_a_tick_only_if_it_is_kept_alone():
-    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
-    batch = encode_batch([WireRecord(0, 1, None, bytes(12_000))])
-    reader.keep(batch, 7)
-    reader.tick()
-    assert reader.cached_frame([7]) == (batch, 1)
-    reader.keep(batch, 8)
-    reader.keep(batch, 9)
-    reader.tick()
-    assert not reader.keeps_batch
+@compiled_only
+@in_memory
+async def test_only_a_batch_that_is_leased_whole_is_not_encoded_again(cluster):
+    reader, offsets = await reader_with_two_batches(cluster)
+    for some, encodings in ((offsets[3:], 0), (offsets[3:5], 1)):
+        with calls_in("/runtime/queues/") as calls:
+            assert reader.cached_frame(some)[1] == len(some)
+        assert calls["frame_of"] == encodings
 
 
-def reader_with_two_batches(**options):
-    """Of the jobs 10 to 12 and 14 to 16, whose values are their offsets."""
-    reader = JobReader(SimpleNamespace(config=SimpleNamespace(uses_append_time=False)), None)
-    for first in (10, 14):
-        start = options.get("base_offset", 0)
-        records = [WireRecord(start + n, 1, None, b"%d" % (first + n)) for n in range(3)]
-        reader.keep(batch := encode_batch(records, **options), first)
-    return reader, batch
-
-
-def test_a_batch_that_is_leased_whole_is_not_encoded_again():
-    reader, last = reader_with_two_batches()
-    reader.cached_frame([10])
-    assert reader.cached_frame([14, 15, 16])[0] is last
-
-
-@pytest.mark.parametrize("base_offset", [0, 5])
-@pytest.mark.parametrize(
-    "leases",
-    [
-        [[14, 15, 16], [10, 11, 12]],
-        [[10, 12, 11], [16, 15, 14]],
-        [[10], [11, 12, 14], [15, 16]],
-        [[10, 11, 12, 14, 15, 16]],
-    ],
-)
-def test_new_jobs_come_from_memory_however_they_are_leased(leases, base_offset):
-    reader, _ = reader_with_two_batches(base_offset=base_offset)
-    for offsets in leases:
-        frame, count = reader.cached_frame(offsets)
-        assert [int(each.value) for each in decode_batch(frame)] == offsets
-        assert count == len(offsets)
-    assert not reader.keeps_batch
+@compiled_only
+@in_memory
+async def test_new_jobs_come_from_memory_however_they_are_leased(cluster):
+    reader, offsets = await reader_with_two_batches(cluster)
+    assert offsets[3] > offsets[2] + 1, "a turn lies between the batches"
+    for lease in ([3, 4, 5], [0, 1, 2], [0, 2, 1], [5, 0], [0], [1, 2, 3], [0, 1, 2, 3, 4, 5]):
+        frame, count = reader.cached_frame([offsets[each] for each in lease])
+        assert [int(each.value) for each in decode_batch(frame)] == lease
+        assert count == len(lease)
