@@ -14,6 +14,7 @@ from logd.native.produced import produced_header as produced_header
 from logd.native.producer_table import ProducerTable as ProducerTable
 from logd.native.pure_wide import remove_wide as remove_wide
 from logd.native.segment_runs import count_run as count_run
+from logd.native.segment_runs import stamp_run as stamp_run
 from logd.native.segment_runs import verify_run as verify_run
 from logd.native.socket_calls import receive as receive
 from logd.native.socket_calls import receive_into as receive_into
@@ -207,7 +208,6 @@ class Tails:
         on_evict: Callable[[Any], None],
         track: Callable[[Any], None],
         memory_bytes_max: int,
-        records_max: int,
     ) -> None: ...
     def begin(self, room: int, journal_file: int, now_ms: int, monotonic_ms: int, /) -> None:
         """Let tails append, with entries of at most `room` bytes, until `take_entries`."""

@@ -182,12 +182,11 @@ static PyObject *tails_evict_all(tails *self, PyObject *Py_UNUSED(none))
 
 static PyObject *tails_new(PyTypeObject *type, PyObject *args, PyObject *named)
 {
-    static char *keys[] = {"on_ready", "on_evict", "track", "memory_bytes_max", "records_max",
-                           NULL};
+    static char *keys[] = {"on_ready", "on_evict", "track", "memory_bytes_max", NULL};
     PyObject *on_ready, *on_evict, *track;
-    long long memory_bytes_max, records_max;
-    if (!PyArg_ParseTupleAndKeywords(args, named, "OOOLL", keys, &on_ready, &on_evict, &track,
-                                     &memory_bytes_max, &records_max))
+    long long memory_bytes_max;
+    if (!PyArg_ParseTupleAndKeywords(args, named, "OOOL", keys, &on_ready, &on_evict, &track,
+                                     &memory_bytes_max))
         return NULL;
     tails *self = (tails *)type->tp_alloc(type, 0);
     if (self == NULL)
@@ -197,7 +196,6 @@ static PyObject *tails_new(PyTypeObject *type, PyObject *args, PyObject *named)
     self->on_evict = Py_NewRef(on_evict);
     self->track = Py_NewRef(track);
     self->memory_bytes_max = memory_bytes_max;
-    self->records_max = records_max;
     if (!(self->ready = PyList_New(0)) || !(self->delayed = PyList_New(0))
         || !(self->kept = PyList_New(0)) || !(self->resting = PyList_New(0))
         || !(self->calls = PyList_New(0)))

@@ -11,6 +11,7 @@ static PyMethodDef functions[] = {
     {"pass_visible", native_pass_visible, METH_VARARGS, NULL},
     {"ledger_lines", native_ledger_lines, METH_O, NULL},
     {"produced_header", native_produced_header, METH_O, NULL},
+    {"stamp_run", native_stamp_run, METH_VARARGS, NULL},
     {"verify_run", native_verify_run, METH_VARARGS, NULL},
     {"count_run", native_count_run, METH_VARARGS, NULL},
     {"receive", native_receive, METH_VARARGS, NULL},
@@ -78,7 +79,7 @@ PyMODINIT_FUNC PyInit__compiled(void)
         && (add_type_of(module, &key_map_spec) < 0
             || add_type_of(module, &producer_table_spec) < 0))
         Py_CLEAR(module);
-    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 7) < 0)
+    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 8) < 0)
         Py_CLEAR(module);
     return module;
 }

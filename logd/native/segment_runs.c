@@ -21,7 +21,7 @@ static int add_index_entry(segment_counters *to, long long base_offset)
     return PyErr_Occurred() ? -1 : 0;
 }
 
-int count_batches(const counting *into, span stored, int64_t append_ms)
+int count_batches(const log_end *into, span stored, int64_t append_ms)
 {
     segment_counters *to = into->segment;
     to->sidecars_stale = 1;
@@ -91,16 +91,13 @@ PyObject *native_verify_run(PyObject *Py_UNUSED(module), PyObject *args)
 
 PyObject *native_count_run(PyObject *Py_UNUSED(module), PyObject *args)
 {
-    counting into = {0};
+    log_end into = {0};
     Py_buffer run;
-    long long append_ms, base_offset, interval, producers_max = 0;
+    long long append_ms;
     if (!PyArg_ParseTuple(args, "O!y*LLL|OO!L", &segment_counters_type, &into.segment, &run,
-                          &append_ms, &base_offset, &interval, &into.producers, &PyDict_Type,
-                          &into.open_transactions, &producers_max))
+                          &append_ms, &into.base_offset, &into.interval, &into.producers,
+                          &PyDict_Type, &into.open_transactions, &into.producers_max))
         return NULL;
-    into.base_offset = base_offset;
-    into.interval = interval;
-    into.producers_max = producers_max;
     const uint8_t *end = run.buf;
     for (int64_t rest = run.len; rest >= FIXED_BYTES; rest -= size_of(end), end += size_of(end))
         if (size_of(end) < FIXED_BYTES || size_of(end) > rest)

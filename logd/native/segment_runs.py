@@ -1,4 +1,4 @@
-"""The compiled way to count many stored batches, for a follower's catch-up and for a recovery.
+"""The compiled way to store many batches in one write, and to count them in a recovery.
 
 A run is adjacent batches that only continue their segment. It ends before one that is invalid,
 transactional, or beyond the bounds. Without the extension it is empty, and Python takes each batch.
@@ -15,9 +15,18 @@ from logd.native import IS_COMPILED
 from logd.native.counters import SegmentCounters
 from logd.native.producer_table import ProducerTable
 
-__all__ = ["count_run", "verify_run"]
+__all__ = ["count_run", "stamp_run", "verify_run"]
 
 if TYPE_CHECKING or not IS_COMPILED:
+
+    def stamp_run(
+        _batches: list[Buffer], _start: int, _end: tuple[object, ...], _now_ms: int, /
+    ) -> tuple[bytes, int]:
+        """Join and stamp the producers' batches from `_start` on that pass the checks of a tail.
+
+        `_end` is a `GrowingLog.tail_end`. Returns the run, and the number of its batches.
+        """
+        return b"", 0
 
     def verify_run(
         _batches: bytes,
@@ -47,4 +56,4 @@ if TYPE_CHECKING or not IS_COMPILED:
         raise AssertionError("there is no run without the extension")
 
 else:
-    from logd.native._compiled import count_run, verify_run
+    from logd.native._compiled import count_run, stamp_run, verify_run

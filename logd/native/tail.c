@@ -74,7 +74,7 @@ static PyObject *end_append(tail *self, int result)
     if (self->role == LEADER && self->is_journaled && self->shipped_end == self->appended_from
         && note_shippable(self) < 0)
         return NULL;
-    return PyLong_FromLongLong(self->end_segment->last_append_ms);
+    return PyLong_FromLongLong(self->end.segment->last_append_ms);
 }
 
 static PyObject *tail_append(tail *self, PyObject *args)

@@ -78,8 +78,8 @@ int reserve_memory(tail *it, size_t size, size_t batches)
 {
     tails *all = it->all;
     const int continues = it->segment == NULL
-                          || (it->segment == (PyObject *)it->end_segment
-                              && (!marks_count(it) || end_position(it) == it->end_segment->size));
+                          || (it->segment == (PyObject *)it->end.segment
+                              && (!marks_count(it) || end_position(it) == it->end.segment->size));
     if (require(continues, "Python has a tail forget its memory before it changes the segment") < 0)
         return -1;
     if (it->bytes.size > KEPT_BYTES)
@@ -93,11 +93,11 @@ int reserve_memory(tail *it, size_t size, size_t batches)
         return -1;
     it->is_kept = 1;
     if (it->segment == NULL) {
-        if (PyObject_SetAttr((PyObject *)it->end_segment, names.tail, (PyObject *)it) < 0)
+        if (PyObject_SetAttr((PyObject *)it->end.segment, names.tail, (PyObject *)it) < 0)
             return -1;
-        it->segment = Py_NewRef(it->end_segment);
-        it->written = it->end_segment->size;
-        it->plain_offset = it->next_offset = it->end_segment->next_offset;
+        it->segment = Py_NewRef(it->end.segment);
+        it->written = it->end.segment->size;
+        it->plain_offset = it->next_offset = it->end.segment->next_offset;
     }
     const int failed = (bytes > it->bytes.capacity && resize(it, &it->bytes, bytes) < 0)
                        || (marks > it->marks.capacity && resize(it, &it->marks, marks) < 0);

@@ -14,6 +14,8 @@ enum {
     /* `ENTRY` of logd/storage/journal_format.py begins with the key. */
     KEY_BYTES = 20,
     ENTRY_BYTES = 48,
+    /* `STAGED_BYTES_MAX` of logd/storage/sync.py. More is cheaper to sync than to copy. */
+    JOURNALED_BYTES_MAX = 32 * 1024,
     CHAINS = 4096,
 };
 
@@ -26,10 +28,12 @@ typedef struct {
     uint32_t position, trims;
 } mark;
 
-/* The numbers of `GrowingLog.tail_end`, in their order. */
+/* Where a log goes on, and how far: `GrowingLog.tail_end`, in its order. */
 typedef struct {
-    int64_t offset_max, position_max, interval, leader_epoch, base_offset;
-    int64_t roll_at_ms, ahead_ms_max, producers_max, stamps_time;
+    segment_counters *segment;
+    PyObject *producers, *open_transactions;
+    long long base_offset, interval, producers_max;
+    long long offset_max, position_max, leader_epoch, roll_at_ms, ahead_ms_max, stamps_time;
 } log_end;
 
 /* `TailTerms` of logd/runtime/replicas/tail_terms.py, in its order. */
@@ -57,7 +61,7 @@ typedef struct {
     /* The commit under way: its entries for the frame, and an `unsynced` for each. */
     buffer entries, unsynced;
     long long room, now_ms, monotonic_ms, journal_file, new_producers;
-    long long open_bytes, open_batches, memory_bytes, memory_bytes_max, owed_bytes, records_max;
+    long long open_bytes, open_batches, memory_bytes, memory_bytes_max, owed_bytes;
     /* What makes a date of an append time, as of the last commit. */
     long long calendar_offset_ms;
     long long appended_batches, delayed_runs, shipped_chunks, reads;
@@ -135,10 +139,10 @@ struct tail {
     /* The gathered batches that no commit has taken, or the frame with a follower's chunk. */
     run *open;
     PyObject *chunk;
-    /* While it is armed: what `end` speaks of. */
+    /* While it is armed, it owns the objects of `end`, which holds while the log has `version`. */
     log_counters *log;
-    segment_counters *end_segment;
-    PyObject *producers, *open_transactions;
+    log_end end;
+    int64_t version;
     /* The segment of the batches in memory; NULL without any. */
     PyObject *segment;
     /* A leader's durable runs that wait for the high watermark; a follower's reply to a chunk. */
@@ -157,9 +161,6 @@ struct tail {
     /* The file has all below `written`. From `plain_offset` on, each offset has a record that
      * clients may see. */
     int64_t next_offset, written, plain_offset;
-    /* It holds while the log has this version. */
-    log_end end;
-    int64_t version;
     /* The base offset of its last append. */
     int64_t appended_from;
 
@@ -177,8 +178,8 @@ struct tail {
     uint8_t key_bytes[KEY_BYTES];
 };
 #define TAIL_OBJECTS(DO) \
-    DO(all) DO(owner) DO(key) DO(traffic) DO(open) DO(chunk) DO(log) DO(end_segment) \
-    DO(producers) DO(open_transactions) DO(segment) DO(waiting) DO(reply) DO(receiver)
+    DO(all) DO(owner) DO(key) DO(traffic) DO(open) DO(chunk) DO(log) DO(end.segment) \
+    DO(end.producers) DO(end.open_transactions) DO(segment) DO(waiting) DO(reply) DO(receiver)
 
 /* The cursors of one connection or stream. */
 typedef struct {
@@ -296,19 +297,13 @@ static inline int require(int holds, const char *invariant)
 }
 
 /* segment_runs.c */
-/* Where batches are counted. The objects are borrowed, and `producers` may be NULL. */
-typedef struct {
-    segment_counters *segment;
-    PyObject *producers, *open_transactions;
-    int64_t base_offset, interval, producers_max;
-} counting;
-/* For verified batches that continue the segment and its epoch. */
-int count_batches(const counting *into, span stored, int64_t append_ms);
+/* For verified batches that continue the segment and its epoch. `producers` may be NULL. */
+int count_batches(const log_end *into, span stored, int64_t append_ms);
 PyObject *native_verify_run(PyObject *module, PyObject *args);
 PyObject *native_count_run(PyObject *module, PyObject *args);
 
 /* tail_memory.c */
-/* Makes room for so many bytes and batches of `end_segment`. 0: the budget has none. */
+/* Makes room for so many bytes and batches of `end.segment`. 0: the budget has none. */
 int reserve_memory(tail *it, size_t size, size_t batches);
 /* Whole batches from the one that holds `offset`, below `limit`: one, and more within `bytes_max`.
  * Empty if that one is not in memory. `first` and `last` get their marks. */
@@ -337,6 +332,26 @@ int call_back(tails *all);
 int touch_cursor(cursor *it);
 void untouch_cursor(cursor *it);
 int touch_cursors(tail *it);
+
+/* continuing.c */
+/* Batches that have been found to continue a log. */
+typedef struct {
+    const log_end *end;
+    int is_copy, bits;
+    uint64_t number;
+    int64_t count, size, offset, new_producers;
+} continuing;
+/* The objects are borrowed. */
+int read_log_end(PyObject *tuple, log_end *into);
+/* 0: no batch continues the log at this time. `count_max` bounds those that will be checked. */
+int begin_check(continuing *it, const log_end *end, int is_copy, int64_t now_ms, int64_t count_max);
+/* Whether the first batch of `bytes` continues the others. 0 may come with an exception. */
+int continues(continuing *it, span bytes);
+/* Whether the new producers could make the log forget another of the same batches. */
+int displaces_any(const continuing *it);
+/* Returns the offset behind the batch. */
+int64_t stamp(uint8_t *batch, int64_t offset, const log_end *end);
+PyObject *native_stamp_run(PyObject *module, PyObject *args);
 
 /* tail_append.c */
 void disarm(tail *it);

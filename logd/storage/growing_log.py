@@ -27,14 +27,13 @@ from logd_wire.errors import (
 from logd_wire.timestamps import with_append_time
 
 from logd.native.counters import LogCounters
-from logd.native.producer_table import ProducerTable
-from logd.native.segment_runs import verify_run
+from logd.native.segment_runs import stamp_run, verify_run
 from logd.storage.config import LogConfig
 from logd.storage.epochs import LeaderEpochs, store_epochs
 from logd.storage.files import write_plain
 from logd.storage.journaling import Journaling
 from logd.storage.log_context import LogContext
-from logd.storage.open_transactions import OpenTransaction, OpenTransactions
+from logd.storage.open_transactions import OpenTransactions
 from logd.storage.planned_write import PlannedWrite
 from logd.storage.producers import KnownProducer, ProducerState
 from logd.storage.reader import LogView
@@ -52,6 +51,7 @@ from logd.storage.writing import (
     is_full,
     may_stay_open,
     next_date,
+    places_of,
     roll_is_due,
 )
 
@@ -286,55 +286,80 @@ class GrowingLog(LogCounters, ABC):
 
     def append_run(
         self,
-        batches: Sequence[Buffer],
+        batches: list[Buffer],
         headers: Sequence[BatchHeader],
         epoch: int,
         now_ms: int,
         *,
         date_ms: int | None = None,
     ) -> list[Appended | LogdError]:
-        """Return for each batch what `append` returns or refuses it with. Raises OSError."""
+        """Return for each batch what `append` returns or refuses it with. Raises OSError.
+
+        Adjacent ordinary batches share a write.
+        """
         results: list[Appended | LogdError] = []
-        # One search finds all producers that are not in memory.
-        self._producers.recall(each.producer_id for each in headers if each.producer_id >= 0)
-        for batch, it in zip(batches, headers, strict=True):
+        if self._producers.by_id.spilled:
+            # One search finds all producers that are not in memory.
+            self._producers.recall(each.producer_id for each in headers)
+        runs_fit = True
+        while (at := len(results)) < len(batches):
+            may_share = runs_fit and at + 1 < len(batches) and epoch == self.leader_epoch
+            end = self.tail_end(False) if may_share else None
+            run, count = stamp_run(batches, at, end, now_ms) if end else (b"", 0)
+            it, offset = headers[at], self.written_end
             try:
-                results.append(
-                    self.append(batch, it, leader_epoch=epoch, now_ms=now_ms, date_ms=date_ms)
-                )
-            except LogdError as error:
-                results.append(error)
-                if isinstance(error, StorageFullError):
+                if count:
+                    append_ms = self._add_run(run, now_ms)
+                    results += places_of(headers[at : at + count], offset, append_ms)
+                else:
+                    results.append(
+                        self.append(
+                            batches[at], it, leader_epoch=epoch, now_ms=now_ms, date_ms=date_ms
+                        )
+                    )
+            except StorageFullError as error:
+                # The first batches of a run may fit.
+                runs_fit = False
+                if not count:
+                    results.append(error)
                     # A smaller batch may fit, and is checked before the node hears of this refusal.
                     self._producers.note_refusal(
                         it.producer_id, it.producer_epoch, it.base_sequence
                     )
+            except LogdError as error:
+                results.append(error)
         return results
 
     def copy_run(self, batches: bytes, start: int, now_ms: int, offset_max: int) -> int:
         """As `append_stored` for the run at the byte `start`, in one write. Returns its size.
 
-        Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
+        Raises as `_add_run`.
         """
-        segment, producers, config = self._segments.active, self._producers, self._config
+        segment, producers = self._segments.active, self._producers
         if not self._continues_segment(now_ms):
             return 0
         offsets = self.written_end, min(segment.base_offset + RELATIVE_OFFSET_MAX, offset_max)
-        room = config.segment_bytes - segment.size
+        room = self._config.segment_bytes - segment.size
         size, spilled = verify_run(
             batches, start, *offsets, room, self.leader_epoch, producers.by_id
         )
         if size:
-            run, append_ms = (
-                memoryview(batches)[start : start + size],
-                max(now_ms, segment.last_append_ms),
-            )
             producers.recall(spilled)
-            self._writer.write(segment, (run,), size)
-            producers.count_run(segment, run, append_ms, config.index_interval_bytes)
-            self.written_end = segment.next_offset
-            self._version += 1
+            self._add_run(memoryview(batches)[start : start + size], now_ms)
         return size
+
+    def _add_run(self, run: bytes | memoryview, now_ms: int) -> int:
+        """Write and count stamped batches that continue the log. Returns their append time.
+
+        Raises StorageFullError (nothing was changed), and OSError (the log writes no more).
+        """
+        segment = self._segments.active
+        append_ms = max(now_ms, segment.last_append_ms)
+        self._writer.write(segment, (run,), len(run))
+        self._producers.count_run(segment, run, append_ms, self._config.index_interval_bytes)
+        self.written_end = segment.next_offset
+        self._version += 1
+        return append_ms
 
     def _continues_segment(self, now_ms: int) -> bool:
         """False: the next batch may do more than continue its segment and epoch."""
@@ -348,32 +373,31 @@ class GrowingLog(LogCounters, ABC):
             or roll_is_due(segment, self._config, now_ms)
         )
 
-    def tail_end(
-        self, is_journaled: bool
-    ) -> tuple[Segment, ProducerTable, dict[int, OpenTransaction], tuple[int, ...]] | None:
-        """What a tail needs in order to append in place of `append`; `log_end` in tails.h.
+    def tail_end(self, is_journaled: bool) -> tuple[object, ...] | None:
+        """What compiled code needs in order to append in place of `append`; `log_end` in tails.h.
 
         It holds until `_version` changes. None: the next batch may do more than continue the log,
         or an entry of the journal would not make it durable.
         """
         segment, producers, sync = self._segments.active, self._producers, self._sync
-        is_clean = self.durable_end == self.written_end and not (sync.dirty or sync.staged)
         if not self._continues_segment(segment.last_append_ms) or producers.ids_max <= 0:
             return None
-        if is_journaled and not (is_clean and sync.has_synced_names):
+        if is_journaled and (self.durable_end < self.written_end or not sync.is_clean):
             return None
-        end = (
+        return (
+            segment,
+            producers.by_id,
+            producers.transactions.by_producer,
+            segment.base_offset,
+            self._config.index_interval_bytes,
+            producers.ids_max,
             min(segment.base_offset + RELATIVE_OFFSET_MAX, INT64_MAX),
             self._config.segment_bytes,
-            self._config.index_interval_bytes,
             self.leader_epoch,
-            segment.base_offset,
             min(segment.first_append_ms + self._config.roll_ms, INT64_MAX),
             AHEAD_MS_MAX,
-            producers.ids_max,
             self._config.uses_append_time,
         )
-        return segment, producers.by_id, producers.transactions.by_producer, end
 
     @property
     def active_segment(self) -> Segment:

@@ -261,10 +261,11 @@ class ProducerState:
 
     def count_run(self, segment: Segment, run: Buffer, append_ms: int, index_interval: int) -> None:
         """As `Segment.add` and `record` for each batch of a verified run, after `recall`."""
-        before, own = self.cached, (self.by_id, self._open, max(self.ids_max, 0))
-        count_run(segment, run, append_ms, segment.base_offset, index_interval, *own)
+        table, base, ids_max = self.by_id, segment.base_offset, max(self.ids_max, 0)
+        before = len(table)
+        count_run(segment, run, append_ms, base, index_interval, table, self._open, ids_max)
         if self.idle:
-            self.idle.budget.room -= self.cached - before
+            self.idle.budget.room -= len(table) - before
 
     def record_marker(self, header: BatchHeader, offset: int, append_time_ms: int) -> None:
         """Remember a marker that was appended. An id without state stays without."""

@@ -97,6 +97,11 @@ class SyncState:
         #: Whether those two are equal: no new file's name waits for a sync of the directory.
         self.has_synced_names = True
 
+    @property
+    def is_clean(self) -> bool:
+        """Whether no byte and no name waits for a sync."""
+        return self.has_synced_names and not (self.dirty or self.staged)
+
     def check_usable(self) -> None:
         """Raise StorageFailedError once a write or sync has failed."""
         if self.failed:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader, Buffer
@@ -53,6 +53,16 @@ class AppendedWithTime(Appended):
         dated = tuple.__new__(cls, appended)
         dated.date_ms = date_ms
         return dated
+
+
+def places_of(headers: Iterable[BatchHeader], offset: int, append_ms: int) -> list[Appended]:
+    """Where batches lie that were appended together at `offset`."""
+    places = []
+    for header in headers:
+        next_offset = offset + header.last_offset_delta + 1
+        places.append(tuple.__new__(Appended, (offset, next_offset, append_ms, False)))
+        offset = next_offset
+    return places
 
 
 class BatchWriter:

@@ -159,7 +159,7 @@ class Rig:
     def __init__(self, rng, counts):
         self.rng, self.counts, self.now_ns = rng, counts, 0
         keys = [(each, index) for each in TOPIC_IDS.values() for index in PARTITIONS]
-        tails = compiled.Tails(self._disturb, self._evict, None, 0, BATCH_RECORDS_MAX)
+        tails = compiled.Tails(self._disturb, self._evict, None, 0)
         self.partitions = {key: _Partition(key, tails, self._terms) for key in keys}
         self.runs, self.returned, self.refused = [], [], []
         #: Each batch with its partition, and the leader epochs that it may have named.

@@ -17,7 +17,6 @@ from types import SimpleNamespace
 from logd_proto.v1 import log_pb2, peer_pb2
 from logd_wire import read_header, verify_batch
 from logd_wire.errors import LogdError
-from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.kafka.codec import codec_of
 from logd.kafka.fetch_codec import FETCH, FIRST_VERSION_BY_ID, FIRST_VERSION_WITH_SESSIONS
@@ -79,9 +78,7 @@ class Rig:
         self.is_ordinary = not (self.oddness or self.is_hostile)
         self.closers, self.evicted = [], []
         memory_bytes = rng.choice([2_000, _ALL, _ALL]) if self.oddness else _ALL
-        self.tails = compiled.Tails(
-            self.disturb, self._evict, self.disturb, memory_bytes, BATCH_RECORDS_MAX
-        )
+        self.tails = compiled.Tails(self.disturb, self._evict, self.disturb, memory_bytes)
 
     def disturb(self, *_):
         if self.is_hostile and self.rng.random() < 0.3:
@@ -160,13 +157,14 @@ class Owner(PartitionCounters):
         return data
 
     def append_in_python(self, batches):
-        for log in (self.log, self.twin):
-            for each in batches:
-                with suppress(LogdError):
-                    log.append(
-                        each, read_header(each), leader_epoch=LEADER_EPOCH, now_ms=self.rig.now_ms
-                    )
-            _sync(log)
+        headers, now_ms = [*map(read_header, batches)], self.rig.now_ms
+        self.log.append_run(batches, headers, LEADER_EPOCH, now_ms)
+        self.twin.producer_state.recall(each.producer_id for each in headers)
+        for each, header in zip(batches, headers, strict=True):
+            with suppress(LogdError):
+                self.twin.append(each, header, leader_epoch=LEADER_EPOCH, now_ms=now_ms)
+        _sync(self.log)
+        _sync(self.twin)
 
     def produce(self):
         """Append by the tail if it agrees, and return whether it did."""
@@ -265,6 +263,8 @@ def fuzz_appends(rng, counts):
             assert time_ms is not None or rig.oddness, "ordinary batches are copied"
         else:
             rig.count("appends", owner.produce())
+            if rng.random() < 0.3:
+                owner.append_in_python(owner.next_batches())
         owner.high_watermark = log.written_end
         owner.assert_like_twin()
         owner.age()
@@ -274,6 +274,9 @@ def fuzz_appends(rng, counts):
     assert (rig.tails.memory_bytes, rig.tails.owed_bytes, tail.has_memory) == (0, 0, False)
     owner.compare_a_read()
     # Nothing defines the result for batches that nobody has verified, but memory must stay intact.
+    if (end := log.tail_end(False)) is not None:
+        unverified = [exact(damaged(rng, each)) for each in owner.next_batches()]
+        compiled.stamp_run(unverified, rng.randrange(-1, 3), end, rig.odd(rig.now_ms))
     rig.commit(lambda: tail.append(damaged(rng, valid_batch(rng)), LEADER_EPOCH, True))
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from logd_wire.errors import LogdError
-from logd_wire.limits import BATCH_RECORDS_MAX, MIB
+from logd_wire.limits import MIB
 
 from logd.native import compiled
 from logd.runtime.writer.disk_operations import Operation, QueuedAppend, QueuedCopy, WrittenLog
@@ -43,13 +43,7 @@ class Commit:
         self._journal = writing.journal
         self._monotonic_ms = monotonic_ms
         self._calendar_offset_ms = calendar_offset_ms
-        self.tails = compiled.Tails(
-            on_ready=on_ready,
-            on_evict=on_evict,
-            track=self._track,
-            memory_bytes_max=MEMORY_BYTES_MAX,
-            records_max=BATCH_RECORDS_MAX,
-        )
+        self.tails = compiled.Tails(on_ready, on_evict, self._track, MEMORY_BYTES_MAX)
         #: The disk is too full for the loop to rely on a reading, however recent that is.
         self._is_near_floor = False
         #: Whether tails may append.

@@ -19,6 +19,7 @@ from logd.native import compiled
 from logd.runtime.writer.control_types import ControlType
 from logd.storage import Appended, AppendTimes, LogKey, PartitionLog, append_copied
 from logd.storage.sync import STAGED_BYTES_MAX
+from logd.storage.writing import places_of
 
 T = TypeVar("T")
 
@@ -205,7 +206,7 @@ class QueuedAppend:
         batches = b"".join([entry[0] for entry in entries])
         if (append_ms := tail.append(batches, self.leader_epoch, is_journaled)) is None:
             return False
-        self.results = places_of(entries, offset, append_ms)
+        self.results = places_of([entry[1] for entry in entries], offset, append_ms)
         return True
 
     def perform(self, now_ms: int) -> None:
@@ -301,16 +302,6 @@ def checked(target: WrittenLog, entry: Entry, records: Buffer | None) -> Entry |
     except LogdError as error:
         return error.with_traceback(None)
     return entry
-
-
-def places_of(entries: list[Entry], offset: int, append_ms: int) -> list[Appended]:
-    """Where batches lie that were appended together at `offset`."""
-    places = []
-    for entry in entries:
-        next_offset = offset + entry[1].last_offset_delta + 1
-        places.append(tuple.__new__(Appended, (offset, next_offset, append_ms, False)))
-        offset = next_offset
-    return places
 
 
 @dataclass(slots=True, eq=False)

@@ -9,7 +9,8 @@ from logd_wire import read_header
 from logd_wire.errors import LogdError
 
 from logd.native import compiled
-from logd.runtime.writer.disk_operations import Entry, QueuedAppend, WrittenLog, places_of
+from logd.runtime.writer.disk_operations import Entry, QueuedAppend, WrittenLog
+from logd.storage.writing import places_of
 
 #: So many gathered batches are as much work for a round as one that Python has queued.
 _BATCHES_PER_COUNT = 8
@@ -45,7 +46,7 @@ class GatheredRun(QueuedAppend):
             for index, (batch, acks) in enumerate(run.batches())
         ]
         if run.next_offset:
-            self.results = places_of(entries, run.base_offset, run.append_ms)
+            self.results = places_of([it[1] for it in entries], run.base_offset, run.append_ms)
         self._unanswered = self.entries = entries
         # The loop may abandon the run meanwhile, and takes its entries only after this.
         self.count, self.gathered = len(entries), None

@@ -126,13 +126,25 @@ def test_a_copied_run_ends_before_a_batch_that_does_not_verify():
 
 
 @compiled_only
-def test_a_copied_run_is_one_write():
+def test_a_run_is_one_write():
     files, seen = MemoryFiles(), []
-    log = create(files)
+    log = create(files, replace(CONFIG, segment_bytes=1 << 20))
     append(log, make_batch())
     files.before = lambda operation, _: seen.append(operation)
     append_copied(log, b"".join(stamp(make_batch(), at, 0) for at in (1, 2, 3)), append_ms=NOW_MS)
     assert (seen, log.written_end) == (["pwrite"], 4)
+    # The duplicate parts two runs.
+    append_run(log, [make_batch(size=16_000, producer=(7, 0, at)) for at in (0, 1, 2, 0, 3, 4)])
+    assert (seen, log.written_end) == (["pwrite"] * 3, 9)
+
+
+def test_the_first_batches_of_a_run_take_the_last_room():
+    files, batches = MemoryFiles(), [make_batch(producer=(7, 0, at)) for at in range(3)]
+    log = create(files)
+    append(log, make_batch())
+    files.capacity += 2 * len(batches[0]) - files.free_bytes()
+    results = [(1, 2, NOW_MS, False), (2, 3, NOW_MS, False), StorageFullError]
+    assert append_run(log, batches) == results
 
 
 @pytest.mark.parametrize("room", [0, 50])
