@@ -203,7 +203,6 @@ class Tails:
 
     def __init__(
         self,
-        *,
         on_ready: Callable[[], None],
         on_evict: Callable[[Any], None],
         track: Callable[[Any], None],
@@ -273,8 +272,8 @@ class Tail:
     """
 
     def __init__(self, tails: Tails, owner: object) -> None: ...
-    def block(self) -> None:
-        """An operation of Python is queued: evict what is open, and let nothing pass it."""
+    def block(self, evicts: bool, /) -> None:
+        """Append nothing before an operation of Python is done. `evicts` what is open first."""
 
     def unblock(self, has_changed: bool, /) -> None:
         """That operation is done. `has_changed`: by Python, so the log's end is asked for anew."""

@@ -38,9 +38,9 @@ static PyObject *tail_new(PyTypeObject *type, PyObject *args, PyObject *named)
     return (PyObject *)self;
 }
 
-static PyObject *tail_block(tail *self, PyObject *Py_UNUSED(none))
+static PyObject *tail_block(tail *self, PyObject *evicts)
 {
-    if (evict(self) < 0)
+    if (evicts == Py_True && evict(self) < 0)
         return NULL;
     self->queued++;
     Py_RETURN_NONE;
@@ -170,7 +170,7 @@ static void tail_free(tail *self)
 #define METHOD(name, flags) {#name, (PyCFunction)tail_##name, flags, NULL}
 
 static PyMethodDef tail_methods[] = {
-    METHOD(block, METH_NOARGS),
+    METHOD(block, METH_O),
     METHOD(unblock, METH_O),
     METHOD(take_run, METH_NOARGS),
     METHOD(append, METH_VARARGS),

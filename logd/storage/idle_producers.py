@@ -16,7 +16,7 @@ import struct
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from operator import sub
 from typing import Final
 
@@ -36,6 +36,8 @@ _INVERTED: Final = bytes(range(255, -1, -1))
 RANGES_MAX: Final = 32
 #: Of gaps as wide as this the highest stay open, because new ids come from the newest blocks.
 _WIDE_GAP: Final = 100
+#: Gaps up to this width are closed. Most are ids in memory, and they would be most of the work.
+_NARROW_GAP: Final = 16
 
 #: The ids, the places and the entries of adjacent slots.
 _Parts = tuple[bytes, bytes, bytes]
@@ -63,10 +65,8 @@ class IdRanges:
         added = sorted(producer_ids)
         firsts, lasts = sorted([*self._firsts, *added]), sorted([*self._lasts, *added])
         widths = [*map(sub, firsts[1:], lasts)]
-        gaps = [at for at, width in enumerate(widths) if width >= _WIDE_GAP]
-        if len(gaps) < RANGES_MAX - 1:
-            gaps = [at for at, width in enumerate(widths) if width > 1]
-            gaps.sort(key=widths.__getitem__)
+        gaps = [at for at, width in enumerate(widths) if width > _NARROW_GAP]
+        gaps.sort(key=lambda at: min(widths[at], _WIDE_GAP))
         kept = sorted(gaps[1 - RANGES_MAX :])
         self._firsts = array("q", [firsts[0], *[firsts[at + 1] for at in kept]])
         self._lasts = array("q", [*[lasts[at] for at in kept], lasts[-1]])
@@ -165,9 +165,11 @@ class IdleProducers:
         except OSError as error:
             if not is_no_space(error):
                 raise
-            self._unlink(self._next_path())
-            if not self.count:
-                self.remove()
+            # A start removes what is left.
+            with suppress(OSError):
+                self._unlink(self._next_path())
+                if not self.count:
+                    self.remove()
             return False
         self._count_written(parts)
         self.ids.add(struct.unpack(f">{len(entries)}q", ids))

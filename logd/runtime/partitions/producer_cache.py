@@ -17,8 +17,7 @@ from logd.native import IS_COMPILED
 from logd.runtime.writer.disk_driver import DiskDriver
 from logd.runtime.writer.disk_operations import WrittenLog
 
-#: So many logs spill in one call, which syncs nothing. A call for each log would take its gathered
-#: batches off the compiled path, and cost as much again as the spill.
+#: So many logs spill in one call. Their batches wait for it.
 _STEP_LOGS: Final = 64
 #: The idlest producers are estimated from about so many.
 _SAMPLES: Final = 16_384
@@ -74,7 +73,7 @@ async def _spill_all(shares: list[tuple[WrittenLog, int]], driver: DiskDriver) -
     for first in range(0, len(shares), _STEP_LOGS):
         step = shares[first : first + _STEP_LOGS]
         try:
-            stuck += await driver.call(partial(_spill, step))
+            stuck += await driver.borrow(partial(_spill, step), [each for each, _ in step])
         except LogdError:
             # The writer reports its own failure.
             stuck += [each for each, _ in step]

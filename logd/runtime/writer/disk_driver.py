@@ -120,7 +120,7 @@ class DiskDriver:
         self._ledger = ledger
         self._clock = clock
         self._on_fatal = on_fatal
-        self._apart = WorkApart(disk, self._resume)
+        self._apart = WorkApart(disk, self._resume, self.give_up)
         self._queue = DiskQueue(self._apart)
         writing = Writing(ledger, journal, handles, clock.wall_ms, free_bytes, free_bytes_min)
         self.shortage = writing.shortage
@@ -180,7 +180,7 @@ class DiskDriver:
     def waiting(self) -> int:
         """Batches and other work in the queue."""
         gathered = 0 if self.tails is None else self.tails.open_batches
-        return sum(map(_batches_of, self._queue.operations)) + self._apart.waiting + gathered
+        return sum(map(_batches_of, (*self._queue.operations, *self._apart.held()))) + gathered
 
     def new_tail(self, target: WrittenLog) -> compiled.Tail | None:
         """The `tail` of a log that has its key."""
@@ -233,7 +233,7 @@ class DiskDriver:
             operation.fail(self._stopped_error())
             return
         if operation.target is not None and (tail := operation.target.tail) is not None:
-            tail.block()
+            tail.block(True)
         self._queue.add(operation)
         if self._rests:
             self._stir()
@@ -269,9 +269,10 @@ class DiskDriver:
         """Queue all gathered runs, also those that wait behind other operations."""
         if self.tails is None:
             return
-        for each in (*self._round.operations, *self._apart.held(), *self._queue.operations):
-            if each.target and each.target.tail and (run := each.target.tail.take_run()):
-                self._queue_run(each.target, run)
+        queued = [each.target for each in (*self._round.operations, *self._queue.operations)]
+        for target in (*queued, *self._apart.busy):
+            if target and target.tail and (run := target.tail.take_run()):
+                self._queue_run(target, run)
         self.tails.evict_all()
 
     def append(
@@ -315,13 +316,22 @@ class DiskDriver:
         self.submit(QueuedCall(work, target, sync, future, apart=True, is_long=True))
         return future
 
+    def borrow(self, work: Callable[[], T], logs: Sequence[WrittenLog]) -> asyncio.Future[T]:
+        """Have these logs wait for work that changes none of their batches, and all others go on.
+
+        It keeps no order with their operations, and costs no round. Any error is fatal.
+        """
+        future: asyncio.Future[T] = self._loop.create_future()
+        self.submit(QueuedCall(work, None, False, future, apart=True, is_long=True, borrowed=logs))
+        return future
+
     def between_rounds(
         self, work: Callable[[], T], target: WrittenLog, *, sync: bool = False
     ) -> asyncio.Future[T]:
         """As `call`, for work that itself touches no file: done at once while the writer rests."""
         is_busy = (
             bool(self._queue.operations)
-            or self._apart.is_busy(target)
+            or target in self._apart.busy
             or self._round_from_ms is not None
         )
         if sync or is_busy or self.failed:
@@ -483,7 +493,7 @@ class DiskDriver:
 
     def _rest(self) -> bool:
         """Rest, unless the ledger is due. False: the driver is closed, and has nothing to do."""
-        ends = self._closing and not self._apart.under_way
+        ends = self._closing and not self._apart.busy
         ledger = self.ledger_writer
         if self._ledger_due or (ends and ledger.is_busy):
             now_ms = self._clock.monotonic_ms()

@@ -371,12 +371,18 @@ class QueuedCall:
     apart: bool = False
     #: It runs apart even if that makes it wait for a round that touches its log.
     is_long: bool = False
+    #: In place of a target: the logs that it touches, none of whose batches or ends it changes.
+    borrowed: Sequence[WrittenLog] = ()
     result: Any = None
     count: ClassVar[int] = 0
     size: ClassVar[int] = 0
     suits_tail: ClassVar[bool] = False
     is_append: ClassVar[bool] = False
     is_copy: ClassVar[bool] = False
+
+    @property
+    def logs(self) -> Sequence[WrittenLog]:
+        return self.borrowed if self.target is None else (self.target,)
 
     def perform(self, _now_ms: int) -> None:
         self.result = self.work()

@@ -111,7 +111,7 @@ class DiskQueue:
     ) -> list[Operation]:
         """Take operations from the head of the queue until the round is full.
 
-        A call that may run apart from the rounds is started here, and later operations on its log
+        A call that may run apart from the rounds is started here, and later operations on its logs
         are held until it ends. A call without a target may touch any log, so it never runs at the
         same time as work apart: it goes to `postponed`. Later operations pass it, or all logs would
         wait until the last partition of a failover has begun its epoch.
@@ -120,7 +120,7 @@ class DiskQueue:
         queue, size, calls = self.operations, 0, 0
         #: Logs that the round touches; None stands for any.
         touched: set[WrittenLog | None] = set()
-        apart = self._apart.under_way
+        busy = self._apart.busy
         while queue and size < ROUND_BYTES_MAX and len(touched) < logs_max:
             if size // _BYTES_PER_BATCH >= room or calls == ROUND_CALLS_MAX:
                 short = self._take_short(touched, min(logs_max - len(touched), _PASSING_MAX))
@@ -130,16 +130,17 @@ class DiskQueue:
             operation = queue[0]
             target = operation.target
             call = operation if isinstance(operation, QueuedCall) and operation.apart else None
-            if call is not None and (None in touched or (call.is_long and target in touched)):
+            if call is not None and (
+                None in touched or (call.is_long and not touched.isdisjoint(call.logs))
+            ):
                 break
             self._left(queue.popleft())
-            if apart and target is None:
-                postponed.append(operation)
-            elif apart and target is not None and self._apart.is_busy(target):
-                self._apart.hold(operation)
-            elif call is not None and target not in touched:
+            if call is not None and not any(it in busy or it in touched for it in call.logs):
                 self._apart.begin(call, spawn)
-                apart = True
+            elif busy and target is None:
+                postponed.append(operation)
+            elif target is not None and target in busy:
+                busy[target].append(operation)
             else:
                 touched.add(target)
                 taken.append(operation)
@@ -158,7 +159,7 @@ class DiskQueue:
             if each.target in closed:
                 continue
             is_short = each.count + each.size // _BYTES_PER_BATCH <= SHORT_RUN_BATCHES
-            if is_short and each.is_append and not self._apart.is_busy(each.target):
+            if is_short and each.is_append and each.target not in self._apart.busy:
                 taken.append(each)
             else:
                 closed.add(each.target)

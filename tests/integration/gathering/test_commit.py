@@ -90,6 +90,29 @@ async def test_no_work_on_a_log_passes_its_gathered_run(tmp_path):
         assert await seen == 5
 
 
+async def test_a_borrowed_log_appends_nothing_and_keeps_its_run_in_its_tail(tmp_path):
+    has_begun, go_on = threading.Event(), threading.Event()
+
+    def work():
+        has_begun.set()
+        go_on.wait()
+
+    async with node_with_topic(tmp_path) as kafka:
+        client, partition = await lent(kafka), partition_of(kafka.node, "t")
+        driver = kafka.node.broker.driver
+        try:
+            borrowed = driver.borrow(work, [partition])
+            await until(has_begun.is_set)
+            await send_lent(client)
+            # Any round would commit a ready tail.
+            await driver.call(int, kafka.node.broker.partitions_by_id[partition.key[0], 1])
+            assert (partition.log.written_end, driver.tails.open_batches) == (3, 1)
+        finally:
+            go_on.set()
+        await borrowed
+        assert produced(await client.receive()) == [(0, 3)]
+
+
 def test_a_full_disk_that_is_owed_batches_refuses_serves_and_recovers():
     async def scenario(cluster):
         for name in ("big", "t"):
@@ -235,7 +258,7 @@ def test_first_batches_enter_the_tails_of_old_nodes_and_duplicates_are_known(con
 
     async def scenario(cluster):
         async def send(producer_id):
-            # What Python has queued shares the round of a spill, which has no compiled commit.
+            # The bound holds once a spill has ended.
             drivers = [each.node.broker.driver for each in cluster.processes.values()]
             await until(lambda: not any(each.has_many_producers.is_set() for each in drivers))
             records = make_batch(producer=(producer_id, 0, 0))

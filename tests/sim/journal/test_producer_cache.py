@@ -52,7 +52,7 @@ async def test_each_new_set_of_producers_needs_no_search_and_enters_the_tails(mo
     # As 300 producers on 1 000 partitions with the default bound, which are sampled too.
     driver, targets, task = await bounded(500)
     monkeypatch.setattr(producer_cache, "_SAMPLES", 160)
-    counts, take, call = Counter(), IdleProducers.take, driver.call
+    counts, take, call = Counter(), IdleProducers.take, driver.borrow
 
     def counted_call(*arguments, **named):
         counts["spills"] += 1
@@ -62,7 +62,7 @@ async def test_each_new_set_of_producers_needs_no_search_and_enters_the_tails(mo
         counts["searches"] += 1
         return take(idle, ids)
 
-    monkeypatch.setattr(driver, "call", counted_call)
+    monkeypatch.setattr(driver, "borrow", counted_call)
     monkeypatch.setattr(IdleProducers, "take", counted_take)
     rng, first = random.Random(0), {}
     for run in range(5):

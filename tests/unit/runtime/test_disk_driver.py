@@ -382,6 +382,43 @@ async def test_calls_apart_keep_no_other_log_waiting(bench: Bench) -> None:
     assert done == ["b", "a"] and first.log.written == 1
 
 
+async def test_only_borrowed_logs_wait_and_their_return_costs_no_round(bench: Bench) -> None:
+    first, second, third = Target(b"a"), Target(b"b"), Target(b"c")
+    borrowed = bench.driver.borrow(lambda: second.log.written, [first, second])
+    behind, appended = bench.append(second), bench.append(third)
+    await settle()
+    bench.disk.finish_sync()
+    await settle()
+    assert appended.done() and not borrowed.done()
+    writes = bench.disk.writes
+    bench.disk.finish_sync()
+    assert await borrowed == 0
+    await bench.finish(behind)
+    assert (second.log.written, bench.disk.writes) == (1, writes + 1)
+
+
+@pytest.mark.parametrize("apart", [False, True])
+async def test_no_log_is_borrowed_from_other_work(bench: Bench, apart: bool) -> None:
+    first, second = Target(b"a"), Target(b"b")
+    call = bench.driver.call(int, second, sync=True, apart=True) if apart else bench.append(second)
+    borrowed = bench.driver.borrow(int, [first, second])
+    await settle()
+    assert len(bench.disk.syncs) == 1
+    await bench.finish(call, borrowed)
+
+
+async def test_an_error_in_borrowed_logs_stops_their_appends(bench: Bench) -> None:
+    target = Target(b"a")
+    borrowed, held = bench.driver.borrow(int, [target]), bench.append(target)
+    await settle()
+    bench.disk.syncs.pop()[1].set_exception(OSError(errno.EIO, "input/output error"))
+    for answer in (borrowed, held):
+        with pytest.raises(StorageFailedError):
+            await answer
+    await settle()
+    assert len(bench.fatal) == 1 and not target.log.written
+
+
 async def test_the_ledger_does_not_wait_for_a_call_apart(bench: Bench) -> None:
     target = Target(b"a")
     await bench.finish(bench.append(target))
