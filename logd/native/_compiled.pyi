@@ -5,6 +5,7 @@ from logd_wire import Buffer
 
 from logd.native.chain import pass_visible as pass_visible
 from logd.native.chain import verify_chain as verify_chain
+from logd.native.counters import BudgetCounters as BudgetCounters
 from logd.native.counters import LogCounters as LogCounters
 from logd.native.counters import PartitionCounters as PartitionCounters
 from logd.native.counters import SegmentCounters as SegmentCounters
@@ -45,7 +46,7 @@ class Hub:
         *,
         partitions: Mapping[Any, Any],
         full_topics: Mapping[Any, Any],
-        budget: object,
+        budget: BudgetCounters,
         now_ns: Callable[[], int],
         wall_ms: Callable[[], int],
         submit: Callable[[Any, Run], None],
@@ -111,7 +112,7 @@ class Inlet:
         hub: Hub,
         streams: set[bytes],
         topic_ids: dict[str, bytes],
-        own_budget: object,
+        own_budget: BudgetCounters,
         budget: object,
         durations: object,
         on_refusal: Callable[[int | None, Any, tuple[int, int, int], int, Exception], Exception],

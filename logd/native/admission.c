@@ -7,29 +7,9 @@
 /* An inlet tells its account of its requests once so many speak against the last verdict. */
 enum { UNTOLD_MAX = 4 };
 
-/* Whether somebody waits for a `ByteBudget`. */
-static int is_awaited(PyObject *budget)
+static int64_t room_of(const budget_counters *budget)
 {
-    PyObject *waiters = PyObject_GetAttr(budget, names._waiters);
-    const int result = waiters == NULL ? -1 : PyObject_IsTrue(waiters);
-    Py_XDECREF(waiters);
-    return result;
-}
-
-/* Of a `ByteBudget` or a `Bucket`. */
-static int64_t free_bytes_of(PyObject *budget)
-{
-    const int64_t bytes_max = number_of(PyObject_GetAttr(budget, names.bytes_max));
-    const int64_t held = PyErr_Occurred() ? 0 : number_of(PyObject_GetAttr(budget, names.held));
-    return PyErr_Occurred() ? -1 : Py_MAX(bytes_max - held, 0);
-}
-
-static int64_t room_of(PyObject *budget)
-{
-    const int awaited = is_awaited(budget);
-    if (awaited)
-        return awaited < 0 ? -1 : 0;
-    return free_bytes_of(budget);
+    return budget->waiting ? 0 : Py_MAX(budget->bytes_max - budget->held, 0);
 }
 
 static int has_bucket(const inlet *self)
@@ -41,10 +21,12 @@ int64_t inlet_room(const inlet *self)
 {
     if (self->generation != self->hub->generation)
         return 0;
-    const int64_t own = room_of(self->own_budget);
-    const int64_t node = own > 0 ? room_of(self->hub->budget) : own;
-    const int64_t quota = node > 0 && has_bucket(self) ? free_bytes_of(self->bucket) : node;
-    return Py_MIN(Py_MIN(own, node), quota);
+    const int64_t room = Py_MIN(room_of(self->own_budget), room_of(self->hub->budget));
+    if (!has_bucket(self))
+        return room;
+    const int64_t bytes_max = get_number(self->bucket, names.bytes_max);
+    const int64_t quota = bytes_max - get_number(self->bucket, names.held);
+    return PyErr_Occurred() ? -1 : Py_MIN(room, Py_MAX(quota, 0));
 }
 
 static int ask_account(inlet *self)
@@ -75,19 +57,12 @@ int charge_budgets(inlet *self)
     if (taken && has_bucket(self) && add_number(self->bucket, names.held, taken) < 0)
         return -1;
     const int64_t more = self->held - self->charged;
-    if (!more)
-        return 0;
     self->charged = self->held;
-    int awaited = more < 0 ? is_awaited(self->own_budget) : 0;
-    if (more < 0 && !awaited)
-        awaited = is_awaited(self->hub->budget);
-    if (awaited < 0)
-        return -1;
-    if (awaited)
+    if (more < 0 && (self->own_budget->waiting || self->hub->budget->waiting))
         return called(PyObject_CallMethod(self->budget, "release", "L", (long long)-more));
-    if (add_number(self->own_budget, names.held, more) < 0)
-        return -1;
-    return add_number(self->hub->budget, names.held, more);
+    self->own_budget->held += more;
+    self->hub->budget->held += more;
+    return 0;
 }
 
 /* A producer's batch that verifies, and that a run can take without a correction. */

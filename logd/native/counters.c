@@ -27,3 +27,6 @@ COUNTERS_TYPE(log, "LogCounters", NUMBER(log, written_end), NUMBER(log, durable_
 
 COUNTERS_TYPE(partition, "PartitionCounters", NUMBER(partition, high_watermark),
               NUMBER(partition, told_replicated_end), NUMBER(partition, appended_bytes));
+
+COUNTERS_TYPE(budget, "BudgetCounters", NUMBER(budget, bytes_max), NUMBER(budget, held),
+              NUMBER(budget, waiting));

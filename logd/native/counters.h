@@ -21,7 +21,13 @@ typedef struct {
     long long high_watermark, told_replicated_end, appended_bytes;
 } partition_counters;
 
+typedef struct {
+    PyObject_HEAD
+    long long bytes_max, held, waiting;
+} budget_counters;
+
 extern PyTypeObject segment_counters_type, log_counters_type, partition_counters_type;
+extern PyTypeObject budget_counters_type;
 
 /* A new reference to an attribute, which must have this type. */
 static inline void *counters_in(void *object, PyObject *name, PyTypeObject *type)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from logd.native import IS_COMPILED
 
-__all__ = ["LogCounters", "PartitionCounters", "SegmentCounters"]
+__all__ = ["BudgetCounters", "LogCounters", "PartitionCounters", "SegmentCounters"]
 
 if TYPE_CHECKING or not IS_COMPILED:
 
@@ -41,5 +41,16 @@ if TYPE_CHECKING or not IS_COMPILED:
         told_replicated_end: int
         appended_bytes: int
 
+    @dataclass(slots=True, init=False, repr=False, eq=False)
+    class BudgetCounters:
+        bytes_max: int
+        held: int
+        waiting: int
+
 else:
-    from logd.native._compiled import LogCounters, PartitionCounters, SegmentCounters
+    from logd.native._compiled import (
+        BudgetCounters,
+        LogCounters,
+        PartitionCounters,
+        SegmentCounters,
+    )

@@ -70,7 +70,8 @@ PyMODINIT_FUNC PyInit__compiled(void)
     PyTypeObject *const types[] = {&hub_type,    &inlet_type,  &run_type,     &tail_type,
                                    &tails_type,  &cursor_type, &tail_reader_type,
                                    &shipper_type, &receiver_type, &segment_counters_type,
-                                   &log_counters_type, &partition_counters_type};
+                                   &log_counters_type, &partition_counters_type,
+                                   &budget_counters_type};
     PyObject *module = PyModule_Create(&definition);
     for (size_t i = 0; module != NULL && i < Py_ARRAY_LENGTH(types); i++)
         if (PyModule_AddType(module, types[i]) < 0)

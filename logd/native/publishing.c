@@ -83,12 +83,7 @@ static int settle(tail *it, run *durable, int skips_all_acks, settling *given)
 
 int settle_durable(tail *it, run *durable, settling *given)
 {
-    if (need_terms(it) < 0)
-        return -1;
-    add_number(it->traffic, names.produced_batches, claims_count(durable));
-    add_number(it->traffic, names.produced_bytes, (int64_t)durable->data.size);
-    const int64_t records = durable->next_offset - durable->base_offset;
-    if (add_number(it->traffic, names.produced_records, records) < 0)
+    if (need_terms(it) < 0 || count_traffic(given, it->traffic, durable) < 0)
         return -1;
     if (settle(it, durable, durable->next_offset > it->owner->high_watermark, given) < 0)
         return -1;

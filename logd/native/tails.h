@@ -5,7 +5,6 @@
 #ifndef LOGD_TAILS_H
 #define LOGD_TAILS_H
 
-#include "counters.h"
 #include "native.h"
 
 enum {

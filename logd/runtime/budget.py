@@ -18,18 +18,20 @@ from typing import Final
 
 from logd_wire.limits import BASE_BATCH_BYTES_MAX, KIB
 
+from logd.native.counters import BudgetCounters
+
 #: What a reader may hold whatever the others do. The limit of connections bounds the sum.
 OWN_BYTES: Final = 8 * KIB
 #: What it may hold without the shared budget, which a few readers of large responses can use up.
 RESERVE_BYTES: Final = 128 * KIB
 
 
-class ByteBudget:
-    """A bounded number of bytes shared by many holders. logd/native/inlet.c uses its fields too."""
+class ByteBudget(BudgetCounters):
+    """A bounded number of bytes shared by many holders. `waiting` counts its `_waiters`."""
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
-        self.held = 0
+        self.held = self.waiting = 0
         self._waiters: deque[tuple[int, asyncio.Future[None]]] = deque()
 
     @cached_property
@@ -44,14 +46,14 @@ class ByteBudget:
 
     @property
     def has_waiters(self) -> bool:
-        return bool(self._waiters or self.large._waiters)
+        return bool(self.waiting or self.large.waiting)
 
     def _fits(self, count: int) -> bool:
         return self.held == 0 or self.held + count <= self.bytes_max
 
     def try_acquire(self, count: int) -> bool:
         """Take `count` bytes if they are free and nobody waits for them."""
-        if self._waiters or not self._fits(count):
+        if self.waiting or not self._fits(count):
             return False
         self.held += count
         return True
@@ -67,6 +69,7 @@ class ByteBudget:
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         entry = (count, future)
         self._waiters.append(entry)
+        self.waiting += 1
         try:
             await future
         except asyncio.CancelledError:
@@ -74,6 +77,7 @@ class ByteBudget:
                 self.release(count)
             else:
                 self._waiters.remove(entry)
+                self.waiting -= 1
                 self._serve()
             raise
 
@@ -81,7 +85,7 @@ class ByteBudget:
         """Give `count` bytes back."""
         self.held -= count
         assert self.held >= 0, "more bytes released than acquired"
-        if self._waiters:
+        if self.waiting:
             self._serve()
 
     def _serve(self) -> None:
@@ -93,6 +97,7 @@ class ByteBudget:
             if not self._fits(count):
                 return
             self._waiters.popleft()
+            self.waiting -= 1
             self.held += count
             future.set_result(None)
 
@@ -115,18 +120,15 @@ class ConnectionBudget:
         """Whether a byte is free in both budgets, and nobody waits for it."""
         own, node = self.own, self._node
         return not (
-            own._waiters
-            or node._waiters
-            or own.held >= own.bytes_max
-            or node.held >= node.bytes_max
+            own.waiting or node.waiting or own.held >= own.bytes_max or node.held >= node.bytes_max
         )
 
     def try_acquire(self, count: int) -> bool:
         """Take `count` bytes of both budgets, or of neither."""
         own, node = self.own, self._node
         if (
-            own._waiters
-            or node._waiters
+            own.waiting
+            or node.waiting
             or (own.held + count > own.bytes_max and own.held)
             or (node.held + count > node.bytes_max and node.held)
         ):
@@ -147,7 +149,7 @@ class ConnectionBudget:
 
     def release(self, count: int) -> None:
         own, node = self.own, self._node
-        if own._waiters or node._waiters:
+        if own.waiting or node.waiting:
             node.release(count)
             own.release(count)
         else:
