@@ -50,7 +50,7 @@ static PyObject *tails_append_ready(tails *self, PyObject *Py_UNUSED(none))
 {
     PyObject *ready = take_all(self->ready);
     for (Py_ssize_t i = 0; ready != NULL && i < PyList_GET_SIZE(ready); i++) {
-        tail *it = (tail *)PyList_GET_ITEM(ready, i);
+        tail *it = listed_tail(ready, i, FOR_APPEND);
         it->is_listed = 0;
         if (PyErr_Occurred() || it->queued || (it->open == NULL && it->chunk == NULL))
             continue;
@@ -120,6 +120,16 @@ static void drop_unsynced(buffer all)
     release(&all);
 }
 
+static void prefetch_unsynced(const unsynced *first, Py_ssize_t count)
+{
+    tail *some[PREFETCHED];
+    for (Py_ssize_t i = 0; i < count; i++) {
+        some[i] = first[i].tail;
+        __builtin_prefetch(first[i].source);
+    }
+    prefetch_tails(some, count, FOR_ANSWERS);
+}
+
 static PyObject *tails_publish(tails *self, PyObject *args)
 {
     PyObject *ledger_due;
@@ -133,6 +143,8 @@ static PyObject *tails_publish(tails *self, PyObject *args)
     settling given = {0};
     for (Py_ssize_t i = 0; i < count && !PyErr_Occurred(); i++) {
         const unsynced *each = (unsynced *)all.at + i;
+        if (i % PREFETCHED == 0)
+            prefetch_unsynced(each, Py_MIN(count - i, PREFETCHED));
         if (note_durable(each->tail, each->next_offset, ledger_due) == 0 && !publish(each, &given))
             collect(left, Py_BuildValue("OOL", each->tail->owner, each->source,
                                         (long long)each->next_offset));

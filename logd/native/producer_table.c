@@ -127,13 +127,18 @@ static batch read_batch(const uint8_t *from)
                    get_be(from + 16, 8)};
 }
 
-/* The slot of an id, or the free one that it would get. There must be slots. */
-static uint32_t *slot_of(const table *self, uint64_t id)
+static size_t first_slot(const table *self, uint64_t id)
 {
     /* The table's address keeps a client from choosing ids that collide. */
     uint64_t hash = (id ^ (uintptr_t)self) * 0x9E3779B97F4A7C15;
     hash = (hash ^ hash >> 32) * 0x9E3779B97F4A7C15;
-    size_t at = (size_t)((hash >> 32) * self->slots_count >> 32);
+    return (size_t)((hash >> 32) * self->slots_count >> 32);
+}
+
+/* The slot of an id, or the free one that it would get. There must be slots. */
+static uint32_t *slot_of(const table *self, uint64_t id)
+{
+    size_t at = first_slot(self, id);
     while (self->slots[at] && id_of(self->area + self->slots[at] - 1) != id)
         at = at + 1 < self->slots_count ? at + 1 : 0;
     return self->slots + at;
@@ -316,6 +321,16 @@ int find_producer(PyObject *producers, int64_t id, int16_t *epoch, int64_t *last
     *epoch = (int16_t)it.epoch;
     *last_sequence = it.count ? (int64_t)it.last_sequence : -1;
     return 1;
+}
+
+void prefetch_producer(PyObject *producers, int64_t id, int is_entry)
+{
+    const table *self = (table *)producers;
+    if (!self->count)
+        return;
+    const uint32_t *slot = self->slots + first_slot(self, (uint64_t)id);
+    __builtin_prefetch(is_entry ? self->area + *slot : (const void *)slot);
+    __builtin_prefetch(self->area + self->end);
 }
 
 static PyObject *table_remember(table *self, PyObject *const *args, Py_ssize_t nargs)

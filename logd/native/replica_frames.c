@@ -57,6 +57,18 @@ static int offer(tails *all, const uint8_t *key, const replica_entry *said, entr
     return 0;
 }
 
+static void prefetch_entries(tails *all, reader from, int field)
+{
+    tail *some[PREFETCHED];
+    Py_ssize_t count = 0;
+    replica_entry said;
+    uint8_t key[KEY_BYTES];
+    while (count < PREFETCHED && from.at < from.end && *from.at++ == (field << 3 | BYTES)
+           && read_entry(take_bytes(&from), &said, key) && (some[count] = *chain_of(all, key)))
+        count++;
+    prefetch_tails(some, count, field == POSITIONS ? FOR_ANSWERS : FOR_FRAMES);
+}
+
 static int keep(buffer *left, const uint8_t *from, const uint8_t *end)
 {
     uint8_t *to = from == end ? NULL : reserve(left, (size_t)(end - from));
@@ -75,6 +87,8 @@ PyObject *sift_frame(tails *all, PyObject *frame, int field, entry_taker take, v
     int result = 0;
     all->sifted_frames++;
     for (int count = 0; result >= 0 && count < FRAME_ENTRIES_MAX && from.at < from.end; count++) {
+        if (count % PREFETCHED == 0)
+            prefetch_entries(all, from, field);
         const uint8_t *const at = from.at++;
         replica_entry said;
         uint8_t key[KEY_BYTES];

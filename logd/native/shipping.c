@@ -142,7 +142,7 @@ static int64_t ship(replica_frames *into, tail *it, follower *to, int64_t now_ms
 static int put_news(shipper *self, replica_frames *into)
 {
     for (Py_ssize_t i = 0; i < PyList_GET_SIZE(self->news); i++) {
-        tail *it = (tail *)PyList_GET_ITEM(self->news, i);
+        tail *it = listed_tail(self->news, i, FOR_FRAMES);
         follower *to = follower_of(it, self);
         if (to == NULL)
             continue;
@@ -166,7 +166,7 @@ static PyObject *shipper_take_frames(shipper *self, PyObject *args)
     Py_ssize_t count = 0;
     int failed = frames.ended == NULL || left == NULL;
     for (; !failed && room > 0 && count < PyList_GET_SIZE(self->due); count++) {
-        tail *it = (tail *)PyList_GET_ITEM(self->due, count);
+        tail *it = listed_tail(self->due, count, FOR_FRAMES);
         follower *to = follower_of(it, self);
         if (to == NULL || !to->is_due)
             continue;

@@ -69,6 +69,8 @@ extern PyType_Spec producer_table_spec;
 int is_producer_table(PyObject *object);
 /* 0: the ProducerTable lacks the id. A last sequence of -1: it has no batch in its epoch. */
 int find_producer(PyObject *producers, int64_t id, int16_t *epoch, int64_t *last_sequence);
+/* Has the processor load the slot of an id, or with `is_entry` what that slot refers to. */
+void prefetch_producer(PyObject *producers, int64_t id, int is_entry);
 /* For an id that the table lacks. 0: the log's file of idle producers lacks it too. */
 int may_be_spilled(PyObject *producers, int64_t id);
 /* The ids in the table, the longest idle first, and then -1. `at` begins as 0. */

@@ -204,18 +204,23 @@ static int shrink(tail *it, buffer *part)
     return resize(it, part, part->size + part->size / 2);
 }
 
+static int is_old(const tail *it, Py_ssize_t index, uint32_t trims_kept)
+{
+    return it->all->trims - mark_at(it, index)->trims > trims_kept
+           && position_of(it, index + 1) <= it->written;
+}
+
 static int trim(tail *it, uint32_t trims_kept)
 {
     const Py_ssize_t count = marks_count(it);
-    Py_ssize_t old = 0;
-    while (old < count && it->all->trims - mark_at(it, old)->trims > trims_kept
-           && position_of(it, old + 1) <= it->written)
+    /* Waiting for half of them moves each byte about once. */
+    Py_ssize_t old = trims_kept && count ? (count - 1) / 2 : 0;
+    if (count && !is_old(it, old, trims_kept))
+        return 0;
+    while (old < count && is_old(it, old, trims_kept))
         old++;
     if (old == count)
         return forget_memory(it);
-    /* Waiting for half of them moves each byte about once. */
-    if (!old || (trims_kept && 2 * old < count))
-        return 0;
     drop_oldest(it, old);
     return shrink(it, &it->bytes) < 0 ? -1 : shrink(it, &it->marks);
 }

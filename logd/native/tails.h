@@ -295,6 +295,14 @@ static inline int require(int holds, const char *invariant)
     return holds ? 0 : -1;
 }
 
+/* prefetching.c */
+enum { PREFETCHED = 16 };
+enum { FOR_APPEND, FOR_ANSWERS, FOR_FRAMES };
+/* Has the processor load what a pass needs of up to `PREFETCHED` tails. It changes nothing. */
+void prefetch_tails(tail *const *some, Py_ssize_t count, int purpose);
+/* An item of a list, for a pass over all of them. */
+tail *listed_tail(PyObject *list, Py_ssize_t index, int purpose);
+
 /* segment_runs.c */
 /* For verified batches that continue the segment and its epoch. `producers` may be NULL. */
 int count_batches(const log_end *into, span stored, int64_t append_ms);
