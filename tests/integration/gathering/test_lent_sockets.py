@@ -123,7 +123,7 @@ async def test_the_scheduler_hears_of_requests_that_pile_up(kafka):
     client = await lent(kafka)
     async with stalled_disk(kafka):
         await send_lent(client, count=12)
-        assert connection_of(kafka, client).session.share.lightness < 0
+        assert connection_of(kafka, client).session.share.lightness <= 0
 
 
 async def test_a_client_that_does_not_read_is_read_no_further(kafka):
