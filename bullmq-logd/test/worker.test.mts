@@ -279,3 +279,21 @@ test("a child can fail its parent, and removing a parent removes its children", 
   await until(() => failing?.job.isFailed());
   assert.deepEqual([await queue.count(), await queue.getFailedCount()], [0, 2]);
 });
+
+test("a backlog that comes while a job computes fills all slots", async (t) => {
+  const { queue, worker } = scene(t);
+  let [running, most] = [0, 0];
+  const run = async ({ data }: Job) => {
+    most = Math.max(most, ++running);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, data.ms ?? 0);
+  };
+  await worker(run, { concurrency: 20 })
+    .on("completed", () => running--)
+    .waitUntilReady();
+  // Three slots find one job, so the worker's loop waits while that job's slot goes on pulling.
+  const computing = (ms: number, delay = 0) => ({ name: "job", data: { ms }, opts: { delay } });
+  const first = [computing(0), computing(0), computing(300), computing(500, 200)];
+  await queue.addBulk([...first, ...bulk(100, { delay: 600 })]);
+  await until(async () => (await queue.getCompletedCount()) === 104);
+  assert.ok(most >= 15, `at most ${most} jobs were active at once`);
+});

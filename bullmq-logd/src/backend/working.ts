@@ -235,7 +235,7 @@ export class WorkingBackend extends ChangingBackend {
     const { run, leases } = job;
     queue.active.delete(jobId);
     const committed = run.session.tell(run, message);
-    const next = then.fetchNext ? leases.take(false) : undefined;
+    const next = then.fetchNext ? leases.takeNext() : undefined;
     const [isCommitted, following] = await Promise.all([committed, next]);
     if (run.refusal) {
       queue.active.set(jobId, job);

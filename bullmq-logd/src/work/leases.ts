@@ -27,11 +27,15 @@ export class Leases implements SessionOwner {
   /** How many jobs the worker is believed to run at once. It can change that unseen. */
   private slots: number;
   private takers = 0;
+  /** The takers whose slot is still `busy`, because they ask together with an answer. */
+  private followers = 0;
   private waiters = 0;
   private interrupts = 0;
   private turn = 0;
   /** How many responses have carried jobs. */
   private deliveries = 0;
+  /** How many of them have told of further jobs. */
+  private backlogs = 0;
   private unclaimedTimer?: NodeJS.Timeout;
   private isClosed = false;
 
@@ -84,6 +88,14 @@ export class Leases implements SessionOwner {
     }
   }
 
+  /** The next job for a slot that is busy until its answer is committed. */
+  async takeNext(): Promise<Run | undefined> {
+    this.followers++;
+    const run = await this.take(false);
+    this.followers--;
+    return run;
+  }
+
   private async takeOnce(fillsSlots: boolean): Promise<Run | undefined> {
     const first = this.turn++;
     this.takers++;
@@ -93,20 +105,28 @@ export class Leases implements SessionOwner {
       // BullMQ starts a job only after it has asked for one more, so that must take no round trip.
       const isKnownEmpty = fillsSlots && session.waiting === 0 && this.busy > 0 && this.slots > 1;
       if (!session.isAttached || isKnownEmpty) continue;
-      const free = fillsSlots ? this.slots - this.busy - this.takers : 0;
+      const free = fillsSlots ? this.slots - this.busy - this.takers + this.followers : 0;
       await session.pull(1 + Math.min(Math.max(free, 0), PULL_MAX));
     }
     this.takers--;
     const run = this.ready.shift();
-    if (run) this.slots = Math.max(this.slots, ++this.busy);
+    if (run) this.busy++;
+    if (run && fillsSlots) this.slots = Math.max(this.slots, this.busy);
     return run;
   }
 
-  /** Waits until `take` has a job. The results are those of `until`. */
+  /**
+   * Waits until `take` has a job, or can pull one. The results are those of `until`.
+   *
+   * The pulls of busy slots fill the window that a waiter offers. While their jobs end at once,
+   * it would therefore get none, and the other slots would stay empty beside a backlog.
+   */
   async wait(timeoutMs: number): Promise<boolean | undefined> {
     this.waiters++;
     for (const session of this.sessions) session.flushSoon();
-    const result = await this.until(() => this.ready.length > this.takers, timeoutMs);
+    const { backlogs } = this;
+    const hasJob = () => this.ready.length > this.takers || this.backlogs !== backlogs;
+    const result = await this.until(hasJob, timeoutMs);
     this.waiters--;
     for (const session of this.sessions) session.flushSoon();
     return result;
@@ -134,8 +154,9 @@ export class Leases implements SessionOwner {
     await Promise.all(this.sessions.splice(0).map((session) => session.leave()));
   }
 
-  received(runs: Run[]): void {
+  received(runs: Run[], hasMore: boolean): void {
     this.deliveries++;
+    if (hasMore) this.backlogs++;
     this.ready.push(...runs);
     this.unclaimedTimer?.refresh();
     this.unclaimedTimer ??= setTimeout(() => this.giveBack(), UNCLAIMED_MS);

@@ -77,7 +77,8 @@ export interface SessionOwner {
   readonly wantsJob: boolean;
   /** The worker pauses or closes, and must not wait for ever for a leader to take its answers. */
   readonly isStopping: boolean;
-  received(runs: Run[]): void;
+  /** `hasMore`: further jobs wait, and no limit of the queue holds them back. */
+  received(runs: Run[], hasMore: boolean): void;
   cancelled(run: Run): void;
   attached(): void;
   failed(error: Error): void;
@@ -334,7 +335,8 @@ export class Session {
     this.held.clear();
   }
 
-  private take({ lease, limited, offsets, records, failures, losses, kin }: WorkResponse): void {
+  private take(response: WorkResponse): void {
+    const { lease, limited, offsets, records, failures, losses, kin, waiting } = response;
     this.received = lease;
     this.owesReceipt = limited;
     const runs = decodeBatch(records).map((record, at) => ({
@@ -346,7 +348,7 @@ export class Session {
     }));
     for (const run of runs) this.held.set(run.offset, run);
     for (const each of kin) Object.assign(this.held.get(each.offset) ?? {}, each);
-    this.owner.received(runs);
+    this.owner.received(runs, waiting > 0 && !limited);
   }
 
   private hasNews(): boolean {
