@@ -58,9 +58,10 @@ export class ReadingBackend extends BaseBackend {
   }
 
   async isFinished(jobId: string, returnValue?: boolean): Promise<number | [number, string]> {
-    const job = await this.find(jobId);
+    const job = (await this.queue.look(`${jobId}`)) ?? (await this.find(jobId));
     let answer: [number, string] = [0, ""];
-    if (!job) answer = [-1, missingJob(this.toKey(jobId), "isFinished").message];
+    if (!job || job.state === "gone")
+      answer = [-1, missingJob(this.toKey(jobId), "isFinished").message];
     if (job?.state === "done") answer = [1, job.result.toString() || "null"];
     if (job?.state === "failed") answer = [2, failureOf(job.reason, job.error)];
     return returnValue ? answer : answer[0];

@@ -32,6 +32,9 @@ type End = (error?: LogdError) => void;
 /** The gRPC calls to one node. */
 export class Channel {
   private link?: Link;
+  /** What the node at the other end of `link` can do. Undefined until it has said so. */
+  private features?: string[];
+  private isGreeting = false;
   private readonly calls = new Set<End>();
 
   constructor(
@@ -68,6 +71,23 @@ export class Channel {
     return { result: result.promise, cancel: end, write };
   }
 
+  /** False also until the node has told, which the first use asks it to. */
+  hasFeature(name: string): boolean {
+    if (this.features && this.link?.takesCalls) return this.features.includes(name);
+    if (!this.isGreeting) this.greet();
+    return false;
+  }
+
+  private async greet(): Promise<void> {
+    this.isGreeting = true;
+    try {
+      this.features = (await this.call("Log.Hello", {}).result).features;
+    } catch {
+      // The caller goes without the feature, and its own call meets the error.
+    }
+    this.isGreeting = false;
+  }
+
   /** A retriable error. The next call connects anew, and reads renewed certificates. */
   broken(why: string, link = this.link): LogdError {
     link?.retire();
@@ -91,6 +111,7 @@ export class Channel {
     if (!this.link?.takesCalls) {
       this.link?.retire();
       this.link = new Link(this.address, this.settings, this.token);
+      this.features = undefined;
     }
     const { link, calls, token } = this;
     const login = token?.header ?? this.settings.login;

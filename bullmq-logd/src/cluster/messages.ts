@@ -41,6 +41,22 @@ export interface ProduceResult {
   deduplicatedIds: Record<string, Buffer>;
 }
 
+export interface JobQuestion {
+  topicId: Buffer;
+  partition: number;
+  offset: number;
+  noWait: boolean;
+  jobId: Buffer;
+}
+
+export interface JobAnswer {
+  id: number;
+  state: string;
+  result: Buffer;
+  reason: string;
+  error: string;
+}
+
 export interface JobKin {
   offset: number;
   failedChild: Buffer;
@@ -136,7 +152,7 @@ export interface QueueEvent {
 
 /** The response of each unary call. */
 export interface Calls {
-  "Log.Hello": { version: string };
+  "Log.Hello": { version: string; features: string[] };
   "Log.GetMetadata": Metadata;
   "Log.InitProducerId": { producerId: number; producerEpoch: number };
   "Admin.CreateTopic": unknown;
@@ -154,6 +170,6 @@ export interface Calls {
 
 /** The response of each stream. */
 export interface Streams {
-  "Log.Produce": { results: ProduceResult[] };
+  "Log.Produce": { results: ProduceResult[]; answers: JobAnswer[] };
   "Queue.Work": WorkResponse;
 }

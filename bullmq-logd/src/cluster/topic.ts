@@ -85,6 +85,10 @@ export class Topic extends EventEmitter<{ refreshed: [] }> {
     this.refresh().catch(() => {});
   }
 
+  hasLeader(partition: number): boolean {
+    return !!this.cluster.addressOf(this.known?.partitions[partition]?.leaderId ?? -1);
+  }
+
   leader(partition: number): Leader {
     const found = this.known?.partitions[partition];
     if (!this.known || !found) {

@@ -1,8 +1,9 @@
 import { util } from "protobufjs";
-import { Code, closed, hasCode, LogdError } from "../errors";
+import { Code, hasCode, LogdError } from "../errors";
 import { Deferred, nextTick, now, setTimeout } from "../timing";
-import { type Call, type Channel, errorOf, type Stream } from "./channel";
-import type { ProduceBatch, ProduceResult } from "./messages";
+import { type Call, type Channel, errorOf } from "./channel";
+import type { JobAnswer, ProduceResult } from "./messages";
+import { ProduceStream } from "./produce-stream";
 import {
   BATCH_HEADER_BYTES,
   encodeBatch,
@@ -13,8 +14,6 @@ import {
 import type { Leader, Topic } from "./topic";
 
 const BATCH_RECORDS_MAX = 10_000;
-/** A larger batch travels in parts. */
-const PART_BYTES = 8 * 1024 * 1024;
 /** A stream that has been idle for so long is closed, and no longer keeps the process alive. */
 const IDLE_MS = 1_000;
 const SENT_BY = "logd-sent-by";
@@ -49,7 +48,7 @@ export class Writer {
   private appends: Append[] = [];
   private isBusy = false;
   private producer?: Producer;
-  private link?: { channel: Channel; stream: Stream; answer?: Deferred<ProduceResult> };
+  private stream?: ProduceStream;
   private idleTimer?: NodeJS.Timeout;
   /** The last refusal of the current batch for lack of room, and the attempts that had none. */
   private refusal?: LogdError;
@@ -75,6 +74,20 @@ export class Writer {
     return append.done.promise;
   }
 
+  /** How a job is at present, by its id or else its offset. Undefined: a call has to tell. */
+  async look(jobId: string, offset: number): Promise<JobAnswer | undefined> {
+    const { topic, partition } = this;
+    if (!topic.hasLeader(partition)) return undefined;
+    const { channel, topicId } = topic.leader(partition);
+    // Another stream would end the batch that is under way.
+    if (!channel.hasFeature("job-questions") || (this.isBusy && this.stream?.channel !== channel))
+      return undefined;
+    const question = { topicId, partition, offset, jobId: Buffer.from(jobId), noWait: true };
+    const answer = await this.streamTo(channel).ask(question);
+    this.closeWhenIdle();
+    return answer;
+  }
+
   private async drain(): Promise<void> {
     while (this.appends.length) {
       const batch = this.nextBatch();
@@ -94,6 +107,10 @@ export class Writer {
       }
     }
     this.isBusy = false;
+    this.closeWhenIdle();
+  }
+
+  private closeWhenIdle(): void {
     this.idleTimer ??= setTimeout(() => this.closeIfIdle(), IDLE_MS).unref();
     this.idleTimer.refresh();
   }
@@ -115,7 +132,7 @@ export class Writer {
   }
 
   private closeIfIdle(): void {
-    if (!this.isBusy) this.link?.stream.cancel(closed());
+    if (!this.isBusy && !this.stream?.hasQuestions) this.stream?.cancel();
   }
 
   private note(batch: Batch, result: ProduceResult): void {
@@ -187,42 +204,26 @@ export class Writer {
   }
 
   private write({ channel, epoch, topicId }: Leader, data: Buffer): Call<ProduceResult> {
-    const link = this.link?.channel === channel ? this.link : this.open(channel);
-    const { stream } = link;
-    link.answer = new Deferred();
+    const stream = this.streamTo(channel);
+    const batch = { id: 1, topicId, partition: this.partition, leaderEpoch: epoch, acks: -1 };
     this.unrefused++;
-    const { partition } = this;
-    const batch: ProduceBatch = { id: 1, topicId, partition, leaderEpoch: epoch, acks: -1 };
-    if (data.length <= PART_BYTES) batch.records = data;
-    else batch.size = data.length;
-    stream.write({ batches: [batch] });
-    if (batch.size) {
-      for (let at = 0; at < data.length; at += PART_BYTES) {
-        stream.write({ part: data.subarray(at, at + PART_BYTES) });
+    const result = stream.write(batch, data).then((result) => {
+      if (result.error?.code === Code.Overloaded) {
+        this.refusal = errorOf(result.error);
+        this.unrefused--;
       }
-    }
-    return { result: link.answer.promise, cancel: stream.cancel };
+      if (result.error) throw errorOf(result.error);
+      return result;
+    });
+    return { result, cancel: stream.cancel };
   }
 
-  private open(channel: Channel) {
-    this.link?.stream.cancel(closed());
-    const stream = channel.stream("Log.Produce", ({ results }) => {
-      for (const result of results) {
-        if (result.error?.code === Code.Overloaded) {
-          this.refusal = errorOf(result.error);
-          this.unrefused--;
-        }
-        if (result.error) link.answer?.reject(errorOf(result.error));
-        else link.answer?.resolve(result);
-      }
-    });
-    const link: NonNullable<Writer["link"]> = { channel, stream };
-    stream.result.then((error) => {
-      if (this.link === link) this.link = undefined;
-      link.answer?.reject(error);
-    });
-    this.link = link;
-    return link;
+  private streamTo(channel: Channel): ProduceStream {
+    if (this.stream?.channel !== channel || this.stream.hasEnded) {
+      this.stream?.cancel();
+      this.stream = new ProduceStream(channel);
+    }
+    return this.stream;
   }
 }
 

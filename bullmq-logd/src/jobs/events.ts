@@ -30,6 +30,14 @@ function isEnd({ kind }: QueueEvent): boolean {
   return kind === "done" || kind === "failed";
 }
 
+/** Whether these events alone show that a job waits or runs after them. */
+function leavesWork(events: QueueEvent[]): boolean {
+  const last = new Map(events.map((event) => [event.offset, event]));
+  return [...last.values()].some(
+    ({ kind, delayMs, held }) => kind === "leased" || (kind === "added" && !delayMs && !held),
+  );
+}
+
 /** BullMQ's events for one of logd's. */
 function translate(event: QueueEvent, partition: number, attemptsMade?: number): Fields[] {
   const jobId = event.id.toString() || `${partition}-${event.offset}`;
@@ -188,8 +196,8 @@ export class EventReader {
       if (this.topicId === this.topic.id) throw error;
     });
     if (!page) return false;
-    const hasEnds = page.events.some(isEnd);
-    const isDrained = hasEnds && page.atEnd && (await this.isDrainedAt(partition, page.cursor));
+    const mayBeDrained = page.atEnd && page.events.some(isEnd) && !leavesWork(page.events);
+    const isDrained = mayBeDrained && (await this.isDrainedAt(partition, page.cursor));
     const failures = await this.failuresOf(partition, page.events);
     const before = this.entries.length;
     for (const event of page.events) {

@@ -27,6 +27,12 @@ export function idOf(record: WireRecord, partition: number, offset: number): str
   return record.headers.get("logd-id") ?? `${partition}-${offset}`;
 }
 
+/** Where the job would be that `idOf` names so for lack of an id of its own. */
+export function placeOf(id: string): { partition: number; offset: number } | undefined {
+  const [, partition, offset] = /^(0|[1-9]\d{0,8})-(0|[1-9]\d{0,14})$/.exec(id) ?? [];
+  return partition ? { partition: Number(partition), offset: Number(offset) } : undefined;
+}
+
 export function foundOf(job: JobDescription, partition: number): Found {
   const record = {
     timestamp: job.record?.timestampMs ?? 0,

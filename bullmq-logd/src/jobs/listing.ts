@@ -3,7 +3,7 @@
 import type { JobState } from "bullmq";
 import type { Description } from "../cluster/messages";
 import type { Topic } from "../cluster/topic";
-import { type Found, foundOf, priorityOf } from "./format";
+import { type Found, foundOf, placeOf, priorityOf } from "./format";
 
 const PAGE_JOBS = 1_000;
 
@@ -121,11 +121,11 @@ export async function find(topic: Topic, id: string): Promise<Found | undefined>
   };
   if (!id) return undefined;
   const named = await topic.everywhere((partition) => ask(partition, { id: Buffer.from(`${id}`) }));
-  const [, partition, offset] = /^(\d{1,9})-(\d{1,15})$/.exec(id)?.map(Number) ?? [];
-  if (named.some(Boolean) || partition === undefined || partition >= topic.partitions) {
+  const place = placeOf(id);
+  if (named.some(Boolean) || !place || place.partition >= topic.partitions) {
     return named.find(Boolean);
   }
-  const placed = await ask(partition, { offset });
+  const placed = await ask(place.partition, { offset: place.offset });
   return placed?.id === id ? placed : undefined;
 }
 

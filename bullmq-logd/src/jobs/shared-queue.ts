@@ -1,5 +1,6 @@
 import type { JobsOptions } from "bullmq";
 import type { Cluster } from "../cluster/cluster";
+import type { JobAnswer } from "../cluster/messages";
 import { BATCH_HEADER_BYTES, partitionFor, recordBytes, type WireRecord } from "../cluster/records";
 import { Topic } from "../cluster/topic";
 import { type Unit, Writer } from "../cluster/writer";
@@ -7,6 +8,7 @@ import { Code, LogdError, unsupported } from "../errors";
 import { Deferred, setImmediate } from "../timing";
 import type { Leases } from "../work/leases";
 import type { Run } from "../work/session";
+import { placeOf } from "./format";
 import type { Note, Placement } from "./notes";
 import { Permits } from "./terms";
 
@@ -90,9 +92,22 @@ export class SharedQueue {
   }
 
   append(partition: number, units: Unit[]): Promise<number[]> {
+    return this.permits.admit(units, () => this.writer(partition).append(units));
+  }
+
+  private writer(partition: number): Writer {
     this.writers[partition] ??= new Writer(this.topic, partition, this.workedQueue);
-    const writer = this.writers[partition];
-    return this.permits.admit(units, () => writer.append(units));
+    return this.writers[partition];
+  }
+
+  /** How the job with this id is, if the leaders can tell from memory that there is just one. */
+  async look(id: string): Promise<JobAnswer | undefined> {
+    const place = placeOf(id);
+    const answers = await this.topic.everywhere((at) =>
+      this.writer(at).look(id, at === place?.partition ? place.offset : -1),
+    );
+    const found = answers.filter((answer) => answer?.state !== "gone");
+    return found.length > 1 ? undefined : found.length ? found[0] : answers[0];
   }
 
   /** Returns how many of the jobs are changed. */
