@@ -150,6 +150,8 @@ WORKLOADS = {
         "Redis, synced",
         bullmq,
         Row("BullMQ: jobs from `addBulk`, added and run", "bulk"),
+        Row("BullMQ: jobs from 64 senders, added and run", "crowd"),
+        Row("BullMQ: jobs whose 64 senders use `waitUntilFinished`", "results"),
         Row("BullMQ: jobs added by a loop of `add`", "single"),
     ),
 }

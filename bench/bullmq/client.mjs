@@ -8,18 +8,21 @@ import { createInterface } from "node:readline";
 
 const BULK = 1000;
 const CONCURRENCY = 50;
+const SENDERS = 64;
 
 const [folder, system, address] = process.argv.slice(2);
 const load = createRequire(join(folder, "package.json"));
 const bullmq = load("bullmq");
 const [host, port] = address.split(":");
-const [{ Queue, Worker }, connection] =
+const [{ Queue, QueueEvents, Worker }, connection] =
   system === "logd"
     ? [bullmq.withBackend(load(folder).createLogdBackend), { bootstrap: address }]
     : [bullmq, { host, port: Number(port) }];
 
 const dataOf = (userId) => ({ userId, email: "alice@example.com" });
 let queue;
+let senders = [];
+let events;
 let worker;
 let runs;
 
@@ -28,10 +31,44 @@ function fail(error) {
   process.exit(1);
 }
 
+/** Each sender takes the next number when `send` has resolved. */
+function sendAll(jobs, send) {
+  let next = 0;
+  const loop = async (sender) => {
+    while (next < jobs) await send(sender, next++);
+  };
+  return Promise.all(senders.map(loop));
+}
+
 const orders = {
   async open(name) {
     queue = new Queue(name, { connection }).on("error", fail);
     await queue.getJobCounts();
+  },
+
+  async gather(name) {
+    // Queues with equal options would share a connection to logd, and on Redis they do not.
+    const apart = (at) => ({ ...connection, ...(system === "logd" && { timeoutMs: 60_000 + at }) });
+    const open = (_, at) => new Queue(name, { connection: apart(at) });
+    senders = Array.from({ length: SENDERS }, open);
+    await Promise.all(senders.map((sender) => sender.on("error", fail).waitUntilReady()));
+  },
+
+  async listen(name) {
+    events = new QueueEvents(name, { connection }).on("error", fail);
+    await events.waitUntilReady();
+  },
+
+  crowd(_name, jobs) {
+    return sendAll(jobs, (sender, number) => sender.add("welcome", dataOf(number)));
+  },
+
+  results(_name, jobs) {
+    return sendAll(jobs, async (sender, number) => {
+      const job = await sender.add("welcome", { ...dataOf(number), answers: true });
+      const result = await job.waitUntilFinished(events);
+      if (result !== number) fail(`job ${number} has the result ${result}`);
+    });
   },
 
   async bulk(_name, jobs) {
@@ -47,7 +84,10 @@ const orders = {
 
   async hire(name, jobs) {
     runs = new Uint32Array(jobs);
-    const count = async (job) => void runs[job.data.userId]++;
+    const count = async ({ data }) => {
+      runs[data.userId]++;
+      return data.answers && data.userId;
+    };
     worker = new Worker(name, count, { connection, concurrency: CONCURRENCY, autorun: false });
     await worker.on("error", fail).waitUntilReady();
   },
@@ -68,6 +108,7 @@ const orders = {
     const counts = await queue.getJobCounts();
     const stored = Object.values(counts).reduce((sum, count) => sum + count);
     if (stored !== jobs) fail(`${jobs} jobs were added: ${JSON.stringify(counts)}`);
+    await Promise.all([events, ...senders.splice(0)].map((each) => each?.close()));
     await queue.obliterate();
     await queue.close();
   },

@@ -15,8 +15,14 @@ from bench.task import Figures
 from tools import npm
 
 _SCRIPT = Path(__file__).with_name("client.mjs")
-#: Jobs for each second of a round: of `addBulk`, and of `add`.
-_BULK_JOBS, _SINGLE_JOBS = 5_000, 1_000
+#: By figure: the jobs for each second of a round, and the orders that prepare its senders.
+_WORKED = {
+    "bulk": (5_000, ()),
+    "crowd": (3_000, ("gather",)),
+    "results": (2_000, ("gather", "listen")),
+}
+#: The same for a loop of `add`, which has no worker.
+_SINGLE_JOBS = 1_000
 
 
 @cache
@@ -47,13 +53,19 @@ def bullmq(server: Running, seconds: float) -> Iterator[Round]:
             client.line(server.processes.check)
         return jobs / (time.monotonic() - begin)
 
-    def one_round() -> Figures:
-        queue, jobs = next(queues), round(seconds * _BULK_JOBS) or 1
+    def worked(figure: str) -> float:
+        per_second, preparations = _WORKED[figure]
+        queue, jobs = next(queues), round(seconds * per_second) or 1
         order(queue, jobs, (sender, "open"), (worker, "hire"))
-        figures = {"bulk": order(queue, jobs, (worker, "work"), (sender, "bulk"))}
+        for name in preparations:
+            order(queue, jobs, (sender, name))
+        rate = order(queue, jobs, (worker, "work"), (sender, figure))
         order(queue, jobs, (worker, "dismiss"))
         order(queue, jobs, (sender, "remove"))
+        return rate
 
+    def one_round() -> Figures:
+        figures = {figure: worked(figure) for figure in _WORKED}
         queue, jobs = next(queues), round(seconds * _SINGLE_JOBS) or 1
         order(queue, jobs, (sender, "open"))
         server.processes.settle()
