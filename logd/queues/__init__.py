@@ -5,7 +5,11 @@ such as `Leased` or `Settled`. The steps that are decided together form a turn, 
 the same log as the jobs. The state is the sum of all steps, so any replica can rebuild it and lead.
 
 queue       decides: arrivals, frames and time in, turns and replies out. Start here
-decisions   its base: the open turn and the replies
+leasing     its base that gives jobs to sessions
+answers     its base that takes what workers send
+changes     its base for operators and movers
+expiry      its base for ttls
+decisions   the base of those: the open turn and the replies
 state       what the log says; only steps change it
 jobs        its base: the data, and the moves between its containers
 steps       the decisions as they are logged; `step_sizes` keeps each within a record

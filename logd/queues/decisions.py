@@ -20,6 +20,11 @@ from logd.queues.work import Reply
 
 #: A turn ends with the step that takes it beyond this size. No step is larger, so it fits a record.
 TURN_BYTES: Final = 480 * KIB
+#: Jobs that one `advance` wakes, leases, takes back or drops: about a millisecond's work. The rest
+#: follows in the next turn.
+BULK_MAX: Final = 2_000
+#: The same where a client would notice a rest: beyond a queue's length, or for a pull.
+AT_ONCE_MAX: Final = 10_000
 #: For so many leases after `suspend_prefetch`, workers take only what they can start.
 _EXACT_LEASES: Final = 1_000
 CANCELLED: Final = "cancelled"
@@ -34,6 +39,8 @@ class Decisions:
         self.state = state or State()
         self.sessions = Sessions()
         self.unreported = Unreported()
+        #: The last `advance` has stopped at one of its bounds.
+        self.is_cut_short = False
         self._steps: list[Step] = []
         self._bytes = 0
         self._urgent = False

@@ -371,7 +371,7 @@ BUGS = (
     ),
     Bug(
         "concurrency-limits-each-turn",
-        "logd/queues/queue.py",
+        "logd/queues/leasing.py",
         "config.concurrency - state.leased",
         "config.concurrency",
         simulation("queues.run", "0:50"),

@@ -8,7 +8,7 @@ from logd_wire import Compression, WireRecord, encode_batch
 
 from logd.rpc.produce import METHOD
 from logd.runtime.queues.arriving import ARRIVING_AT_ONCE
-from tests.integration.jobs.scenes import counts, in_memory
+from tests.integration.jobs.scenes import in_memory
 from tests.integration.runtime.test_idle_queues import calls_in, drivers_of
 from tests.support.flows import Queues, batch_of, flow, node, record
 from tests.support.needs import compiled_only
@@ -97,20 +97,22 @@ async def test_a_node_without_memory_refuses_plain_jobs(cluster):
     assert all("takes no new jobs" in each.error.message for each in results)
 
 
+@pytest.mark.parametrize("stage", ["checked", "queued"])
 @in_memory
-async def test_a_plain_job_passes_no_batch_that_is_being_checked(cluster):
+async def test_nothing_is_gathered_behind_a_batch_that_enters_in_steps(cluster, stage):
     sender = await Sender().open(cluster)
-    records = flow(node("q/0/p", *(node(f"q/0/{n}") for n in range(2_000))))
-    large, plain = await sender.send(batch_of(records), PLAIN)
-    assert 0 < large.base_offset < plain.base_offset
-
-
-@in_memory
-async def test_a_plain_job_behind_a_large_batch_is_in_the_queue_at_its_answer(cluster):
-    sender = await Sender().open(cluster)
-    count = 10 * ARRIVING_AT_ONCE
-    await sender.write(batch_of([record(delay=10**6)] * count), PLAIN)
-    while not (found := [each for each in await sender.read() if each.id == 1]):
+    queues, driver = cluster.process.node.broker.queues, sender.driver
+    is_at_stage, records = {
+        "checked": (
+            lambda: queues._intake.waiting,
+            flow(node("q/0/p", *(node(f"q/0/{n}") for n in range(1_000)))),
+        ),
+        "queued": (lambda: driver.incoming, [record(delay=10**6)] * (ARRIVING_AT_ONCE + 1)),
+    }[stage]
+    adding = asyncio.create_task(Queues(cluster).add("q", *records))
+    while not is_at_stage():
+        assert not adding.done()
         await asyncio.sleep(0)
-    assert found[0].base_offset in sender.driver.machine.queue.state.alive
-    assert (await counts(cluster)).totals.added == count + 2
+    assert not queues.may_gather(driver.partition, PLAIN)
+    await adding
+    assert queues.may_gather(driver.partition, PLAIN)

@@ -7,7 +7,7 @@ from logd_wire.limits import MIB
 
 from logd.model.work import WorkAttach, WorkRequest
 from logd.native import IS_COMPILED
-from logd.queues import queue as machine
+from logd.queues import changes
 from logd.runtime.budget import ByteBudget
 from logd.runtime.queues.delivery import FRESH_BYTES_MAX
 from tests.integration.jobs.scenes import counts, in_memory
@@ -72,7 +72,7 @@ async def test_a_surplus_of_kept_jobs_is_dropped_turn_after_turn(cluster, monkey
             await work.send()
         await until_done(cluster, 7)
     await asyncio.sleep(40)
-    monkeypatch.setattr(machine, "BULK_MAX", 1)
+    monkeypatch.setattr(changes, "BULK_MAX", 1)
     broker = cluster.process.node.broker
     await broker.topics.alter_topic("q", set_config={"queue.keep_done": "1"}, delete_config=())
     await asyncio.sleep(0.5)

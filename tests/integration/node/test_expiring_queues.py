@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from logd.queues.queue import BULK_MAX
+from logd.queues.decisions import BULK_MAX
 from logd.testing import run
 from tests.integration.node.test_message_options import Publisher
 from tests.support.loops import until

@@ -8,7 +8,8 @@ from logd_wire.errors import InvalidRecordError
 
 from logd.model.work import JobFailure, JobRetry
 from logd.queues import checkpoint
-from logd.queues.queue import BULK_MAX, EXPIRED_MAX
+from logd.queues.decisions import BULK_MAX
+from logd.queues.expiry import EXPIRED_MAX
 from logd.queues.sessions import EXCUSE_MS
 from logd.runtime.messages.forwarder import TICKS_AT_ONCE
 from logd.runtime.queues import cron, flows, schedules

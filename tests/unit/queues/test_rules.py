@@ -9,7 +9,8 @@ from logd_wire.limits import KIB, MIB
 from logd.model.queue_config import Rate
 from logd.model.work import JobFailure, JobRetry, WorkAttach, WorkRequest
 from logd.queues.arrivals import Options
-from logd.queues.queue import BULK_MAX, LAZY_MS
+from logd.queues.decisions import BULK_MAX
+from logd.queues.queue import LAZY_MS
 from logd.queues.rate import START_MS
 from logd.queues.steps import JobState
 from logd.queues.timers import CHUNK_MAX

@@ -14,8 +14,9 @@ from logd.model.queue_config import KEEP_ALL, QueueConfig
 from logd.model.work import JobFailure, JobNote
 from logd.queues import checkpoint, listing, steps
 from logd.queues.containers.offset_rows import RECENT_MAX, OffsetRows
+from logd.queues.decisions import BULK_MAX
 from logd.queues.footprint import state_bytes
-from logd.queues.queue import BULK_MAX, Queue
+from logd.queues.queue import Queue
 from logd.queues.state import State
 from logd.queues.steps import JobState
 from logd.queues.work import Tries
