@@ -263,7 +263,8 @@ class Partitions:
         if own_id not in state.replicas:
             self._left[partition.id] = None
         partition.evicted = self._evicted
-        self._hide_erased(partition, state)
+        if self._newest.erasures.open:
+            self._hide_erased(partition, state)
         partition.follow(state, self._nodes, min_isr)
         self._ticks.watch(partition)
         if self._fetcher is None:
