@@ -14,9 +14,11 @@ from logd.metadata.erasure_records import (
     ErasureBounded,
     ErasureEnd,
     ErasureFinished,
+    ErasureKeysAdded,
     ErasureProgressed,
     ErasureRecord,
     TierErased,
+    key_records,
 )
 from logd.metadata.records import PartitionImage
 from logd.model.erasure import Digests, ErasedKeys, ErasureRule
@@ -73,8 +75,9 @@ class Erasure:
 
     def records(self) -> Iterator[ErasureRecord]:
         """The records that rebuild it, but for its finish."""
-        own_id, epochs, digests = self.erasure_id, self.leader_epochs, self.keys.digests
-        yield ErasureBegun(own_id, self.topic_id, self.begun_ms, epochs, self.key_count, digests)
+        own_id = self.erasure_id
+        yield ErasureBegun(own_id, self.topic_id, self.begun_ms, self.leader_epochs, self.key_count)
+        yield from key_records(own_id, self.keys.digests)
         if self.ends:
             yield ErasureBounded(own_id, tuple(map(ErasureEnd._make, sorted(self.ends.items()))))
         yield from (progress for _, progress in sorted(self.nodes.items()))
@@ -138,14 +141,18 @@ class ErasureImage:
 
 
 def _begun(it: ErasureBegun) -> Erasure:
-    keys = ErasedKeys(it.topic_id, it.digests)
+    keys = ErasedKeys(it.topic_id, _NO_DIGESTS)
     return Erasure(it.erasure_id, it.topic_id, it.begun_ms, it.leader_epochs, it.key_count, keys)
 
 
 def _next(
-    erasure: Erasure, record: ErasureBounded | ErasureProgressed | TierErased | ErasureFinished
+    erasure: Erasure,
+    record: ErasureKeysAdded | ErasureBounded | ErasureProgressed | TierErased | ErasureFinished,
 ) -> Erasure:
     match record:
+        case ErasureKeysAdded():
+            digests = Digests(erasure.keys.digests + record.digests)
+            return replace(erasure, keys=ErasedKeys(erasure.topic_id, digests))
         case ErasureBounded():
             return replace(erasure, ends={**erasure.ends, **dict(record.ends)})
         case ErasureProgressed():

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import field
-from typing import ClassVar, NamedTuple
+from typing import ClassVar, Final, NamedTuple
 
 from logd_wire.deferred import dataclass
+from logd_wire.limits import KIB
 
 from logd.model.erasure import Digests
 from logd.model.ids import LeaderEpoch, NodeId, TopicId
 from logd.model.levels import ERASURE_LEVEL
+
+#: A record of the metadata log has at most 1 MiB.
+_PART_BYTES: Final = 512 * KIB
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,8 +29,21 @@ class ErasureBegun:
     #: Of the partitions at this moment. Later epochs have only later records.
     leader_epochs: tuple[LeaderEpoch, ...]
     key_count: int
-    #: Empty in the snapshot of a finished erasure.
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureKeysAdded:
+    """A part of an erasure's keys. All parts follow `ErasureBegun` in the same entry."""
+
+    version: ClassVar[int] = ERASURE_LEVEL
+
+    erasure_id: bytes
     digests: Digests = field(repr=False)
+
+
+def key_records(erasure_id: bytes, digests: Digests) -> Iterator[ErasureKeysAdded]:
+    for at in range(0, len(digests), _PART_BYTES):
+        yield ErasureKeysAdded(erasure_id, Digests(digests[at : at + _PART_BYTES]))
 
 
 class ErasureEnd(NamedTuple):
@@ -82,4 +100,11 @@ class ErasureFinished:
     erasure_id: bytes
 
 
-ErasureRecord = ErasureBegun | ErasureBounded | ErasureProgressed | TierErased | ErasureFinished
+ErasureRecord = (
+    ErasureBegun
+    | ErasureKeysAdded
+    | ErasureBounded
+    | ErasureProgressed
+    | TierErased
+    | ErasureFinished
+)

@@ -21,6 +21,7 @@ from logd.metadata.erasure_records import (
     ErasureProgressed,
     ErasureRecord,
     TierErased,
+    key_records,
 )
 from logd.metadata.image import ClusterImage, TopicImage
 from logd.metadata.refusals import check_id
@@ -169,7 +170,8 @@ def _begin(image: ClusterImage, command: EraseKeys, now_ms: int) -> tuple[Erasur
         )
     epochs = tuple(state.leader_epoch for state in topic.partitions)
     return (
-        ErasureBegun(command.erasure_id, topic.topic_id, now_ms, epochs, count, command.digests),
+        ErasureBegun(command.erasure_id, topic.topic_id, now_ms, epochs, count),
+        *key_records(command.erasure_id, command.digests),
     )
 
 

@@ -19,6 +19,7 @@ from logd.metadata.erasure_records import (
     ErasureBegun,
     ErasureBounded,
     ErasureFinished,
+    ErasureKeysAdded,
     ErasureProgressed,
     TierErased,
 )
@@ -261,6 +262,10 @@ def _erasure_begun(record: ErasureBegun) -> str:
     return f"erasure {format_id(record.erasure_id)} removes {keys} from topic {topic}"
 
 
+def _erasure_keys_added(record: ErasureKeysAdded) -> str:
+    return f"erasure {format_id(record.erasure_id)} has {len(record.digests)} more bytes of digests"
+
+
 def _erasure_bounded(record: ErasureBounded) -> str:
     ends = ", ".join(f"{offset} in partition {partition}" for partition, offset in record.ends)
     return f"erasure {format_id(record.erasure_id)} ends before offset {ends}"
@@ -425,6 +430,7 @@ _SENTENCES: Final[dict[type, Callable[[Any], str]]] = {
     TierRetired: _tier_retired,
     TierAttached: _tier_attached,
     ErasureBegun: _erasure_begun,
+    ErasureKeysAdded: _erasure_keys_added,
     ErasureBounded: _erasure_bounded,
     ErasureProgressed: _erasure_progressed,
     TierErased: _tier_erased,

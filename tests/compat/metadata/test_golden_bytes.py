@@ -21,6 +21,7 @@ from logd.metadata.erasure_records import (
     ErasureBounded,
     ErasureEnd,
     ErasureFinished,
+    ErasureKeysAdded,
     ErasureProgressed,
     TierErased,
 )
@@ -265,8 +266,8 @@ V24: list[MetadataRecord] = [
         2**40,
         (LeaderEpoch(0), LeaderEpoch(7)),
         1,
-        Digests(numbered(0x60)),
     ),
+    ErasureKeysAdded(numbered(0x50), Digests(numbered(0x60))),
     ErasureBounded(numbered(0x50), (ErasureEnd(1, 2**40),)),
     ErasureProgressed(numbered(0x50), NodeId(3), (0, 1), 2**40, "full", True),
     TierErased(numbered(0x50), (0, 1)),

@@ -32,6 +32,7 @@ UNRELEASED: dict[str, int | None] = {
     "LevelRaised.early_queues": None,
     "MetadataRecord.tier_attached": 24,
     "MetadataRecord.erasure_begun": 24,
+    "MetadataRecord.erasure_keys_added": 24,
     "MetadataRecord.erasure_bounded": 24,
     "MetadataRecord.erasure_progressed": 24,
     "MetadataRecord.tier_erased": 24,

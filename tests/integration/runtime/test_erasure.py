@@ -1,6 +1,7 @@
 """Erasures inside whole nodes: what goes, what stays, and what must not bring it back."""
 
 import asyncio
+import json
 from contextlib import suppress
 from itertools import count
 
@@ -9,8 +10,9 @@ from logd_wire import WireRecord, encode_batch
 from logd_wire.batch import read_header, with_header
 
 from logd.metadata.erasures import EraseKeys, Left, left_of
-from logd.model.erasure import digests_of
-from logd.runtime.compaction.cleaning_pass import InlineWorker
+from logd.model.erasure import KEYS_MAX, digests_of
+from logd.runtime.compaction.cleaning_pass import InlineCleaning, InlineWorker
+from logd.storage import CleaningPlan
 from logd.testing import run
 from logd.testing.disk import CrashError
 from tests.integration.backup.rig import image_of, partition_of, stored
@@ -333,3 +335,58 @@ def test_a_topic_is_deleted_during_its_erasure(held):
         assert len(image_of(cluster).erasures.by_id) == 1
 
     run(scenario)
+
+
+def test_after_a_loss_of_records_their_offsets_are_free_for_later_ones(held):
+    async def scenario(cluster):
+        await cluster.create_topic("t", replication_factor=1)
+        await fill(cluster)
+        erasure = await begin(cluster)
+        await until(lambda: erasure().ends == {0: 60})
+        await cluster.stop(lost := partition_of(cluster, "t").state.leader_id)
+        await cluster.admin(node=up(cluster)[0]).replace_node(lost, accept_data_loss=True)
+        await cluster.add(lost, peers=NODES)
+        held.clear()
+        await cluster.producer().send_and_wait("t", b"later", key=KEY)
+        await until(lambda: erasure().is_finished)
+        assert (erasure().ends, await read(cluster)) == ({0: 0}, [b"later"])
+
+    run(scenario, nodes=3)
+
+
+def test_a_repair_that_has_fetched_before_the_erasure_is_not_taken(held):
+    async def scenario(cluster):
+        await cluster.create_topic("t", config=SMALL)
+        await fill(cluster)
+        log = partition_of(cluster, "t").log
+        rebuild = log.rebuild(first := segments(cluster)[0], "0" * 8)
+        fetched = log.view.read_stored(0, first.next_offset, first.size)
+        rebuild.add_fetched(fetched.records, first.next_offset, -1)
+        rebuild.finish()
+        erasure = await begin(cluster)
+        await until(lambda: erasure().ends)
+        assert not log.take_rebuilt(rebuild)
+
+    run(scenario)
+
+
+def test_the_most_keys_reach_every_node_and_cost_one_pass(monkeypatch):
+    plans, begin_pass = [], InlineCleaning.begin
+
+    def as_in_a_child(cleaning, plan):
+        plans.append(plan)
+        return begin_pass(
+            cleaning, CleaningPlan.from_plain(json.loads(json.dumps(plan.to_plain())))
+        )
+
+    async def scenario(cluster):
+        await created(cluster)
+        kept = await fill(cluster, 56)
+        await cluster.producer().send_and_wait("t", bytes(1000))
+        keys = [KEY, *(b"other%d" % number for number in range(KEYS_MAX - 1))]
+        await finished(cluster, await begin(cluster, *keys))
+        assert await read(cluster) == [*kept, bytes(1000)]
+
+    monkeypatch.setattr(InlineCleaning, "begin", as_in_a_child)
+    run(scenario, nodes=3)
+    assert len(plans) == len(NODES)

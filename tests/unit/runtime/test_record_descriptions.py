@@ -13,6 +13,7 @@ from logd.metadata.erasure_records import (
     ErasureBounded,
     ErasureEnd,
     ErasureFinished,
+    ErasureKeysAdded,
     ErasureProgressed,
     TierErased,
 )
@@ -185,7 +186,7 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
     (ThrottleRatesSet("3", (("a", "1"),)), "throttle-rates-set", "broker 3, a=1"),
     (TierClaimed("s3://a", ("t",), 3), "tier-claimed", "the tier is at s3://a, claimed by node 3"),
     (
-        ErasureBegun(bytes(16), TopicId(bytes(16)), 5, (), 2, Digests(bytes(32))),
+        ErasureBegun(bytes(16), TopicId(bytes(16)), 5, (), 2),
         "erasure-begun",
         f"erasure {0:032} removes 2 keys from topic {0:032}",
     ),
@@ -205,6 +206,11 @@ WORDS: list[tuple[MetadataRecord, str, str]] = [
         f"erasure {0:032} has reached 2 partitions in the tier",
     ),
     (ErasureFinished(bytes(16)), "erasure-finished", f"erasure {0:032} is finished"),
+    (
+        ErasureKeysAdded(bytes(16), Digests(bytes(32))),
+        "erasure-keys-added",
+        f"erasure {0:032} has 32 more bytes of digests",
+    ),
     (TierOpened(TopicId(bytes(16)), 5), "tier-opened", f"topic {0:032} is tiered, in generation 5"),
     (
         TierAttached(TopicId(bytes(16)), 1, (TierSource("a/b-5", (7,)),)),
