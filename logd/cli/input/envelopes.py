@@ -48,7 +48,8 @@ def read_envelope(
     Raises ValueError.
     """
     try:
-        document = json.loads(line, **EXACT) if encode_key or encode_value else _loads(line)
+        is_exact = encode_key or encode_value
+        document = json.loads(line, **EXACT) if is_exact else orjson.loads(line)
     except (ValueError, RecursionError) as error:
         why = str(error)
         if line.strip() in (b"{", b"["):
@@ -74,14 +75,6 @@ def read_envelope(
     if partition is not None and (type(partition) is not int or partition < 0):
         raise ValueError(f"{str(partition)[:40]!r} is no partition")
     return value, key, headers, partition, document.get("ts")
-
-
-def _loads(line: bytes) -> Any:
-    try:
-        return orjson.loads(line)
-    except orjson.JSONDecodeError:
-        # The standard library takes more, such as NaN, and words the errors for both parsers.
-        return json.loads(line)
 
 
 def _refuse_unknown(document: dict[str, Any]) -> None:
