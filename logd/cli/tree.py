@@ -18,6 +18,7 @@ _PLACES: Final = {
     "console": "logd.cli.commands.console:console",
     "produce": "logd.cli.commands.produce:produce",
     "consume": "logd.cli.commands.consume:consume",
+    "export": "logd.cli.commands.export:export",
     "get": "logd.cli.commands.get:get",
     "top": "logd.cli.commands.top:app",
     "whoami": "logd.cli.commands.security:whoami",

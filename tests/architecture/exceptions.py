@@ -15,6 +15,7 @@ OPENS_FILES: dict[str, str] = {
     "logd/platform/cgroups.py": "the kernel shows the limits as files",
     "logd/mirror/properties_file.py": "the properties and certificates that --from-config names",
     "logd/platform/folders.py": "it locks and syncs the folders of backups",
+    "logd/platform/unnamed_files.py": "the drafts of the files that `logd export` writes",
     "logd/platform/hardware.py": "the kernel shows the processor's name in a file",
     "logd/platform/streams.py": "a console of Windows is written through a file of its own kind",
     "logd/platform/processes.py": "the kernel shows processes as files, or a locked file names one",

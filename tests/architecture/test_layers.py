@@ -18,6 +18,7 @@ from tests.architecture.sources import ROOT
 PACKAGES = [
     "logd/cli",
     "logd/backups",
+    "logd/exports",
     "logd/mirror",
     "logd/definitions",
     "logd/console",

@@ -17,7 +17,9 @@ def printing(source):
                     yield Violation(source.path, node.lineno, f"{name}: leave output to the caller")
 
 
-@pytest.mark.parametrize("package", ["logd/backups/", "logd/definitions/", "logd/mirror/"])
+@pytest.mark.parametrize(
+    "package", ["logd/backups/", "logd/definitions/", "logd/exports/", "logd/mirror/"]
+)
 def test_the_package_prints_nothing(package):
     sources = [each for each in product_files() if each.path.startswith(package)]
     assert sources

@@ -37,6 +37,10 @@ stderr; -F json prints it to stdout instead.
 The input is text: a byte-order mark, CRLF and UTF-16 make no difference, and binary data needs
 --raw or -D. A line that cannot be read ends the command, after the lines before it have been sent.
 
+--from parquet and --from csv send each row as a JSON object. They need the extra `dataframes`.
+A CSV file begins with its column names. Its separator and the columns' types are detected, codes
+with leading zeros stay text, and where a cell is ambiguous, nothing is sent.
+
 A tombstone without a partition goes to every partition that has its key, so the command first
 reads the topic. -J keeps each record's partition.
 
@@ -54,6 +58,9 @@ Examples:
   logd produce orders -J < orders.json             what consume -J has printed
   echo | logd produce users -k ann -Z              delete a key
   logd produce orders --schema orders-value < orders.jsonl
+  logd produce orders -l orders.jsonl --key-field customer
+  logd produce flights -l flights.parquet --from parquet --key-field tailnum --time-field time_hour
+  logd produce flights -l flights.csv --from csv --missing NA
 """
 
 
@@ -73,6 +80,57 @@ class Acks(StrEnum):
     LEADER = "1"
     ALL = "all"
 
+
+class FileFormat(StrEnum):
+    """The values of `--from`."""
+
+    PARQUET = "parquet"
+    CSV = "csv"
+
+
+From = Annotated[
+    FileFormat | None,
+    typer.Option("--from", help="The input is a table; each row becomes a JSON object."),
+]
+
+KeyField = Annotated[
+    str | None,
+    typer.Option(
+        "--key-field", metavar="NAME", help="Take the key from this column, or field of JSON lines."
+    ),
+]
+
+TimeField = Annotated[
+    str | None,
+    typer.Option(
+        "--time-field",
+        metavar="NAME",
+        help="The same for the timestamp: ISO 8601, or ms or s since 1970. Without a zone, a time "
+        "is local.",
+    ),
+]
+
+TextColumns = Annotated[
+    list[str] | None,
+    typer.Option("--text", metavar="COLUMN", help="CSV: send this column as text; repeatable."),
+]
+
+Missing = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--missing", metavar="TEXT", help="CSV: such a cell is null, as an empty one; repeatable."
+    ),
+]
+
+DecimalMark = Annotated[
+    str | None,
+    typer.Option("--decimal", metavar="MARK", help="CSV: the decimal mark, a point or a comma."),
+]
+
+DateFormat = Annotated[
+    str | None,
+    typer.Option("--date-format", metavar="FORMAT", help="CSV: how dates are written: %d/%m/%Y."),
+]
 
 KeyDelimiter = Annotated[
     str | None,
@@ -207,6 +265,13 @@ def produce(
         str | None,
         typer.Option("--file", "-l", metavar="FILE", help="Read this file instead of stdin."),
     ] = None,
+    file_format: From = None,
+    key_field: KeyField = None,
+    time_field: TimeField = None,
+    text: TextColumns = None,
+    missing: Missing = None,
+    decimal: DecimalMark = None,
+    date_format: DateFormat = None,
     empty_is_null: Annotated[
         bool, typer.Option("--null", "-Z", help="An empty value is sent as null (a tombstone).")
     ] = False,
@@ -230,8 +295,20 @@ def produce(
     if empty_is_null and json_lines:
         invocation.refuse_unused("-Z", 'with -J: a tombstone has "payload": null')
     recipe = _checked(recipe, repartition=repartition, copy_letters=copy_letters)
+    recipe = _with_fields(recipe, key_field, time_field, file_format)
+    cells = {"--text": text, "--missing": missing, "--decimal": decimal}
+    for flag, given in (cells | {"--date-format": date_format}).items():
+        if given is not None and file_format is not FileFormat.CSV:
+            invocation.refuse_unused(flag, "without --from csv")
     recipe = _with_schemas(invocation, recipe, schema, key_schema, message)
-    parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
+    if file_format is None:
+        parser = _parser(invocation, topic, recipe, delimiter, raw, skip)
+    elif raw or delimiter is not None:
+        invocation.refuse_unused("--raw" if raw else "-D", "with --from")
+    else:
+        parser = _row_parser(
+            invocation, recipe, file_format, skip, (text, missing, decimal, date_format)
+        )
     options = {
         "compression_type": codec.value if codec else None,
         "acks": None if acks is None else (0 if acks is Acks.NONE else _acks(acks)),
@@ -298,13 +375,27 @@ def _checked(recipe: Recipe, *, repartition: bool, copy_letters: bool) -> Recipe
     return replace(recipe, repartitions=repartition, copies_letters=copy_letters)
 
 
+def _with_fields(
+    recipe: Recipe, key: str | None, time: str | None, file_format: FileFormat | None
+) -> Recipe:
+    from dataclasses import replace
+
+    if (file_format, key, time) != (None, None, None) and (recipe.parses or recipe.empty_is_null):
+        flag = "--from" if file_format else "--time-field" if key is None else "--key-field"
+        raise UsageProblem(f"{flag} excludes -J, -K, -f and -Z: a whole row or line is the value")
+    if key is not None and recipe.key is not None:
+        raise UsageProblem("-k is the key of every record, so it excludes --key-field")
+    return replace(recipe, key_field=key, time_field=time)
+
+
 def _with_schemas(
     invocation: Invocation, recipe: Recipe, value: str | None, key: str | None, message: str | None
 ) -> Recipe:
     if message is not None and value is None:
         raise UsageProblem("--message needs --schema: it names a message of that schema")
-    if key is not None and recipe.key is None and not recipe.parses:
-        raise UsageProblem("--key-schema needs keys: give -k, -K, -f or -J")
+    has_keys = recipe.key_field is not None if recipe.has_fields else recipe.parses
+    if key is not None and recipe.key is None and not has_keys:
+        raise UsageProblem("--key-schema needs keys: give -k, -K, -f, -J or --key-field")
     if value is None and key is None:
         return recipe
     from dataclasses import replace
@@ -362,6 +453,34 @@ def _parser(
     return Parser(recipe, warn_once, delimiter=ends, skip=skip, topic=topic)
 
 
+def _row_parser(
+    invocation: Invocation,
+    recipe: Recipe,
+    file_format: FileFormat,
+    skip: int,
+    cells: tuple[list[str] | None, list[str] | None, str | None, str | None],
+) -> Parser:
+    from logd.cli.process.extras import require_dataframes
+
+    require_dataframes(f"--from {file_format}")
+    from logd.cli.input.csv_types import CsvOptions
+    from logd.cli.input.row_parser import RowParser
+    from logd.cli.input.tables import open_csv, open_parquet
+    from logd.cli.terminal.status_line import StatusLine
+
+    def warn(message: str) -> None:
+        invocation.say(f"logd: {message}")
+
+    if file_format is FileFormat.PARQUET:
+        return RowParser(recipe, warn, open_parquet, skip=skip)
+    text, missing, decimal, date_format = cells
+    if decimal not in (None, ".", ","):
+        raise UsageProblem(f"--decimal {decimal!r}: give . or ,")
+    options = CsvOptions(tuple(text or ()), tuple(missing or ()), decimal, date_format)
+    read = functools.partial(open_csv, options=options, show=StatusLine(invocation).write)
+    return RowParser(recipe, warn, read, skip=skip)
+
+
 def _send(
     invocation: Invocation,
     topic: str,
@@ -397,7 +516,11 @@ def _send(
     producer = open_producer(invocation, **options)
     parser.partition_count = functools.cache(lambda: len(producer.partitions_for(topic)))
     sender = Sender(
-        producer, topic, rate_per_second=rate, on_progress=progress.update, on_refused=refused
+        producer,
+        topic,
+        rate_per_second=rate,
+        on_progress=lambda records, size_bytes: progress.update(records, size_bytes, parser.total),
+        on_refused=refused,
     )
     failure: BaseException | None = None
     with ended_in_order():
@@ -470,7 +593,8 @@ def _explained(error: BaseException, unit: str) -> BaseException:
     if isinstance(error, NotText):
         return InvalidRecordError(
             str(error),
-            hint="unpack a compressed file first; --raw stores the bytes of each line",
+            hint="unpack a compressed file first; Parquet needs --from parquet"
+            + ("" if unit == "row" else "; --raw stores the bytes of each line"),
         )
     if isinstance(error, BadLine):
         error.error.message = f"{unit} {error.number}: {error.error.message}"

@@ -47,6 +47,9 @@ class Recipe:
     repartitions: bool = False
     #: Whether dead letters among such documents are records like any other.
     copies_letters: bool = False
+    #: The fields of a JSON value, or the columns of a row, that have the key and the time.
+    key_field: str | None = None
+    time_field: str | None = None
     #: What writes the JSON of a key or a value with its schema. It raises ValueError.
     encode_key: Encoder | None = None
     encode_value: Encoder | None = None
@@ -59,10 +62,15 @@ class Recipe:
         return self.encode_key is not None or self.encode_value is not None
 
     @property
+    def has_fields(self) -> bool:
+        """Whether the key or the time is taken from the value."""
+        return self.key_field is not None or self.time_field is not None
+
+    @property
     def parses(self) -> bool:
         """Whether a line has fields."""
         is_split = self.template is not None or self.key_delimiter is not None
-        return self.envelopes or self.encodes or is_split
+        return self.envelopes or self.encodes or self.has_fields or is_split
 
 
 class Chunk(NamedTuple):
@@ -102,6 +110,8 @@ class Parser:
         self._topic = topic
         self._delimiter = delimiter
         self._is_text = delimiter is None
+        #: The number of records in the input, where that is known before they are read.
+        self.total: int | None = None
         self._parsed_lines = 0
         self._keyless = 0
         self._first_keyless = ""
@@ -194,7 +204,9 @@ class Parser:
     def _blank_is_record(self, line: bytes) -> bool:
         """Blanks may be delimiters or a value, and an empty line the tombstone of -k with -Z."""
         recipe = self.recipe
-        if recipe.envelopes or not (line or (recipe.empty_is_null and recipe.key is not None)):
+        if recipe.envelopes or recipe.has_fields:
+            return False
+        if not (line or (recipe.empty_is_null and recipe.key is not None)):
             return False
         if recipe.template is not None:
             return recipe.template.fits(line)
@@ -214,6 +226,8 @@ class Parser:
         empty = None if recipe.empty_is_null else b""
         if recipe.envelopes:
             yield from self._enveloped(lines)
+        elif recipe.has_fields:
+            yield from self._with_fields(lines)
         elif recipe.template is not None:
             for found in map(recipe.template.read, lines):
                 yield ProducerRecord(
@@ -234,6 +248,16 @@ class Parser:
         else:
             for line in lines:
                 yield ProducerRecord(line or empty, key, headers, partition)
+
+    def _with_fields(self, lines: list[bytes]) -> Iterator[Record]:
+        from logd.cli.input.record_fields import key_and_time
+
+        recipe, is_json = self.recipe, self.recipe.encode_key is not None
+        key_field, time_field = recipe.key_field, recipe.time_field
+        for line in lines:
+            key, timestamp = key_and_time(line, key_field, time_field, key_is_json=is_json)
+            key = recipe.key if key_field is None else key
+            yield ProducerRecord(line, key, recipe.headers, recipe.partition, timestamp)
 
     def _enveloped(self, lines: list[bytes]) -> Iterator[Record]:
         from logd.cli.input.envelopes import read_envelope

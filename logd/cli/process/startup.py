@@ -22,7 +22,7 @@ _LONG_RUNNING = frozenset({"serve", "console", "bench", "worker"})
 _CLIENT_MODULES = {
     "produce": ("producer",),
     **dict.fromkeys(("transaction", "schema", "definitions"), ("admin",)),
-    **dict.fromkeys(("consume", "get"), ("admin", "consumer")),
+    **dict.fromkeys(("consume", "export", "get"), ("admin", "consumer")),
     **dict.fromkeys(("topic", "group", "cluster", "config", "node", "raft", "dev"), ("admin",)),
     **dict.fromkeys(("user", "acl", "security", "whoami", "queue", "exchange"), ("admin",)),
 }

@@ -1,0 +1,131 @@
+"""The rows of a Parquet or CSV file to records, for `logd produce --from`."""
+
+from __future__ import annotations
+
+import contextlib
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
+from typing import BinaryIO, Final
+
+import polars as pl
+from logd_client import ProducerRecord
+from logd_client._frames.columns import RECORD_COLUMNS
+from logd_client._frames.writing import EncodedFrame
+from logd_client.serializers import json_serializer
+from logd_wire.errors import InvalidRecordError
+from logd_wire.words import counted
+
+from logd.cli.exits import UsageProblem
+from logd.cli.input.record_fields import no_such, time_of
+from logd.cli.input.record_parser import BadLine, Chunk, Parser, Recipe, Record
+from logd.cli.input.tables import Table
+
+#: A column with this name is no part of the value.
+_TIME: Final = "_timestamp"
+
+
+class RowParser(Parser):
+    """Checks the whole file before it yields a record."""
+
+    def __init__(
+        self,
+        recipe: Recipe,
+        warn: Callable[[str], None],
+        open_table: Callable[[BinaryIO], contextlib.AbstractContextManager[Table]],
+        *,
+        skip: int,
+    ) -> None:
+        super().__init__(recipe, warn, skip=skip)
+        self.unit = "row"
+        self._open_table = open_table
+
+    def chunks(self, stream: BinaryIO) -> Iterator[Chunk]:
+        with self._open_table(stream) as table:
+            self._check(table)
+            self.total = None if self.skip else table.rows
+            for frame, numbers in self._parts(table, list(table.schema)):
+                start = 0
+                for records in self._encode(frame, numbers).slices():
+                    yield from self._finished(records, numbers[start : start + len(records)])
+                    start += len(records)
+
+    def _check(self, table: Table) -> None:
+        fields = {"--key-field": self.recipe.key_field, "--time-field": self.recipe.time_field}
+        for flag, name in fields.items():
+            if name is not None and name not in table.schema:
+                raise UsageProblem(f"{flag}: {no_such('column', name, table.schema)}")
+        if left := [
+            it for it in RECORD_COLUMNS if it in table.schema and it not in fields.values()
+        ]:
+            self._warn(f"left out {', '.join(left)}: such columns describe a record, not its value")
+        if table.last_number < self.skip:
+            self._warn(
+                f"--skip {self.skip}: the input has only {counted(table.last_number, 'row')}"
+            )
+        doubtful = [
+            name
+            for name, dtype in table.schema.items()
+            if name in fields.values()
+            or not (dtype.is_integer() or dtype in (pl.String, pl.Boolean))
+        ]
+        for frame, numbers in self._parts(table, doubtful) if doubtful else ():
+            self._encode(frame, numbers)
+
+    def _parts(
+        self, table: Table, columns: list[str]
+    ) -> Iterator[tuple[pl.DataFrame, Sequence[int]]]:
+        for frame, numbers in table.parts(columns):
+            if (skipped := bisect_right(numbers, self.skip)) < len(numbers):
+                yield frame[skipped:], numbers[skipped:]
+
+    def _encode(self, frame: pl.DataFrame, numbers: Sequence[int]) -> EncodedFrame:
+        recipe, time = self.recipe, self.recipe.time_field
+        if time is not None and not _has_instants(frame[time]):
+            frame, time = frame.with_columns(_times(frame[time], numbers).alias(_TIME)), _TIME
+        as_json = None if recipe.encode_key is None else json_serializer
+        return EncodedFrame(
+            frame, recipe.key_field, time, key_serializer=as_json, first_row=numbers[0]
+        )
+
+    def _finished(self, records: list[Record], numbers: Sequence[int]) -> Iterator[Chunk]:
+        """Add what the other options say."""
+        recipe, problem = self.recipe, None
+        sizes = list(map(len, map(attrgetter("value"), records)))
+        if recipe.key is not None or recipe.headers or recipe.partition is not None:
+            records = [
+                ProducerRecord(
+                    each.value,
+                    each.key if recipe.key is None else recipe.key,
+                    recipe.headers,
+                    recipe.partition,
+                    each.timestamp,
+                )
+                for each in records
+            ]
+        if recipe.encodes:
+            plain, records = records, []
+            try:
+                records.extend(map(self._encoded, plain))
+            except ValueError as error:
+                problem = BadLine(numbers[len(records)], InvalidRecordError(str(error)))
+        if count := len(records):
+            yield Chunk(records, numbers[:count], sizes[:count])
+        if problem is not None:
+            raise problem
+
+
+def _has_instants(column: pl.Series) -> bool:
+    return isinstance(column.dtype, pl.Datetime) and column.dtype.time_zone is not None
+
+
+def _times(column: pl.Series, numbers: Sequence[int]) -> pl.Series:
+    """By the rules for a field of JSON, so that all three formats agree."""
+    cells = (column.cast(pl.String) if column.dtype.is_temporal() else column).to_list()
+    times: list[int] = []
+    try:
+        times.extend(map(time_of, cells))
+    except ValueError as error:
+        problem = InvalidRecordError(f"column {column.name!r}: {error}", hint="no row was sent")
+        raise BadLine(numbers[len(times)], problem) from None
+    return pl.Series(times, dtype=pl.Int64)
