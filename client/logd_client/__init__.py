@@ -166,6 +166,7 @@ if TYPE_CHECKING:
     from logd_client.app import Added, App, Queue, Task
     from logd_client.connection_values import ClientListing, ClientTotal, ConnectionInfo, NodeLoad
     from logd_client.consumer import Consumer
+    from logd_client.erasure_values import ErasingNode, Erasure
     from logd_client.event_stream import EventStream
     from logd_client.exchange_values import (
         BindingInfo,
@@ -248,6 +249,7 @@ else:
         "on_error": "",
         "producer": "Producer",
         "queue_admin": "QueueAdmin StoredJob",
+        "erasure_values": "ErasingNode Erasure",
         "quota_values": "QuotaInfo",
         "queue_values": "Child EventKind JobEvent JobInfo JobNotFoundError JobStateError"
         " FailureGroup FailureMark Failures FlowJob KeyCount QueueCounts"
@@ -310,6 +312,8 @@ __all__ = [
     "DenialReport",
     "Deserializer",
     "EndedTransaction",
+    "ErasingNode",
+    "Erasure",
     "ErrorCode",
     "EventKind",
     "EventStream",

@@ -19,6 +19,7 @@ from logd.rpc.admin import AdminHandlers
 from logd.rpc.api import Methods, StreamMethod, UnaryMethod
 from logd.rpc.backup import BackupHandlers
 from logd.rpc.edge import Edge
+from logd.rpc.erasures import ErasureHandlers
 from logd.rpc.exchanges import ExchangeHandlers
 from logd.rpc.fetch import FetchHandlers
 from logd.rpc.group import GroupHandlers
@@ -110,7 +111,7 @@ def _queue(queue: QueueHandlers) -> dict[str, UnaryMethod]:
 def _admin(edge: Edge) -> dict[str, UnaryMethod]:
     admin, quorum, exchanges = AdminHandlers(edge), QuorumHandlers(edge), ExchangeHandlers(edge)
     policies, quotas, tier = PolicyHandlers(edge), QuotaHandlers(edge), TierHandlers(edge)
-    previews = PreviewHandlers(edge)
+    previews, erasures = PreviewHandlers(edge), ErasureHandlers(edge)
     return {
         "CreateTopic": UnaryMethod(admin_pb2.CreateTopicRequest, admin.create_topic),
         "DeleteTopic": UnaryMethod(admin_pb2.DeleteTopicRequest, admin.delete_topic),
@@ -133,6 +134,8 @@ def _admin(edge: Edge) -> dict[str, UnaryMethod]:
         "ListTier": UnaryMethod(admin_pb2.ListTierRequest, tier.list_tier, waits=True),
         "AttachTier": UnaryMethod(admin_pb2.AttachTierRequest, tier.attach_tier, waits=True),
         "TrimTopic": UnaryMethod(admin_pb2.TrimTopicRequest, admin.trim_topic),
+        "EraseKeys": UnaryMethod(admin_pb2.EraseKeysRequest, erasures.erase_keys, waits=True),
+        "ListErasures": UnaryMethod(admin_pb2.ListErasuresRequest, erasures.list_erasures),
         "DescribeCluster": UnaryMethod(admin_pb2.DescribeClusterRequest, quorum.describe_cluster),
         "DescribeQuorum": UnaryMethod(admin_pb2.DescribeQuorumRequest, quorum.describe_quorum),
         "ListClients": UnaryMethod(admin_pb2.ListClientsRequest, quorum.list_clients),

@@ -78,6 +78,8 @@ GRPC = {
     "Admin/CreateTopic": needs("CREATE topic u", name="u"),
     "Admin/DeleteTopic": needs("DELETE topic t", name="t"),
     "Admin/TrimTopic": needs("DELETE topic t", name="t", partitions=[{}]),
+    "Admin/EraseKeys": needs("DELETE topic t", name="t", keys=[b"k"]),
+    "Admin/ListErasures": needs("DESCRIBE topic t", name="t"),
     "Admin/AlterTopic": needs("ALTER topic t", name="t"),
     "Admin/AlterTopic settings": needs("ALTER_CONFIGS topic t", name="t", delete_config=["flush"]),
     "Admin/AlterTopic both": needs(

@@ -43,6 +43,8 @@ UNARY: Final[dict[str, type[Message]]] = {
     ADMIN + "AlterTopic": admin_pb2.AlterTopicRequest,
     ADMIN + "DescribeTopics": admin_pb2.DescribeTopicsRequest,
     ADMIN + "TrimTopic": admin_pb2.TrimTopicRequest,
+    ADMIN + "EraseKeys": admin_pb2.EraseKeysRequest,
+    ADMIN + "ListErasures": admin_pb2.ListErasuresRequest,
     ADMIN + "DescribeCluster": admin_pb2.DescribeClusterRequest,
     ADMIN + "DescribeConfig": admin_pb2.DescribeConfigRequest,
     ADMIN + "DescribeQuorum": admin_pb2.DescribeQuorumRequest,
@@ -143,6 +145,8 @@ def _named(name: str) -> Iterable[tuple[str, Message]]:
     yield ADMIN + "DescribeTopics", admin_pb2.DescribeTopicsRequest(names=[name])
     trim = admin_pb2.TrimPartition(partition=0, before_offset=-1)
     yield ADMIN + "TrimTopic", admin_pb2.TrimTopicRequest(name=name, partitions=[trim])
+    yield ADMIN + "EraseKeys", admin_pb2.EraseKeysRequest(name=name, keys=[b"k"])
+    yield ADMIN + "ListErasures", admin_pb2.ListErasuresRequest(name=name)
     move = admin_pb2.PartitionReassignment(name=name, replicas=[1])
     yield ADMIN + "ReassignPartitions", admin_pb2.ReassignPartitionsRequest(partitions=[move])
     yield from ((method, kind(queue=name)) for method, kind in QUEUE_UNARY.items())

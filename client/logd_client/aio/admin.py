@@ -51,6 +51,7 @@ from logd_client.values import (
 if TYPE_CHECKING:
     from logd_client.aio.queue_admin import QueueAdmin
     from logd_client.connection_values import ClientListing
+    from logd_client.erasure_values import Erasure
     from logd_client.exchange_values import (
         ExchangeDescription,
         ExchangeInfo,
@@ -239,6 +240,36 @@ class Admin:
         """
         call = self._life.use().delete_records(name, trim_points(before))
         return await self._life.arun(call)
+
+    async def erase_keys(
+        self,
+        name: str,
+        keys: Iterable[str | bytes],
+        *,
+        wait: bool = True,
+        timeout: float | None = None,
+        validate_only: bool = False,
+    ) -> Erasure:
+        """Erase the records that `keys` have now, from all partitions, replicas and the tier.
+
+        Keys are compared as stored bytes, and a `str` counts as UTF-8. A call takes up to 100 000.
+        It returns when the bytes are gone, so it also waits for a node that is down. After
+        `timeout` seconds it raises TimeoutError, which names what is left. The cluster finishes the
+        erasure in any case, and with `wait=False` this returns at once. Earlier backups, mirrors
+        and dead letters keep their copies.
+        """
+        from logd_client._engine.admin import erasure_admin
+
+        call = erasure_admin.erase(
+            self._life.use(), name, keys, wait=wait, timeout=timeout, validate_only=validate_only
+        )
+        return await self._life.arun(call)
+
+    async def list_erasures(self, name: str) -> list[Erasure]:
+        """Return the unfinished erasures of a topic, oldest first. Raises UnknownTopicError."""
+        from logd_client._engine.admin import erasure_admin
+
+        return await self._life.arun(erasure_admin.unfinished(self._life.use(), name))
 
     async def compact_topic(
         self, name: str, partitions: Iterable[int] = (), *, now: bool = False, wait: bool = False

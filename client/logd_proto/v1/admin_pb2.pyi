@@ -384,6 +384,64 @@ class TrimmedPartition(_message.Message):
     start_offset: int
     def __init__(self, error: _Optional[_Union[_common_pb2.Error, _Mapping]] = ..., partition: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
 
+class EraseKeysRequest(_message.Message):
+    __slots__ = ("name", "keys", "validate_only", "erasure_id")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    validate_only: bool
+    erasure_id: bytes
+    def __init__(self, name: _Optional[str] = ..., keys: _Optional[_Iterable[bytes]] = ..., validate_only: bool = ..., erasure_id: _Optional[bytes] = ...) -> None: ...
+
+class EraseKeysResponse(_message.Message):
+    __slots__ = ("erasure",)
+    ERASURE_FIELD_NUMBER: _ClassVar[int]
+    erasure: Erasure
+    def __init__(self, erasure: _Optional[_Union[Erasure, _Mapping]] = ...) -> None: ...
+
+class ListErasuresRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ListErasuresResponse(_message.Message):
+    __slots__ = ("topic_id", "erasures")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    ERASURES_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    erasures: _containers.RepeatedCompositeFieldContainer[Erasure]
+    def __init__(self, topic_id: _Optional[bytes] = ..., erasures: _Optional[_Iterable[_Union[Erasure, _Mapping]]] = ...) -> None: ...
+
+class Erasure(_message.Message):
+    __slots__ = ("topic_id", "erasure_id", "nodes", "tier_partitions", "unbounded_partitions")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    TIER_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    UNBOUNDED_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    erasure_id: bytes
+    nodes: _containers.RepeatedCompositeFieldContainer[ErasingNode]
+    tier_partitions: _containers.RepeatedScalarFieldContainer[int]
+    unbounded_partitions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, topic_id: _Optional[bytes] = ..., erasure_id: _Optional[bytes] = ..., nodes: _Optional[_Iterable[_Union[ErasingNode, _Mapping]]] = ..., tier_partitions: _Optional[_Iterable[int]] = ..., unbounded_partitions: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ErasingNode(_message.Message):
+    __slots__ = ("node_id", "bytes_left", "is_down", "obstacle")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    BYTES_LEFT_FIELD_NUMBER: _ClassVar[int]
+    IS_DOWN_FIELD_NUMBER: _ClassVar[int]
+    OBSTACLE_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    bytes_left: int
+    is_down: bool
+    obstacle: str
+    def __init__(self, node_id: _Optional[int] = ..., bytes_left: _Optional[int] = ..., is_down: bool = ..., obstacle: _Optional[str] = ...) -> None: ...
+
 class CompactTopicRequest(_message.Message):
     __slots__ = ("name", "partitions", "now", "wait_ms")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -11,6 +11,7 @@ from logd.node.services.backups import BackupService
 from logd.node.services.classic_groups import ClassicGroupService
 from logd.node.services.cluster import ClusterService
 from logd.node.services.connections import Connections
+from logd.node.services.erasures import ErasureService
 from logd.node.services.groups import GroupService
 from logd.node.services.messages import MessageService
 from logd.node.services.mirrors import MirrorService
@@ -71,6 +72,7 @@ class Services:
         self.monitoring = MonitoringService(broker, access, clock)
         self.backups = BackupService(broker, access, audit, clock)
         self.mirrors = MirrorService(broker, access, audit, clock)
+        self.erasures = ErasureService(broker, access, audit, hashing)
         self.tier = TierService(broker, access, audit)
         self.cluster = ClusterService(
             broker,

@@ -23,6 +23,7 @@ def test_every_write_is_refused_until_the_finish(nodes):
             lambda: write(cluster, "t", [b"plain"]),
             lambda: commit(cluster.producer(transactional_id="x"), b"committed"),
             lambda: admin.delete_records("t", {0: 1}),
+            lambda: admin.erase_keys("t", ["k"], validate_only=True),
             lambda: admin.alter_topic("t", partitions=2),
         )
         for each in writes:

@@ -80,6 +80,8 @@ KEEPING = {
     "grpc PreviewTopicChange": _grpc("preview_topic_change", set_config={"retention.ms": "1"}),
     "grpc RepairPartition": _grpc("repair_partition", 0),
     "grpc VerifyTier": _grpc("verify_tier", 0),
+    "grpc EraseKeys": _grpc("erase_keys", ["nobody"], wait=False),
+    "grpc ListErasures": _grpc("list_erasures"),
     "grpc CompactTopic": _grpc("compact_topic", now=True),
     "grpc Change pause": _queue("pause"),
     "grpc Change retry": _queue("retry_failed"),
