@@ -38,11 +38,12 @@ def _part(whole: TierObject, base_offset: int, end_offset: int) -> _Part:
 
 
 class _Rows:
-    """Objects in the order of their ends, in 64 bytes each."""
+    """Objects in the order of their ends, in 72 bytes each."""
 
     def __init__(self) -> None:
         self._columns = tuple(array("q") for _ in TierObject._fields)
-        _, self._ends, self._lowest, self._highest, _, self._ids, _, self._sizes = self._columns
+        _, self._ends, self._lowest, self._highest, _, self._ids, *rest = self._columns
+        _, self._sizes, self._revisions = rest
 
     def __len__(self) -> int:
         return len(self._ends)
@@ -77,6 +78,8 @@ class Listing(_Rows):
         super().__init__()
         #: By id. They are not among the rows.
         self.replacements: dict[int, TierObject] = {}
+        #: By `content_id`, those that have a later revision. They are not among the rows either.
+        self.outdated: dict[int, TierObject] = {}
 
     def add(self, page: Iterable[tuple[str, int]], end_offset: int = INT64_MAX) -> None:
         """Take the keys and sizes of objects up to an end, except those that no node has made."""
@@ -85,11 +88,26 @@ class Listing(_Rows):
             if named is None or named.end_offset > end_offset:
                 continue
             if named.is_replacement:
-                self.replacements[named.object_id] = named
+                known = self.replacements.get(named.object_id, named)
+                self.replacements[named.object_id] = self._later(known, named)
             elif (at := self._place_of(named.object_id, named.end_offset)) is None:
                 self._insert(bisect_right(self._ends, named.end_offset), named)
             else:
-                self._sizes[at] = size
+                latest = self._later(self._row(at), named)
+                for column, value in zip(self._columns, latest, strict=True):
+                    column[at] = value
+
+    def _later(self, known: TierObject, added: TierObject) -> TierObject:
+        earlier, later = (added, known) if added.revision < known.revision else (known, added)
+        if earlier.revision < later.revision:
+            self.outdated[earlier.content_id] = earlier
+        return later
+
+    def latest(self, named: TierObject) -> TierObject | None:
+        """The highest revision of an object."""
+        return self.replacements.get(named.object_id) or self.find(
+            named.object_id, named.end_offset
+        )
 
     def last_until(self, end_offset: int) -> TierObject | None:
         """The object with the highest end up to this one."""
@@ -160,11 +178,19 @@ class Chain(_Rows):
                 return self._row(at)
         return None
 
-    def max_time(self, offset: int) -> int:
+    def max_time(self, offset: int, *, with_revised: bool = True) -> int:
         """The largest timestamp of the objects from `offset` on that are there; -1: none."""
         first = bisect_right(self._ends, offset)
-        pairs = zip(self._highest[first:], self._sizes[first:], strict=True)
-        return max((highest_ms for highest_ms, size in pairs if size), default=-1)
+        rows = zip(self._highest[first:], self._sizes[first:], self._revisions[first:], strict=True)
+        times = (ms for ms, size, revision in rows if size and (with_revised or not revision))
+        return max(times, default=-1)
+
+    def revised_since(self, offset: int, time_ms: int) -> list[TierObject]:
+        """The revised objects from `offset` on whose names have a later time, the last first."""
+        places = reversed(range(bisect_right(self._ends, offset), len(self)))
+        return [
+            self._row(at) for at in places if self._revisions[at] and self._highest[at] > time_ms
+        ]
 
     def append_time_at(self, offset: int) -> int:
         """About when the record at `offset` was appended, from the names alone."""

@@ -1,6 +1,6 @@
 """The objects of tiered storage: their names and their bytes.
 
-    name     BASE-END-MINTIME-MAXTIME-APPENDTIME-ID-PARENT
+    name     BASE-END-MINTIME-MAXTIME-APPENDTIME-ID-PARENT[-REVISION]
     content  block … · {index entry} · count u32 · CRC-32C u32 · magic
     block    batches as the log stores them · {producer id · first offset · marker offset}
 
@@ -14,13 +14,14 @@ import re
 import struct
 from array import array
 from bisect import bisect_right
+from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from logd_wire import BatchHeader, iter_headers, iter_records, read_header
 from logd_wire.batch import INT64_MAX, LENGTH_PREFIX_BYTES
 from logd_wire.checksum import crc32c
-from logd_wire.errors import LogdError
+from logd_wire.errors import DataLossError, LogdError
 from logd_wire.limits import MIB
 
 from logd.storage.aborted import AbortedTransaction
@@ -40,7 +41,9 @@ _ABORTED: Final = struct.Struct(">qqq")
 _EXTENT: Final = struct.Struct(">qi11xi")
 #: So many bytes at the end of an object hold its whole index.
 INDEX_BYTES_MAX: Final = _BLOCKS_MAX * _ENTRY.size + _TRAILER.size
-_NAME: Final = re.compile("-".join(["([0-9]{1,19})"] * 5 + ["([0-7][0-9a-f]{15})"] * 2))
+_NAME: Final = re.compile(
+    "-".join(["([0-9]{1,19})"] * 5 + ["([0-7][0-9a-f]{15})"] * 2) + "(?:-([0-9]{1,9}))?"
+)
 _timestamp: Final = attrgetter("timestamp")
 
 
@@ -59,10 +62,18 @@ class TierObject(NamedTuple):
     parent_id: int
     #: 0: the object is missing or empty.
     size: int
+    #: How often erasures have written it anew. The highest revision stands for the object.
+    revision: int = 0
 
     @property
     def name(self) -> str:
-        return "{:019}-{:019}-{}-{}-{}-{:016x}-{:016x}".format(*self.whole)
+        name = "{:019}-{:019}-{}-{}-{}-{:016x}-{:016x}".format(*self.whole)
+        return f"{name}-{self.revision}" if self.revision else name
+
+    @property
+    def content_id(self) -> int:
+        """Tells its bytes from those of other objects, and of its other revisions."""
+        return self.object_id + self.revision
 
     @property
     def whole(self) -> TierObject:
@@ -79,8 +90,9 @@ def object_named(name: str, size: int) -> TierObject | None:
     """None for a name that no node has made."""
     if (match := _NAME.fullmatch(name)) is None:
         return None
-    *numbers, own, parent = match.groups()
-    found = TierObject._make((*map(int, numbers), int(own, 16), int(parent, 16), size))
+    *numbers, own, parent, revision = match.groups("0")
+    ids = int(own, 16), int(parent, 16)
+    found = TierObject._make((*map(int, numbers), *ids, size, int(revision)))
     is_sound = found.name == name and found.base_offset < found.end_offset
     return found if is_sound and max(found) <= INT64_MAX else None
 
@@ -132,24 +144,57 @@ def build_object(
     # Joining the blocks at the end would keep all of them twice, in pages that must be faulted in.
     content = io.BytesIO()
     entries: list[BlockEntry] = []
-    offset, position, lowest_ms, last_epoch = offsets.start, 0, INT64_MAX, 0
+    offset, lowest_ms, last_epoch = offsets.start, INT64_MAX, 0
     size = extent.share * OBJECT_BYTES
     stop = min(offsets.stop, view.end_of_span(offset, extent.span_ms, 2 * OBJECT_BYTES))
-    while offset < stop and position < size and len(entries) < _BLOCKS_MAX:
+    while offset < stop and content.tell() < size and len(entries) < _BLOCKS_MAX:
         batches, end = _read_block(view, offset, stop)
         low_ms, high_ms, last_epoch = _summary(batches)
         aborted = b"".join(_ABORTED.pack(*each) for each in view.aborted(offset, end))
-        block = batches + aborted
-        entries.append(
-            BlockEntry(offset, end, high_ms, position, len(batches), len(block), crc32c(block))
-        )
-        content.write(block)
-        offset, position, lowest_ms = end, position + len(block), min(lowest_ms, low_ms)
+        entries.append(_write_block(content, range(offset, end), high_ms, batches, aborted))
+        offset, lowest_ms = end, min(lowest_ms, low_ms)
     highest_ms = max(each.highest_ms for each in entries)
     append_ms = view.append_time_at(offset - 1)
     times = max(min(lowest_ms, highest_ms), 0), max(highest_ms, 0)
     append_ms = max(now_ms if append_ms < 0 else append_ms, earliest_ms)
     named = TierObject(offsets.start, offset, *times, append_ms, *ids, 0)
+    return _finished(named, content, entries, last_epoch)
+
+
+def revise_object(
+    named: TierObject, stored: memoryview, erase: Callable[[bytes], bytes]
+) -> Upload | None:
+    """The next revision, with what `erase` leaves of each block's batches; None: it leaves all.
+
+    Raises DataLossError if `stored` is not the intact object.
+    """
+    index = decode_index(named, stored) or ()
+    blocks = [stored[each.position : each.position + each.size] for each in index]
+    if not index or not all(map(is_intact, index, blocks)):
+        raise DataLossError("it is missing or damaged")
+    content, entries, is_changed = io.BytesIO(), list[BlockEntry](), False
+    for entry, block in zip(index, blocks, strict=True):
+        batches, aborted = bytes(block[: entry.batch_bytes]), bytes(block[entry.batch_bytes :])
+        highest_ms, offsets = entry.highest_ms, range(entry.base_offset, entry.end_offset)
+        if (left := erase(batches)) != batches:
+            highest_ms, is_changed = _summary(left)[1], True
+        entries.append(_write_block(content, offsets, highest_ms, left, aborted))
+    revised = named._replace(revision=named.revision + 1)
+    return _finished(revised, content, entries, 0) if is_changed else None
+
+
+def _write_block(
+    content: io.BytesIO, offsets: range, highest_ms: int, batches: bytes, aborted: bytes
+) -> BlockEntry:
+    position, block = content.tell(), batches + aborted
+    content.write(block)
+    sizes = len(batches), len(block)
+    return BlockEntry(offsets.start, offsets.stop, highest_ms, position, *sizes, crc32c(block))
+
+
+def _finished(
+    named: TierObject, content: io.BytesIO, entries: Sequence[BlockEntry], last_epoch: int
+) -> Upload:
     index = b"".join(_ENTRY.pack(*each) for each in entries)
     trailer = _TRAILER.pack(len(entries), crc32c(named.name.encode() + index), _MAGIC)
     content.write(index + trailer)

@@ -6,6 +6,7 @@ downloads    the objects, indexes and blocks that readers wait for
 cache        the memory for blocks
 uploader     what a leader uploads, and what retention then removes
 uplink       how much the node uploads at a time
+erasing      the revisions of objects without erased keys
 sweeping     the deletion of objects
 ownership    whether this cluster, or a copy of it, may change the bucket
 owner_object the token, and the folders that other topics have taken over

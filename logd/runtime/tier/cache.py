@@ -15,7 +15,7 @@ from logd.runtime.ports import Clock
 from logd.runtime.signal import Signal, wait_until
 from logd.storage.tier_objects import BLOCK_BYTES, BlockEntry, BlockView
 
-#: An object's id, and the position of a block in it.
+#: An object's `content_id`, and the position of a block in it.
 BlockKey = tuple[int, int]
 
 #: The shares of `tier.cache_bytes`. The rest is for indexes, and the copies that a download makes.
@@ -58,13 +58,13 @@ class BlockCache:
         self._turn = asyncio.Lock()
         self._freed = Signal()
 
-    def index(self, object_id: int) -> tuple[BlockEntry, ...] | None:
-        if (found := self._indexes.get(object_id)) is not None:
-            self._indexes.move_to_end(object_id)
+    def index(self, content_id: int) -> tuple[BlockEntry, ...] | None:
+        if (found := self._indexes.get(content_id)) is not None:
+            self._indexes.move_to_end(content_id)
         return found
 
-    def add_index(self, object_id: int, index: tuple[BlockEntry, ...]) -> None:
-        self._indexes[object_id] = index
+    def add_index(self, content_id: int, index: tuple[BlockEntry, ...]) -> None:
+        self._indexes[content_id] = index
         if len(self._indexes) > self._indexes_max:
             self._indexes.popitem(last=False)
 
@@ -88,6 +88,16 @@ class BlockCache:
             self._unread[key] = block, self._clock.monotonic_ms()
             self.held += block.size + _OVERHEAD_BYTES
             self._pinned += block.size + _OVERHEAD_BYTES
+
+    def clear(self) -> None:
+        """Drop all blocks. Their readers download them again."""
+        for key in list(self._unread):
+            self._unpin(key)
+        while self._read:
+            self._drop_oldest()
+
+    def _drop_oldest(self) -> None:
+        self.held -= self._read.popitem(last=False)[1].size + _OVERHEAD_BYTES
 
     async def reserve(self, size: int) -> None:
         """Wait for `size` bytes. More than there are at all are granted when no others are."""
@@ -114,7 +124,7 @@ class BlockCache:
         self.held += size
         self._pinned += size
         while self.held > self._bytes_max and self._read:
-            self.held -= self._read.popitem(last=False)[1].size + _OVERHEAD_BYTES
+            self._drop_oldest()
         return True
 
     def window_at(self, folder: str, offset: int) -> int:

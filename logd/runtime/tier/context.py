@@ -23,6 +23,7 @@ from logd.runtime.tier.uplink import Uplink
 from logd.storage import Moment
 
 _COMMITS_AT_ONCE: Final = 16
+_REVISIONS_AT_ONCE: Final = 2
 #: The pause before failed work is tried again.
 RETRY_MS: Final = 1_000
 RETRY_MS_MAX: Final = 16 * RETRY_MS
@@ -47,6 +48,10 @@ class TierContext:
     #: Starts work that ends before the logs are closed.
     spawn: Callable[[Coroutine[Any, Any, None]], None]
     commits: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_COMMITS_AT_ONCE))
+    #: For the objects that erasures hold in memory.
+    revisions: asyncio.Semaphore = field(
+        default_factory=lambda: asyncio.Semaphore(_REVISIONS_AT_ONCE)
+    )
 
     @property
     def bucket(self) -> Requests | None:

@@ -17,7 +17,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeVar
 
-from logd_wire.errors import InvalidConfigError, LogdError
+from logd_wire.errors import InvalidConfigError, LogdError, OffsetNotAvailableError
 
 from logd.metadata.tier_records import TierPointer
 from logd.runtime.replicas.partition import Partition
@@ -102,7 +102,7 @@ class Downloads:
         #: For each listing under way, what this node has committed since its beginning.
         self._unlisted: dict[object, list[TierObject]] = {}
         self._under_way: dict[Hashable, None] = {}
-        #: By object id and position.
+        #: By content id and position.
         self._losses: dict[tuple[int, int], Loss] = {}
         self._gaps: list[Loss] = []
         #: For each download that asks again, the objects that it has not got.
@@ -183,8 +183,8 @@ class Downloads:
                 return self._gap(stored)
             self._start([_CHAIN], self.list)
             return None
-        key = stored.object_id, _INDEX
-        if index := self._context.cache.index(stored.object_id):
+        key = stored.content_id, _INDEX
+        if index := self._context.cache.index(stored.content_id):
             return _blocks_of(stored, index)
         if (loss := self._recent_loss(stored, _INDEX)) is None:
             self._start([key], partial(self._load_index, stored))
@@ -197,7 +197,7 @@ class Downloads:
         if index is None or isinstance(index, Loss):
             return index
         entry = index[bisect_right(index, offset, key=_end_offset)]
-        key = stored.object_id, entry.position
+        key = stored.content_id, entry.position
         if (view := self._context.cache.get(key)) is not None:
             return Found(stored, entry, view)
         loss = self._recent_loss(stored, entry.position)
@@ -209,13 +209,13 @@ class Downloads:
     def note_read(self, found: Found, next_offset: int) -> None:
         """A reader has taken from this block. If it came from the one before, more are fetched."""
         cache, to_end = self._context.cache, next_offset >= found.entry.end_offset
-        cache.note_read((found.stored.object_id, found.entry.position), to_end=to_end)
+        cache.note_read((found.stored.content_id, found.entry.position), to_end=to_end)
         self._read_ahead(found.entry.base_offset)
         cache.note_stream(self._stream, found.entry)
 
     def _recent_loss(self, stored: TierObject, position: int) -> Loss | None:
         """A refusal is none, so that its readers wait for the next download."""
-        loss = self._losses.get((stored.object_id, position))
+        loss = self._losses.get((stored.content_id, position))
         if loss is None or loss.is_refused or loss.stored.end_offset != stored.end_offset:
             return None
         return loss if self._context.clock.monotonic_ms() - loss.found_ms < _LOSS_MS else None
@@ -226,7 +226,7 @@ class Downloads:
         if not window or chain is None:
             return
         for stored, run in self._runs(chain, offset, window):
-            keys = [(stored.object_id, each.position) for each in run]
+            keys = [(stored.content_id, each.position) for each in run]
             if self._may_start(keys) and cache.reserve_ahead(sum(map(cost_of, run))):
                 self._start(keys, partial(self._load_run, stored, run))
 
@@ -254,7 +254,7 @@ class Downloads:
     def _absent(self, stored: TierObject, entries: Sequence[BlockEntry]) -> int:
         """How many of the first blocks nobody has asked for."""
         for count, entry in enumerate(entries):
-            key = stored.object_id, entry.position
+            key = stored.content_id, entry.position
             if key in self._under_way or key in self._losses or self._context.cache.get(key):
                 return count
         return len(entries)
@@ -322,13 +322,28 @@ class Downloads:
         }
         return chain, objects
 
+    async def list_with(self, bucket: Requests, revised: Sequence[TierObject]) -> Listing:
+        """As `list`, after which no reader is led to an earlier revision of these objects."""
+
+        def has_all(objects: Listing) -> bool:
+            return all((it := objects.latest(x)) and it.revision >= x.revision for x in revised)
+
+        # One that began before their puts would bring the earlier chain back.
+        earlier = set(self._unlisted)
+        while earlier & self._unlisted.keys():
+            await self._context.clock.sleep_ms(RETRY_MS)
+        _, objects = await self.list(bucket, is_expected=has_all)
+        if not has_all(objects):
+            raise OffsetNotAvailableError("the bucket does not list what was written anew")
+        return objects
+
     def _left_of(self, loss: Loss, chain: Chain) -> Loss | None:
         """A stand-in or a replacement may have taken the place of its object, or of a part."""
         first = max(loss.base_offset, self._pointer().start_offset)
         if first >= min(loss.end_offset, chain.end_offset):
             return None
         stored = chain.at(first)
-        if not stored.size or stored.object_id != loss.stored.object_id:
+        if not stored.size or stored.content_id != loss.stored.content_id:
             return None
         return loss._replace(end_offset=min(loss.end_offset, stored.end_offset), stored=stored)
 
@@ -341,8 +356,8 @@ class Downloads:
         [index], fault = await self._read(bucket, stored, (whole.size - size, size), decode)
         if index is None:
             return self._lose(stored, None, fault)
-        self._losses.pop((stored.object_id, _INDEX), None)
-        self._context.cache.add_index(stored.object_id, index)
+        self._losses.pop((stored.content_id, _INDEX), None)
+        self._context.cache.add_index(stored.content_id, index)
         return _blocks_of(stored, index)
 
     async def _load_index(self, stored: TierObject, bucket: Requests) -> None:
@@ -365,7 +380,7 @@ class Downloads:
             await self._context.clock.sleep_ms(_LOSS_MS)
         for entry, block in zip(run, blocks, strict=True):
             if isinstance(block, BlockView):
-                self._context.cache.add((stored.object_id, entry.position), block)
+                self._context.cache.add((stored.content_id, entry.position), block)
 
     async def read_run(
         self, bucket: Requests, stored: TierObject, run: Sequence[BlockEntry]
@@ -379,7 +394,7 @@ class Downloads:
         blocks: list[BlockView | Loss] = []
         for entry, view in zip(run, views, strict=True):
             if view is not None:
-                self._losses.pop((stored.object_id, entry.position), None)
+                self._losses.pop((stored.content_id, entry.position), None)
             blocks.append(view or self._lose(stored, entry, fault))
         return blocks
 
@@ -400,6 +415,7 @@ class Downloads:
                 except InvalidConfigError as refusal:
                     content, fault = None, f"is refused: {refusal.message}"
                 if content is None:
+                    self._check_revision(stored)
                     await self._check_bucket(bucket)
                 parts = await self._context.disk.read(partial(decode, content or memoryview(b"")))
                 is_settled = fault != _MISSING and waited_ms >= _UNREADABLE_MS
@@ -409,6 +425,16 @@ class Downloads:
         finally:
             self._doubted.pop(reading, None)
         return parts, fault
+
+    def _check_revision(self, stored: TierObject) -> None:
+        """Raises LogdError if an erasure may have deleted the object for a later revision."""
+        chain, last = self.chain, stored.end_offset - 1
+        later = chain and last < chain.end_offset and chain.at(last)
+        if chain is None or (later and later.revision > stored.revision):
+            raise OffsetNotAvailableError(f"{stored.name} is outdated", hint="try again")
+        if self._context.metadata.image.erasures.last_of(self._partition.id.topic_id):
+            # An earlier leader may have made one since the chain was listed.
+            self._start([_CHAIN], self.list)
 
     async def _tries(self) -> AsyncIterator[int]:
         """Yields the time since the first try has ended, with ever longer pauses."""
@@ -443,7 +469,7 @@ class Downloads:
         return self._loss(stored, stored, f"{self._folder_of(stored)}/{name} {_MISSING}")
 
     def _lose(self, stored: TierObject, entry: BlockEntry | None, fault: str) -> Loss:
-        key = stored.object_id, _INDEX if entry is None else entry.position
+        key = stored.content_id, _INDEX if entry is None else entry.position
         lost = entry if entry is not None and fault == _DAMAGED else stored
         loss = self._loss(stored, lost, f"{self.key_of(stored)} {fault}")
         loss = loss._replace(is_refused=fault not in (_MISSING, _DAMAGED))

@@ -2,13 +2,13 @@
 
 Each sweep rests on metadata that was committed at least `tier.delete_delay_ms` ago and can never
 be taken back, so it is right on a node that has since lost its role. The owner object is read
-just before it.
+just before it. An object that has a later revision goes without a delay.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -45,11 +45,26 @@ async def sweep_partition(context: TierContext, log: TieredLog, ownership: Owner
         _, objects = await log.downloads.list(bucket, is_expected=len)
         # A trim has only estimated the size.
         await log.trim(0)
-        pages = slices(map(log.downloads.key_of, dead_objects(objects, pointer)), _PAGE)
-        while keys := await context.disk.read(lambda: next(pages, None)):
-            if not await _delete(bucket, ownership, log.folders, keys):
-                return
+        if not await delete_objects(
+            context, bucket, log, ownership, dead_objects(objects, pointer)
+        ):
+            return
     await log.move(partial(_marked_anew, pointer.marked_ms, context.steady.wall_ms()))
+
+
+async def delete_objects(
+    context: TierContext,
+    bucket: Requests,
+    log: TieredLog,
+    ownership: Ownership,
+    objects: Iterable[TierObject],
+) -> bool:
+    """False if the cluster may not."""
+    pages = slices(map(log.downloads.key_of, objects), _PAGE)
+    while keys := await context.disk.read(lambda: next(pages, None)):
+        if not await _delete(bucket, ownership, log.folders, keys):
+            return False
+    return True
 
 
 def dead_objects(objects: Listing, pointer: TierPointer) -> Iterator[TierObject]:
@@ -62,6 +77,8 @@ def dead_objects(objects: Listing, pointer: TierPointer) -> Iterator[TierObject]
         if is_expired or (is_orphan and each.base_offset < pointer.marked_end):
             yield each
     yield from (it for it in objects.replacements.values() if it.end_offset <= pointer.marked_start)
+    # A deposed leader's revision may have arrived late.
+    yield from objects.outdated.values()
 
 
 def _marked_anew(swept_ms: int, now_ms: int, pointer: TierPointer) -> TierPointer:

@@ -257,11 +257,17 @@ class TieredLog:
         if (start := self.start_offset) >= chain.end_offset:
             return -1
         first = chain.at(start)
-        largest = chain.max_time(first.end_offset)
-        # The largest timestamp of the first object may have been trimmed.
-        while start < first.end_offset and first.highest_ms > largest:
+        largest = chain.max_time(first.end_offset, with_revised=False)
+        # The record with the largest timestamp of these may have been erased or trimmed.
+        for stored in (*chain.revised_since(first.end_offset, largest), first):
+            largest = await self._max_time_in(stored, max(start, stored.base_offset), largest)
+        return largest
+
+    async def _max_time_in(self, stored: TierObject, start: int, largest: int) -> int:
+        """The largest timestamp in an object from `start` on, or else `largest`."""
+        while start < stored.end_offset and stored.highest_ms > largest:
             step = await self._until(
-                partial(self._next_block, start, first.end_offset, largest + 1)
+                partial(self._next_block, start, stored.end_offset, largest + 1)
             )
             if isinstance(step, BlockEntry) and step.base_offset >= start:
                 largest = step.highest_ms

@@ -25,6 +25,7 @@ from logd.runtime.replicas.partition import Partition
 from logd.runtime.replicas.refusals import end_unknown
 from logd.runtime.tier.context import RETRY_MS, RETRY_MS_MAX, TierContext
 from logd.runtime.tier.downloads import Loss
+from logd.runtime.tier.erasing import Eraser
 from logd.runtime.tier.ownership import Ownership
 from logd.runtime.tier.requests import Requests
 from logd.runtime.tier.sweeping import sweep_partition
@@ -47,13 +48,16 @@ class _Put(NamedTuple):
 
 
 class Uploader:
-    """Uploads, replacements, retention and sweeps of one partition. None waits for another."""
+    """Uploads, replacements, erasures, retention and sweeps of one partition, side by side."""
 
     def __init__(self, context: TierContext, log: TieredLog, ownership: Ownership) -> None:
         self._context = context
         self.log = log
         self._partition = log.partition
         self._ownership = ownership
+        self._eraser = Eraser(context, log, ownership)
+        #: Held from the reading of the local log to the end of the puts.
+        self._uploading, self._replacing = asyncio.Lock(), asyncio.Lock()
         #: The work that is under way, or pauses after a failure.
         self._running: dict[Callable[[], Awaitable[None]], None] = {}
         self._pauses_ms: dict[Callable[[], Awaitable[None]], int] = {}
@@ -69,6 +73,7 @@ class Uploader:
     def look(self, *, is_regular: bool) -> None:
         """Start what is due. `is_regular`: it is the time of the regular check of retention."""
         partition, pointer = self._partition, self.log.pointer
+        self._eraser.clear_cache()
         if partition.led_epoch is None or partition.config.tier is None:
             if not partition.is_readable:
                 self.log.downloads.forget()
@@ -98,6 +103,10 @@ class Uploader:
             self._run(self._replace)
         else:
             self.failures.pop(self._replace, None)
+        if self._eraser.due():
+            self._run(self._erase)
+        else:
+            self.failures.pop(self._erase, None)
         if self._is_sweep_due:
             self._run(self._sweep)
 
@@ -174,7 +183,7 @@ class Uploader:
         """Put the next object, and beside it those behind it for which the node has room."""
         uplink, base, parent_id = self._context.uplink, pointer.end_offset, pointer.last_id
         puts: list[asyncio.Future[_Put]] = []
-        async with AsyncExitStack() as held:
+        async with self._uploading, AsyncExitStack() as held:
             while not (puts and uplink.is_busy):
                 await held.enter_async_context(uplink.slot())
                 if not self._is_upload_due(base):
@@ -247,7 +256,7 @@ class Uploader:
         kept = downloads.kept_for(loss)
         base, ids = kept.start, set[int]()
         while base < kept.stop:
-            async with self._context.uplink.slot():
+            async with self._replacing, self._context.uplink.slot():
                 if not self._may_upload():
                     return
                 put = await self._put(bucket, await self._build(base, loss.stored))
@@ -258,6 +267,16 @@ class Uploader:
         _, listed = await downloads.list(bucket, is_expected=lambda it: ids <= {*it.replacements})
         if not ids <= {*listed.replacements}:
             raise OffsetNotAvailableError("the bucket does not list what was uploaded again")
+
+    # --- erasures ----------------------------------------------------------------------------
+
+    async def _erase(self) -> None:
+        if erasures := self._eraser.due():
+            # What is being put may have been read before them.
+            for puts in (self._uploading, self._replacing):
+                async with puts:
+                    pass
+            await self._eraser.erase(erasures)
 
     # --- retention ---------------------------------------------------------------------------
 
