@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from enum import Enum, auto
 from hashlib import blake2b
+from typing import NamedTuple
 
 from logd_proto.v1 import backup_pb2 as pb
 from logd_wire import BatchHeader
@@ -14,6 +15,7 @@ from logd_wire import BatchHeader
 from logd.backups.folder import SavedLog
 from logd.metadata import ClusterImage
 from logd.metadata.image import DELETIONS_KEPT
+from logd.model.ids import TopicId
 from logd.model.queue_config import is_queue
 
 
@@ -26,6 +28,24 @@ class Continuity(Enum):
     UNKNOWN = auto()
     #: The log has lost records of the copy, and may have others at their offsets.
     REWOUND = auto()
+
+
+class Erasures(NamedTuple):
+    """The erasures of keys in a topic. A copy from before their last change may have the keys."""
+
+    newest_id: bytes
+    unfinished: int
+
+    @property
+    def mark(self) -> str:
+        """The value of `SavedLog.erasures`."""
+        return f"{self.newest_id.hex()}-{self.unfinished}" if self.newest_id else ""
+
+
+def erasures_of(image: ClusterImage, topic_id: TopicId) -> Erasures:
+    newest = image.erasures.last_of(topic_id)
+    unfinished = sum(each.topic_id == topic_id for each in image.erasures.open)
+    return Erasures(newest.erasure_id if newest else b"", unfinished)
 
 
 def batch_mark(header: BatchHeader) -> str:

@@ -29,8 +29,10 @@ from logd.backups.calls import (
 from logd.backups.comparing import record_losses
 from logd.backups.continuity import (
     Continuity,
+    Erasures,
     batch_mark,
     continuity_of,
+    erasures_of,
     is_founded_anew,
     source_id,
 )
@@ -89,7 +91,9 @@ class _LogCopy:
         *,
         topic: TopicImage,
         partition: int,
+        erasures: Erasures,
     ) -> None:
+        self._erasures = erasures.mark
         self._markers = markers
         self._calls = calls
         self._folder = folder
@@ -110,6 +114,14 @@ class _LogCopy:
         self.was_unavailable = earlier.lacks(self.name)
         #: What the manifest then has: the earlier copy, unless that is damaged.
         self._fallback = earlier.committed(self.name)
+        #: The time up to which the fallback has all records, or 0.
+        self.fallback_ms = earlier.read_ms(self.name)
+        #: Whether keys have been erased since the earlier copy.
+        self._is_erased = self._fallback.erasures != erasures.mark
+        if self._is_erased and not erasures.unfinished:
+            # Not even an incomplete backup may bring them back.
+            start = self._fallback.start_offset
+            self._fallback, self.fallback_ms = SavedLog(start, start, erasures=erasures.mark), 0
         #: Set if the earlier backup has records that the log has lost by accident.
         self.loss: LossKind | None = None
         self._holes = list(earlier.holes(self.name))
@@ -192,11 +204,12 @@ class _LogCopy:
     @property
     def is_recopied(self) -> bool:
         """Whether the result may replace an intact earlier copy, instead of building on it."""
-        return self._has_begun_anew and bool(self._fallback.chunks) and not self.outage
+        is_intact = bool(self._fallback.chunks) and not self._is_erased
+        return self._has_begun_anew and is_intact and not self.outage
 
     def _begin_anew(self, start: int) -> None:
         self._has_begun_anew = True
-        self.saved, self._holes = SavedLog(start, start), []
+        self.saved, self._holes = SavedLog(start, start, erasures=self._erasures), []
 
     def give_up_if_leaderless(self) -> None:
         """Take the partition for unavailable without waiting, if it has no leader."""
@@ -216,6 +229,9 @@ class _LogCopy:
 
     async def load(self) -> None:
         self.saved, self.suspects = await self._calls.blocking(self._earlier.log, self.name)
+        if self.saved.erasures != self._erasures:
+            self.suspects = []
+            self._begin_anew(self.saved.start_offset)
         due = {each for each in self.saved.chunks if self._earlier.is_turn_of(self.name, each)}
         self.due = sorted(due.difference(self.suspects))
 
@@ -411,7 +427,13 @@ class _LogCopy:
                 last = read_header(found.batches) if found.batches else None
         state = self.topic.partition(self._partition)
         is_suspect = self._earlier.may_have_lost(self.topic.topic_id, state)
-        return continuity_of(saved, found, last, is_suspect=is_suspect)
+        continuity = continuity_of(saved, found, last, is_suspect=is_suspect)
+        if continuity is Continuity.REWOUND and last and not is_suspect:
+            # An erasure changes checksums too, and may have begun during this run.
+            erasures = erasures_of(await self._calls.read_image(), self.topic.topic_id)
+            if erasures.mark != saved.erasures:
+                return Continuity.UNKNOWN
+        return continuity
 
     def _may_miss_deletes(self, part: pb.ReadLogResponse) -> bool:
         """Whether a tombstone may be gone that deletes a key which has been copied."""
@@ -568,8 +590,11 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
     if has_transactions:
         image = replay(image, [TopicDeleted(TRANSACTION_TOPIC_ID)])
     copies = [
-        _LogCopy(calls, folder, earlier, markers, topic=topic, partition=state.partition)
+        _LogCopy(
+            calls, folder, earlier, markers, topic=topic, partition=state.partition, erasures=erased
+        )
         for topic in image.topics_by_name()
+        for erased in [erasures_of(image, topic.topic_id)]
         for state in topic.partitions
     ]
     copying = _Copying(calls, copies, has_transactions=has_transactions)
@@ -585,7 +610,7 @@ async def create(calls: Calls, folder: Folder, progress: Progress, verify: bool 
         progress.say(f"{image.topics[topic_id].name} was deleted meanwhile, and is left out")
         image = replay(image, [TopicDeleted(topic_id)])
     copies = [each for each in copies if each.topic.topic_id in image.topics]
-    lacking = {each.name: earlier.read_ms(each.name) for each in copies if each.outage}
+    lacking = {each.name: each.fallback_ms for each in copies if each.outage}
     if copying.commit_outage and not lacking:
         lacking[COMMITS] = earlier.backup.complete_ms if earlier.backup else 0
     if outage := next((each.outage for each in copies if each.outage), copying.commit_outage):

@@ -72,6 +72,8 @@ class SavedLog(NamedTuple):
     has_transactions: bool = False
     #: The offsets of markers whose transactions are not restored, because they may not be whole.
     late_markers: tuple[int, ...] = ()
+    #: The state of the topic's erasures of keys when this copy was begun; empty: it had none.
+    erasures: str = ""
 
     @property
     def size(self) -> int:
@@ -82,6 +84,8 @@ class SavedLog(NamedTuple):
         if not self.has_transactions:
             # A release without transactions reads the rest.
             del fields["has_transactions"], fields["late_markers"]
+        if not self.erasures:
+            del fields["erasures"]
         return fields
 
     @classmethod
