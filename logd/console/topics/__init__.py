@@ -5,6 +5,7 @@ records    `/topics/NAME`, with its search
 tail       the live tail
 whole      one record, and downloads
 actions    the changes
+erasing    erases the key of a search
 redrive    sends dead letters back; `dead_letter_watch` finds them for the overview
 keys       the partitions that hold a key
 view       the records that a URL asks for
@@ -15,7 +16,7 @@ matching   the search in a record, and what a list keeps of one
 
 from __future__ import annotations
 
-from logd.console.topics import actions, listing, records, redrive, tail, whole
+from logd.console.topics import actions, erasing, listing, records, redrive, tail, whole
 from logd.console.web import get, post
 
 _RECORD = "/topics/{name}/records/{partition}/{offset}"
@@ -28,6 +29,7 @@ ROUTES = [
     get("/topics/{name}/download", whole.download),
     post("/topics/{name}/produce", actions.produce),
     post("/topics/{name}/trim", actions.trim),
+    post("/topics/{name}/erase", erasing.erase),
     post("/topics/{name}/settings", actions.change_setting),
     post("/topics/{name}/partitions", actions.add_partitions),
     post("/topics/{name}/delete", actions.delete),

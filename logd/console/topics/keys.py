@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from typing import Final
 
 from logd_client import TopicInfo
 from logd_wire.errors import AuthenticationError, LogdError
 
+from logd.console.topics.matching import RawRecord
 from logd.console.topics.reading import BUFFER_BYTES, Reader
 from logd.console.web import PageRequest
 from logd.reports.key_places import KeyPlaces
@@ -21,12 +23,19 @@ async def partitions_with(
 ) -> tuple[list[int], str]:
     """The partitions for a tombstone of `key`, and a sentence if the search has failed."""
     places = KeyPlaces([key])
-    doubt = await _search(request, topic, places) if len(topic.partitions) > 1 else ""
+
+    async def note(records: list[RawRecord]) -> None:
+        places.note(records)
+
+    doubt = await search_all(request, topic, note) if len(topic.partitions) > 1 else ""
     places.is_complete = not doubt
     return [number for number, _ in places.for_tombstone(key, len(topic.partitions))], doubt
 
 
-async def _search(request: PageRequest, topic: TopicInfo, places: KeyPlaces) -> str:
+async def search_all(
+    request: PageRequest, topic: TopicInfo, note: Callable[[list[RawRecord]], Awaitable[None]]
+) -> str:
+    """Pass all records to `note`, and return a sentence if that has failed."""
     spans = {each.partition: range(each.start_offset, each.end_offset) for each in topic.partitions}
     # The key may lie in or behind an open transaction.
     consumer = request.clients.consumer(
@@ -42,7 +51,7 @@ async def _search(request: PageRequest, topic: TopicInfo, places: KeyPlaces) -> 
                 aclosing(Reader(consumer, topic.name).read(spans)) as batches,
             ):
                 async for records in batches:
-                    places.note(records)
+                    await note(records)
                     # Buffered records come without a wait, and the limit acts only in one.
                     await asyncio.sleep(0)
         except AuthenticationError:

@@ -170,6 +170,7 @@ async def test_a_visitor_without_the_right_is_refused_before_the_question(consol
             "queues/q/discard", "queues/q/jobs/0-0/discard", "queues/q/schedules/s/remove",
             "queues/q/jobs/root/flow/cancel", "topics/t/delete", "topics/t/trim",
             "topics/t/settings", "topics/t/partitions", "groups/g/delete", "groups/g/seek",
+            "topics/t/erase",
         ):  # fmt: skip
-            refused = await ann.post(f"/{path}", **form)
+            refused = await ann.post(f"/{path}", key="k", **form)
             assert (refused.status_code, "ann may not" in text_of(refused)) == (403, True), path
