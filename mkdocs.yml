@@ -93,6 +93,7 @@ nav:
       - operating/operations.md
       - operating/nodes.md
       - operating/retention.md
+      - operating/erasing.md
       - operating/tiered-storage.md
       - operating/compression.md
       - operating/disks.md

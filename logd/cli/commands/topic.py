@@ -17,7 +17,12 @@ from logd.cli.input.arguments import (
     warn_of_compression,
 )
 from logd.cli.options import Command, DryRun, group, invocation_of
-from logd.cli.terminal.completion import topic_names, topic_setting_names, topic_settings
+from logd.cli.terminal.completion import (
+    subject_names,
+    topic_names,
+    topic_setting_names,
+    topic_settings,
+)
 
 app = group("Create, inspect, change, repair and delete topics.", name="topic")
 
@@ -358,6 +363,76 @@ def trim(
     numbers = parse_partitions(partitions)
     bound = topic_trim.parse_before(before)
     topic_trim.trim_topic(invocation, name, bound, numbers, dry_run=dry_run)
+
+
+ERASE_HELP = """Permanently erase all records of some keys, from any topic.
+
+Without -y, this only counts the records by partition. With -y, it erases those below the topic's
+present end from every replica and from the tier, and ends with 0 when the bytes are gone. It waits
+for a node that is down. The cluster finishes the erasure even if the command is stopped.
+
+Earlier backups, old versions in a bucket, mirrors, exports and dead letters keep their copies.
+
+\b
+Examples:
+  logd topic erase orders --key customer7           a preview
+  logd topic erase orders --key customer7 -y
+  logd topic erase orders --keys-file leavers.txt -y
+  logd topic erase orders --key '{"id": 7}' --key-schema orders-key -y
+  logd topic erase orders --wait                    for erasures that have begun
+"""
+
+
+@app.command("erase", cls=Command, help=ERASE_HELP)
+def erase(
+    ctx: typer.Context,
+    name: Name,
+    *,
+    keys: Annotated[
+        list[str] | None, typer.Option("--key", "-k", metavar="KEY", help="A key; repeatable.")
+    ] = None,
+    keys_file: Annotated[
+        str | None,
+        typer.Option(
+            "--keys-file", metavar="FILE", help="Up to 100 000 keys, one on each line; - is stdin."
+        ),
+    ] = None,
+    is_hex: Annotated[
+        bool, typer.Option("--hex", help="The keys are bytes in hexadecimal, as in 00ff1a.")
+    ] = False,
+    key_schema: Annotated[
+        str | None,
+        typer.Option(
+            "--key-schema",
+            metavar="SUBJECT",
+            help="The keys are JSON; find them in any version of this subject.",
+            autocompletion=subject_names,
+        ),
+    ] = None,
+    no_count: Annotated[
+        bool, typer.Option("--no-count", help="With -y, do not read the topic to count first.")
+    ] = False,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Erase nothing new; wait for unfinished erasures.")
+    ] = False,
+) -> None:
+    from logd.cli.actions import topic_erase
+
+    invocation = invocation_of(ctx)
+    if wait:
+        if keys or keys_file is not None or is_hex or key_schema is not None or no_count:
+            raise UsageProblem("--wait takes no keys; with -y, the command waits for a new erasure")
+        topic_erase.wait_for_erasures(invocation, name)
+        return
+    if no_count and not invocation.yes:
+        invocation.refuse_unused("--no-count", "without -y")
+    if key_schema is not None and (is_hex or no_count):
+        raise UsageProblem(
+            "--key-schema takes JSON and reads the topic, so it goes with neither --hex nor "
+            "--no-count"
+        )
+    given = topic_erase.given_keys(keys or [], keys_file, is_hex=is_hex)
+    topic_erase.erase(invocation, name, given, subject=key_schema, counts=not no_count)
 
 
 REDRIVE_HELP = """Send the dead letters in a topic back to the topics in which they have failed.

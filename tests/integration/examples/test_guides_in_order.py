@@ -228,6 +228,12 @@ def retention(reader, page):
     assert printed.count(b"pro") == 2 and b"free" not in printed
 
 
+def erasing(reader, page):
+    quicker = page.replace("purchases -p 3", "purchases -p 3 -c file.delete.delay.ms=100")
+    reader.follow(before("Name the keys", quicker))
+    assert not output(reader, "consume purchases -e")
+
+
 def mistakes(reader, page):
     reader.follow(before("Get a topic back", page))
     assert "payments" in output(reader, "topic list")
@@ -268,6 +274,7 @@ GUIDES = {
     "jobs/events.md": events,
     "migrating/celery.md": lambda reader, page: reader.follow(page.split("## Use logd's")[1]),
     "operating/retention.md": retention,
+    "operating/erasing.md": erasing,
     "operating/mistakes.md": mistakes,
     "operating/policies.md": policies,
     "operating/definitions.md": definitions,

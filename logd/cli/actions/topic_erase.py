@@ -1,0 +1,184 @@
+"""`logd topic erase`: the keys, the count of their records, and the wait for the cluster."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, astuple
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from logd_wire.errors import LogdError
+from logd_wire.limits import ERASED_KEYS_MAX
+from logd_wire.text import NotText, read_text
+from logd_wire.words import counted
+
+from logd.cli.actions.range_reader import plan_ranges, read_ranges
+from logd.cli.actions.topic_trim import check_same_topic
+from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
+from logd.cli.exits import UsageProblem
+from logd.cli.options import Invocation
+from logd.cli.terminal.output import emit
+from logd.cli.terminal.status_line import StatusLine
+from logd.reports.erasure import ErasurePreview, out_of_reach
+from logd.reports.places import parse_selection
+
+if TYPE_CHECKING:
+    from logd_client import Admin, Erasure, TopicInfo
+
+_POLL_SECONDS: Final = 0.2
+
+
+def given_keys(typed: Sequence[str], path: str | None, *, is_hex: bool) -> list[bytes]:
+    """Raises UsageProblem, which says where a key is but never quotes it."""
+    places = {f"--key number {at}": os.fsencode(key) for at, key in enumerate(typed, 1)}
+    if path is not None:
+        lines = ((at, line) for at, line in enumerate(_lines(path), 1) if line)
+        places |= {f"line {at}": line for at, line in islice(lines, ERASED_KEYS_MAX + 1)}
+    if not places:
+        raise UsageProblem("no key to erase: give --key KEY, or --keys-file FILE with one a line")
+    if len(places) > ERASED_KEYS_MAX:
+        raise UsageProblem(f"an erasure takes up to {ERASED_KEYS_MAX} keys; erase them in parts")
+    keys = (_from_hex(*each) for each in places.items()) if is_hex else places.values()
+    return list(dict.fromkeys(keys))
+
+
+def _lines(path: str) -> list[bytes]:
+    try:
+        return read_text(sys.stdin.buffer if path == "-" else path).encode().split(b"\n")
+    except NotText as error:
+        raise UsageProblem(f"--keys-file {path}: {error}; for binary keys, use --hex") from None
+    except OSError as error:
+        raise UsageProblem(f"--keys-file {path}: {error.strerror}") from None
+
+
+def _from_hex(place: str, text: bytes) -> bytes:
+    try:
+        return bytes.fromhex(text.decode())
+    except ValueError:
+        raise UsageProblem(f"{place} is not hexadecimal; write two digits for each byte") from None
+
+
+def erase(
+    invocation: Invocation, name: str, keys: list[bytes], *, subject: str | None, counts: bool
+) -> None:
+    """Print the records of the keys by partition, and with -y erase them."""
+    with open_admin(invocation) as admin:
+        topic = _described(invocation, admin, name)
+        preview = ErasurePreview(keys) if subject is None else _with_schema(admin, subject, keys)
+        admin.erase_keys(name, preview.stored, validate_only=True)
+        try:
+            if counts:
+                _count(invocation, topic, preview)
+        except LogdError as error:
+            # Only the topic itself shows in which spellings it has a key with a schema.
+            if not invocation.yes or subject is not None:
+                raise
+            invocation.say(f"the records are not counted: {error.message}")
+            counts = False
+        if counts and preview.unseen_keys:
+            some = f"{preview.unseen_keys} of the keys" if len(keys) > 1 else "the key"
+            invocation.say(f"{name} shows no record of {some}; a key must match byte for byte")
+        if invocation.yes:
+            check_same_topic(admin, topic)
+            _wait(invocation, admin, topic, [admin.erase_keys(name, preview.stored, wait=False)])
+    _print(invocation, topic, preview if counts else None, len(keys))
+
+
+def wait_for_erasures(invocation: Invocation, name: str) -> None:
+    """Return when the erasures that have begun are done."""
+    with open_admin(invocation) as admin:
+        topic = _described(invocation, admin, name)
+        _wait(invocation, admin, topic, admin.list_erasures(name))
+    invocation.say(f"{name} has no unfinished erasure")
+
+
+def _described(invocation: Invocation, admin: Admin, name: str) -> TopicInfo:
+    try:
+        return admin.describe_topic(name)
+    except LogdError as error:
+        raise suggest_topic(error, name, invocation, or_create=False) from None
+
+
+def _with_schema(admin: Admin, subject: str, texts: list[bytes]) -> ErasurePreview:
+    from logd_client.schemas import SchemaRegistry
+
+    from logd.cli.input.json_values import encoder, key_meaning
+
+    registry = SchemaRegistry(admin)
+    try:
+        keys = list(map(encoder(registry, subject, "key"), texts))
+    except ValueError as error:
+        raise UsageProblem(str(error)) from None
+    return ErasurePreview(keys, key_meaning(registry, subject))
+
+
+def _count(invocation: Invocation, topic: TopicInfo, preview: ErasurePreview) -> None:
+    from logd_client import TopicPartition
+
+    line, done, shown_at = StatusLine(invocation, tells=True), 0, 0.0
+    partitions = [TopicPartition(topic.name, each.partition) for each in topic.partitions]
+    # The records of aborted and open transactions are erased too.
+    with open_consumer(
+        invocation, isolation_level="read_uncommitted", auto_offset_reset="earliest"
+    ) as consumer:
+        ranges = plan_ranges(consumer, partitions, parse_selection("start", 0), stop_at_end=True)
+        total = sum((each.until or 0) - each.position for each in ranges.values())
+        try:
+            for records in read_ranges(consumer, ranges, None):
+                preview.note(records)
+                done += len(records)
+                if time.monotonic() >= shown_at + _POLL_SECONDS:
+                    shown_at = time.monotonic()
+                    line.write(f"counting: {done} of at most {counted(total, 'record')} read")
+        finally:
+            line.clear()
+
+
+def _wait(invocation: Invocation, admin: Admin, topic: TopicInfo, left: list[Erasure]) -> None:
+    line, ids = StatusLine(invocation, tells=True), {each.id for each in left}
+    try:
+        while left := [each for each in admin.list_erasures(topic.name) if each.id in ids]:
+            for node in left[-1].nodes:
+                if node.hindrance:
+                    line.clear()
+                    invocation.say_once(f"waiting for node {node.node_id}: {node.hindrance}")
+            line.write(f"erasing; left: {left[-1].unreached}")
+            time.sleep(_POLL_SECONDS)
+    except BaseException:
+        line.clear()
+        invocation.say(
+            f"the erasure has not reached {left[-1].unreached if left else 'its end'}\n"
+            f"the cluster goes on with it; see `logd topic erase {topic.name} --wait`"
+        )
+        raise
+    line.clear()
+    check_same_topic(admin, topic)
+
+
+def _print(
+    invocation: Invocation, topic: TopicInfo, preview: ErasurePreview | None, keys: int
+) -> None:
+    found = preview.partitions if preview else []
+    header = ["PARTITION", "RECORDS", "FIRST_OFFSET", "LAST_OFFSET"]
+    emit(
+        invocation,
+        document={
+            "topic": topic.name,
+            "keys": keys,
+            "erased": invocation.yes,
+            "records": preview and preview.records,
+            "partitions": preview and list(map(asdict, found)),
+            "not_reached": out_of_reach(topic),
+        },
+        tables=[("records", header, [list(astuple(each)) for each in found])] if found else [],
+        names=[f"{topic.name}:{each.partition}" for each in found],
+    )
+    records = counted(preview.records, "record") if preview else "the records"
+    what, copies = f"{records} of {counted(keys, 'key')}", ", ".join(out_of_reach(topic))
+    if invocation.yes:
+        invocation.say(f"erased {what} from {topic.name}\nnot reached, if there are any: {copies}")
+    else:
+        invocation.say(f"nothing was erased; -y erases {what} for good")

@@ -1,0 +1,74 @@
+"""`logd topic erase` on a real node."""
+
+import json
+
+import pytest
+from logd_client import Producer
+
+from logd.cli.exits import ExitCode
+from tests.support.erased import files_with
+from tests.support.nodes import RealNode
+
+
+def test_the_preview_changes_nothing_and_the_erasure_leaves_no_byte(shell, tmp_path):
+    (keys := tmp_path / "keys").write_bytes(b"\xef\xbb\xbfcustomer7\r\n\r\nnobody\r\n")
+    with RealNode(tmp_path / "node") as node:
+        shell.environ["LOGD_BOOTSTRAP"] = node.address
+        shell.out("topic", "create", "t", "-p", "3", "-c", "file.delete.delay.ms=100")
+        for partition, codec in enumerate(("none", "gzip")):
+            with Producer(node.address, compression_type=codec) as producer:
+                for key, value in (("customer7", "marked " * 50), ("other", "kept")) * 2:
+                    producer.send("t", value.encode(), key=key.encode(), partition=partition)
+        preview = shell.run("topic", "erase", "t", "--keys-file", str(keys))
+        assert [line.split() for line in preview.stdout.decode().splitlines()[-2:]] == [
+            ["0", "2", "0", "2"],
+            ["1", "2", "0", "2"],
+        ]
+        assert b"no record of 1 of the keys" in preview.stderr
+        assert b"nothing was erased" in preview.stderr
+        assert len(shell.out("consume", "t", "-e").splitlines()) == 8
+        assert files_with(tmp_path / "node", b"marked")
+
+        words = ("topic", "erase", "t", "--hex", "--key", b"customer7".hex(), "-y", "-F", "json")
+        told = json.loads(shell.out(*words))
+        assert (told["erased"], told["records"]) == (True, 4)
+        assert "earlier backups" in told["not_reached"]
+        assert not files_with(tmp_path / "node", b"marked")
+        assert not files_with(tmp_path / "node", b"customer7")
+        assert shell.out("consume", "t", "-e").splitlines() == [b"kept"] * 4
+        assert "began erasure" in node.log_path.read_text()
+        assert "customer7" not in node.log_path.read_text()
+        assert b"no unfinished erasure" in shell.run("topic", "erase", "t", "--wait").stderr
+        unknown = shell.run("topic", "erase", "u", "--key", "k", "-y")
+        assert unknown.returncode == ExitCode.NOT_FOUND_OR_EXISTS
+
+
+def test_a_key_with_a_schema_is_found_in_each_version(node, tmp_path):
+    for doc in ("first", "second"):
+        schema = {"type": "object", "title": doc, "additionalProperties": True}
+        (path := tmp_path / "key.json").write_text(json.dumps(schema))
+        node.out("schema", "add", "s-key", str(path), "--type", "json")
+        lines = b'{"id": 7}|a\n{"id": 8}|b\n'
+        node.out("produce", "s", "-K", "|", "--key-schema", "s-key", stdin=lines)
+    words = ("topic", "erase", "s", "--key", '{ "id":7 }', "--key-schema", "s-key", "-F", "json")
+    assert json.loads(node.out(*words))["records"] == 2
+
+
+@pytest.mark.parametrize(
+    ("words", "stdin", "problem"),
+    [
+        ("", b"", "no key to erase"),
+        ("--keys-file -", b"\n", "no key to erase"),
+        ("--keys-file -", b"a\n\xff\n", "line 2 is not UTF-8"),
+        ("--keys-file - --hex", b"00\nsecret\n", "line 2 is not hexadecimal"),
+        pytest.param("--keys-file -", b"k\n" * 100_001, "up to 100000 keys", id="too many"),
+        ("--keys-file missing", b"", "No such file"),
+        ("--key k --wait", b"", "--wait takes no keys"),
+        ("--key k --no-count", b"", "without -y"),
+        ("--key k --hex --key-schema s", b"", "neither --hex"),
+    ],
+)
+def test_wrong_keys_and_options_are_refused_before_any_call(shell, words, stdin, problem):
+    refused = shell.run("topic", "erase", "t", *words.split(), stdin=stdin)
+    assert refused.returncode == ExitCode.USAGE and problem in refused.stderr.decode()
+    assert b"secret" not in refused.stderr
