@@ -11,6 +11,7 @@ from logd.runtime.queues.arriving import ARRIVING_AT_ONCE
 from tests.integration.jobs.scenes import in_memory
 from tests.integration.runtime.test_idle_queues import calls_in, drivers_of
 from tests.support.flows import Queues, batch_of, flow, node, record
+from tests.support.loops import until
 from tests.support.needs import compiled_only
 
 pytestmark = compiled_only
@@ -115,4 +116,5 @@ async def test_nothing_is_gathered_behind_a_batch_that_enters_in_steps(cluster, 
         await asyncio.sleep(0)
     assert not queues.may_gather(driver.partition, PLAIN)
     await adding
+    await until(lambda: not queues._intake.waiting)
     assert queues.may_gather(driver.partition, PLAIN)
