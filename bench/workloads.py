@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from bench import clients, commands
+from bench import clients, commands, replay
 from bench.bullmq.rig import bullmq
 from bench.crowd import loads
 from bench.fleet import Setup
@@ -133,6 +133,11 @@ WORKLOADS = {
     "lone-3": _lone("one record at a time on three nodes: median, ms", 3),
     "consume": _command("consume", commands.consume, commands.CONSUME_FORMS),
     "produce": _command("produce", commands.produce, commands.PRODUCE_FORMS),
+    "replay": Workload(
+        tuple(Row(f"a replay by time, {form}: records", form) for form in replay.FORMS),
+        Lane("logd", Setup("logd"), partial(replay.replay, "time")),
+        Lane("by offset", Setup("logd"), partial(replay.replay, "offset")),
+    ),
     "amqp": _beside(
         "RabbitMQ",
         clients.amqp,

@@ -15,7 +15,7 @@ from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.calls import ConsumerCalls
 from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
-from logd_client._consumer.time_search import time_range
+from logd_client._consumer.time_search import Order, Replayed, is_by_time, time_range
 from logd_client._consumer.to_end import ReadToEnd
 from logd_client._plain_loop.callers import Caller, known_caller
 from logd_client._user_functions import check_function
@@ -173,18 +173,31 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         return self._records_to_end(read)
 
     def read_between(
-        self, since: Time | None, until: Time | None = None
+        self,
+        since: Time | None,
+        until: Time | None = None,
+        *,
+        order: Order = "offset",
+        offsets: Mapping[TopicPartition, range] | None = None,
     ) -> Iterator[Record[K_co, V_co]]:
         """Iterate over all records with a timestamp at or after `since` and before `until`.
 
         None leaves that side open, and the timestamps need not be in order. The loop covers the
         records that exist when it begins, reads each partition in offset order, and moves the
-        positions. Raises ConfigError with a `group_id`, and otherwise the errors of `read_to_end`.
+        positions. `offsets` narrows it to these ranges of these assigned partitions.
+
+        With `order="time"`, the next record is the oldest of the partitions' next records. One that
+        is older than its predecessor in the partition comes right after that, out of order.
+
+        Raises ConfigError with a `group_id`, and otherwise the errors of `read_to_end`.
         """
         times = time_range(since, until)
-        for offsets in self.offsets_between(self._offsets_to_replay(), *times):
+        if is_by_time(order):
+            yield from self._read_by_time(Replayed(times, is_by_time=True, offsets=offsets))
+            return
+        for found in self.offsets_between(self._offsets_to_replay(offsets), *times):
             read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
-            self._life.run(read.narrow_to(offsets), "read_between")
+            self._life.run(read.narrow_to(found), "read_between")
             yield from (it for it in self._records_to_end(read) if times.holds(it.timestamp_ms))
 
     def _records_to_end(self, read: ReadToEnd) -> Iterator[Record[K_co, V_co]]:

@@ -11,7 +11,7 @@ from logd_wire.errors import ConfigError
 
 from logd_client._consumer.cancellations import CancellationGuard
 from logd_client._consumer.idle_members import watch_other_members
-from logd_client._consumer.policies import checked_policies
+from logd_client._consumer.policies import checked_policies, checked_replay
 from logd_client._consumer.run import BatchView, check_concurrency, check_handlers
 from logd_client._consumer.run_loop import RunLoop
 from logd_client._consumer.runnable import RunnableConsumer
@@ -23,7 +23,15 @@ from logd_client._consumer.state import (
     time_answers,
     time_questions,
 )
-from logd_client._consumer.time_search import TimeSearch, sought_ms, time_range
+from logd_client._consumer.time_search import (
+    Order,
+    Replayed,
+    TimeSearch,
+    check_no_group,
+    existing_offsets,
+    sought_ms,
+    time_range,
+)
 from logd_client._consumer.to_end import FrameToEnd
 from logd_client._consumer.waiting import wait_for_news
 from logd_client._core.consumer.fetch_state import News
@@ -47,12 +55,13 @@ from logd_client.values import (
 if TYPE_CHECKING:
     import polars
 
-    from logd_client._consumer import units
+    from logd_client._consumer import replay, units
     from logd_client._core.job_breaker import Breaker
     from logd_client._core.job_policy import Duration
     from logd_client._frames.consuming import FrameRead
     from logd_client._producing import BaseProducer
 else:
+    replay = deferred.module("logd_client._consumer.replay")
     units = deferred.module("logd_client._consumer.units")
 
 
@@ -321,16 +330,30 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
             elif not self._wait(fetcher, None, deadline):
                 read.check_wakeup()
 
-    def _offsets_to_replay(self) -> dict[TopicPartition, range]:
-        if self._read_state.config.group is not None:
-            raise ConfigError(
-                "read_between() skips records, which a group would commit as read",
-                hint="use a Consumer without group_id",
-            )
+    def _begin_replay(self) -> Fetcher:
+        check_no_group(self._read_state.config, "read_between()")
         self._membership.need_reading(None)
-        partitions = self.assignment()
-        ends = self.end_offsets(sorted(partitions))
-        return {tp: range(end) for tp, end in ends.items()}
+        return self._reader()
+
+    def _offsets_to_replay(
+        self, within: Mapping[TopicPartition, range] | None = None
+    ) -> dict[TopicPartition, range]:
+        self._begin_replay()
+        return self._life.run(existing_offsets(self._life.use(), within), "_offsets_to_replay")
+
+    def _read_by_time(self, replayed: Replayed) -> Generator[Record[K_co, V_co], None]:
+        fetcher = self._begin_replay()
+        clock_s = self._environment.monotonic_s
+        read = replay.ReadByTime(self._read_state, self._membership, clock_s, replayed)
+        self._life.run(read.find_ends(), "_read_by_time")
+        while True:
+            self._tell()
+            yield from read.at_hand()
+            if (deadline := read.wait_until_s()) is None:
+                read.end()
+                return
+            if not self._wait(fetcher, None, deadline):
+                read.check_wakeup()
 
     def lag(self) -> dict[TopicPartition, int]:
         """Return the number of offsets between each assigned partition's position and its end.
@@ -450,6 +473,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         breaker: Breaker | None = None,
         until_end: bool = False,
         stop_timeout: Duration | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
+        order: Order = "offset",
     ) -> None: ...
     @overload
     def run(
@@ -479,6 +505,9 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         breaker: Breaker | None = None,
         until_end: bool = False,
         stop_timeout: Duration | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
+        order: Order = "offset",
     ) -> None:
         """Call a handler for each record, or for each batch of one partition's records.
 
@@ -507,6 +536,10 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         `concurrency` is how many calls of `each_record` may run at once: functions on threads,
         coroutines as tasks. Records with the same key in a partition stay in order.
 
+        With `since`, `until` or `order="time"`, a consumer without a group replays the records that
+        `read_between` would yield, and returns after them. In the order of time, a retry delays all
+        partitions, and a batch ends where another partition has an older record.
+
         On SIGTERM, unless the application handles it, `run` finishes the calls in progress and
         closes the consumer. Then the program unwinds and ends. Calls that are unfinished
         `stop_timeout` seconds after SIGTERM or `wakeup` are abandoned, and not committed.
@@ -519,6 +552,14 @@ class ConsumerCalls(RunnableConsumer, Generic[K_co, V_co]):
         handler = each_batch if each_record is None else each_record
         assert handler is not None
         policies = checked_policies(time_limit, breaker, until_end, stop_timeout)
+        replayed = checked_replay(
+            self._read_state.config,
+            (since, until),
+            order,
+            concurrency=concurrency,
+            has_transactions=has_transactions,
+        )
+        policies = policies._replace(replayed=replayed)
         unit = None
         driver = RunLoop(self, Batch, on_error or stop(), max_records, policies)
         if has_transactions:

@@ -441,3 +441,4 @@ class ConcurrentRun(RunState):
                 self._hand_back(backlog)
             self._reading.is_concurrent = False
             self._pool.close()
+            super().end()

@@ -13,6 +13,7 @@ from typing import Any, Final
 from logd_wire.errors import LogdError
 
 from logd_client._consumer.run import BatchView, Failure, RunState, Work, warn_of_unstored
+from logd_client._core.consumer.key_scheduler import size_of
 from logd_client._core.consumer.owed import Owed
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, decode_next
 from logd_client._core.consumer.unstored import BatchSends, uncapped
@@ -183,9 +184,10 @@ class OrderedRun(RunState):
         if self.breaker is not None:
             resolved = _index_of(call.work.raw, batch.resolved_offset)
             call.successes = resolved if call.is_one_by_one else 1
+        total = sum(size * count for (_, size), count in call.origins)
         call.load = max(
             max(call.work.given, _BATCH_RECORDS_MIN) / STORING_RECORDS_MAX,
-            sum(size * count for (_, size), count in call.origins) / STORING_BYTES_MAX,
+            (total or sum(map(size_of, call.work.raw))) / STORING_BYTES_MAX,
         )
         self._calls.setdefault(reader, deque()).append(call)
         self._loads[reader] = self._loads.get(reader, 0) + call.load

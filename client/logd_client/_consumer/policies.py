@@ -8,6 +8,15 @@ from logd_wire import deferred
 from logd_wire.errors import ConfigError
 
 from logd_client._config import stop_timeout_seconds
+from logd_client._consumer.time_search import (
+    Order,
+    Replayed,
+    check_no_group,
+    is_by_time,
+    time_range,
+)
+from logd_client._engine.consumer.engine import ConsumerConfig
+from logd_client.values import Time
 
 if TYPE_CHECKING:
     from logd_client._core import job_breaker, job_policy
@@ -18,12 +27,13 @@ else:
 
 
 class Policies(NamedTuple):
-    """The checked `time_limit`, `breaker`, `until_end` and `stop_timeout` of one `run`."""
+    """The checked `time_limit`, `breaker`, `until_end`, `stop_timeout` and range of one `run`."""
 
     time_limit_ms: int | None
     breaker: job_breaker.Breaker | None
     until_end: bool
     stop_timeout_s: float | None
+    replayed: Replayed | None = None
 
 
 def checked_policies(
@@ -36,3 +46,29 @@ def checked_policies(
         raise ConfigError(f"until_end is {until_end!r}", hint="True or False")
     limit_ms = None if time_limit is None else job_policy.positive_ms("time_limit", time_limit)
     return Policies(limit_ms, breaker, until_end, stop_timeout_seconds(stop_timeout))
+
+
+def checked_replay(
+    config: ConsumerConfig,
+    times: tuple[Time | None, Time | None],
+    order: Order,
+    *,
+    concurrency: int,
+    has_transactions: bool,
+) -> Replayed | None:
+    """What `run` replays. None: it reads from the positions. Raises ConfigError."""
+    replayed = Replayed(time_range(*times), is_by_time(order))
+    if times == (None, None) and not replayed.is_by_time:
+        return None
+    check_no_group(config, "a replay")
+    if has_transactions:
+        raise ConfigError(
+            "a replay cannot be combined with producer= or database=, which commit offsets",
+            hint="begin the transaction in the handler, as with database.transaction()",
+        )
+    if replayed.is_by_time and concurrency > 1:
+        raise ConfigError(
+            'concurrency cannot be combined with order="time": calls at once have no order',
+            hint="leave one of them out",
+        )
+    return replayed

@@ -332,6 +332,8 @@ class RunState:
         self._resting.clear()
         for reader in self._searching:
             reader.batch_records_max = None
+        if self.to_end is not None:
+            self.to_end.end()
 
     # ---- what became of it ---------------------------------------------------------------------
 

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, Literal, NamedTuple, get_args
 
 from logd_wire.batch import INT64_MAX, INT64_MIN
 from logd_wire.errors import ConfigError
 from logd_wire.time_range import TimeRange
 
-from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._engine.consumer.engine import ConsumerConfig, ConsumerEngine
 from logd_client._engine.offsets import Spec, all_answers
 from logd_client._warnings import warn_once
 from logd_client.values import Time, TopicPartition, time_to_ms
 
 logger = logging.getLogger("logd.client.consumer")
+
+Order = Literal["offset", "time"]
 
 #: A node may read megabytes for each partition, and must answer within the request's timeout.
 _PARTITIONS_PER_CALL: Final = 8
@@ -49,6 +51,52 @@ def time_range(since: Time | None, until: Time | None) -> TimeRange:
     return times
 
 
+class Replayed(NamedTuple):
+    """The records of a replay, and their order."""
+
+    times: TimeRange
+    is_by_time: bool
+    #: None: all of each assigned partition.
+    offsets: Mapping[TopicPartition, range] | None = None
+
+
+def is_by_time(order: Order) -> bool:
+    """Raises ConfigError."""
+    if order not in get_args(Order):
+        raise ConfigError(f"order is {order!r}", hint='"offset" or "time"')
+    return order == "time"
+
+
+def check_no_group(config: ConsumerConfig, what: str) -> None:
+    """Raises ConfigError."""
+    if config.group is not None:
+        raise ConfigError(
+            f"{what} skips records, which a group would commit as read",
+            hint="use a Consumer without group_id",
+        )
+
+
+async def existing_offsets(
+    engine: ConsumerEngine, within: Mapping[TopicPartition, range] | None
+) -> dict[TopicPartition, range]:
+    """Those of each assigned partition up to its end, cut to `within`. On the I/O loop."""
+    for tp, offset_range in (within or {}).items():
+        engine.fetcher.reader(tp)
+        _check_offsets(offset_range)
+    ends = await engine.offsets(dict.fromkeys(sorted(engine.fetcher.assignment()), Spec.latest()))
+    found = {}
+    for tp, end in ends.items():
+        wanted = range(end.offset) if within is None else within.get(tp)
+        stop = min(wanted.stop, end.offset) if wanted else end.offset
+        found[tp] = range(min(wanted.start, stop) if wanted else stop, stop)
+    return found
+
+
+def _check_offsets(offsets: object) -> None:
+    if not isinstance(offsets, range) or offsets.step != 1 or offsets.start < 0:
+        raise ConfigError(f"{offsets!r} is no range of offsets", hint="range(0, 42)")
+
+
 class TimeSearch:
     """A search in steps for the offsets that may hold the records of `times`. On the I/O loop."""
 
@@ -56,8 +104,7 @@ class TimeSearch:
         self, engine: ConsumerEngine, offsets: Mapping[TopicPartition, range], times: TimeRange
     ) -> None:
         for offset_range in offsets.values():
-            if not isinstance(offset_range, range) or offset_range.step != 1:
-                raise ConfigError(f"{offset_range!r} is no range of offsets", hint="range(0, 42)")
+            _check_offsets(offset_range)
         self._engine = engine
         self._unread = dict(offsets)
         self._times = times

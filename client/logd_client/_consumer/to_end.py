@@ -7,11 +7,12 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from logd_wire.errors import ConfigError, LogdError, TimeoutError
+from logd_wire.errors import ConfigError, TimeoutError
 
 from logd_client._consumer.membership import Membership
 from logd_client._consumer.state import ReadState
 from logd_client._core.consumer.end_bound import EndBound, Extent
+from logd_client._core.consumer.fetcher import Taken
 from logd_client._core.consumer.group_member import Subscription
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.consumer.reading_watch import why_unserved
@@ -25,13 +26,13 @@ from logd_client.values import Record, TopicPartition
 _WAIT_SECONDS_MIN: Final = 0.002
 _WAIT_SECONDS_MAX: Final = 0.1
 _FRAME_RECORDS: Final = 1000
-_GO_ON: Final = "another call goes on from there"
 
 
 class ReadToEnd:
     """One call of `read_to_end`. `find_ends` runs on the I/O thread, the rest on the reader's."""
 
     _name = "read_to_end()"
+    _next_step = "another call goes on from there"
 
     def __init__(
         self, state: ReadState, membership: Membership, clock_s: Callable[[], float]
@@ -129,16 +130,19 @@ class ReadToEnd:
     def check_wakeup(self) -> None:
         """Raise if `wakeup` has ended the last wait."""
         if self._fetcher.state.wakeups != self._wakeups:
-            raise ReadError("wakeup() has interrupted read_to_end()", hint=_GO_ON)
+            raise ReadError(f"wakeup() has interrupted {self._name}", hint=self._next_step)
 
     def _waits_for_application(self, unfinished: list[PartitionReader]) -> bool:
         """Whether the wait has no time limit. Raises if nothing could end it."""
+        self._check_unpaused(unfinished)
+        return False
+
+    def _check_unpaused(self, unfinished: list[PartitionReader]) -> None:
         if all(each.paused for each in unfinished):
             raise ConfigError(
-                f"read_to_end() cannot finish: {self._where(unfinished[0])} is paused",
-                hint=f"resume() it; {_GO_ON}",
+                f"{self._name} cannot finish: {self._where(unfinished[0])} is paused",
+                hint=f"resume() it; {self._next_step}",
             )
-        return False
 
     def _check_subscription(self) -> None:
         if self._membership.subscription != self._subscription:
@@ -186,7 +190,7 @@ class ReadToEnd:
                 raise TimeoutError(
                     f"{self._name} has waited {waited_s:.0f} s for {self._where(active[0])}: "
                     f"{why_unserved(active[0])}",
-                    hint=f"request_timeout_ms sets the wait; {_GO_ON}",
+                    hint=f"request_timeout_ms sets the wait; {self._next_step}",
                 )
         elif (group := config.group) and (
             waited_s * 1000 > group.session_timeout_ms + group.rebalance_timeout_ms
@@ -217,18 +221,22 @@ class RunToEnd(ReadToEnd):
 
     _name = "run(until_end=True)"
 
-    def take_batch(
-        self, max_records: int
-    ) -> tuple[PartitionReader, list[Record[Any, Any]], LogdError | None] | None:
+    def take_batch(self, max_records: int) -> Taken | None:
         """`Fetcher.take_batch`, below the ends."""
         self._check_subscription()
         self._check_resets()
-        with self._fetcher.lock:
-            self._bound.unpark_moved()
-        found = self._fetcher.take_batch(max_records, self._bound)
+        found = self._take_batch(max_records)
         if found is not None:
             self._waiting_at = None
         return found
+
+    def _take_batch(self, max_records: int) -> Taken | None:
+        with self._fetcher.lock:
+            self._bound.unpark_moved()
+        return self._fetcher.take_batch(max_records, self._bound)
+
+    def end(self) -> None:
+        """The run is over."""
 
     def _waits_for_application(self, unfinished: list[PartitionReader]) -> bool:
         return all(each.paused or each.hold & Hold.RESTING for each in unfinished)

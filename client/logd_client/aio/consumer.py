@@ -14,7 +14,7 @@ from logd_wire.errors import ClosedError
 from logd_client._config import ConsumerOptions, options_from
 from logd_client._consumer.membership import ON_COMMIT, OnCommit, tell_committed
 from logd_client._consumer.state import only_of
-from logd_client._consumer.time_search import time_range
+from logd_client._consumer.time_search import Order, Replayed, is_by_time, time_range
 from logd_client._consumer.to_end import ReadToEnd
 from logd_client._plain_loop.callers import Caller, notes_its_caller
 from logd_client._runtime import END_SECONDS
@@ -144,16 +144,26 @@ class Consumer(ConsumerCalls[K_co, V_co]):
         return shortcut(self._records_to_end(read, found), read.outlet, self._slice)
 
     async def read_between(
-        self, since: Time | None, until: Time | None = None
+        self,
+        since: Time | None,
+        until: Time | None = None,
+        *,
+        order: Order = "offset",
+        offsets: Mapping[TopicPartition, range] | None = None,
     ) -> AsyncIterator[Record[K_co, V_co]]:
         """Iterate with `async for` over the records at or after `since` and before `until`.
 
         It behaves and raises like `logd_client.Consumer.read_between`.
         """
         times = time_range(since, until)
-        async for offsets in self.offsets_between(await self._offsets_to_replay(), *times):
+        if is_by_time(order):
+            replayed = Replayed(times, is_by_time=True, offsets=offsets)
+            async for record in self._read_by_time(replayed):
+                yield record
+            return
+        async for found in self.offsets_between(await self._offsets_to_replay(offsets), *times):
             read = ReadToEnd(self._read_state, self._membership, self._environment.monotonic_s)
-            narrowed = self._life.submit(read.narrow_to(offsets))
+            narrowed = self._life.submit(read.narrow_to(found))
             async for record in self._records_to_end(read, narrowed):
                 if times.holds(record.timestamp_ms):
                     yield record

@@ -76,6 +76,10 @@ class EndBound:
             if reader.position != position:
                 self._unpark(reader)
 
+    def position_of(self, reader: PartitionReader) -> int | None:
+        """The offset from which its records are still to be handed out."""
+        return reader.position
+
     def is_deleted(self, tp: TopicPartition) -> bool:
         """Whether the topic is gone, or another one has its name. Needs no lock."""
         return self._topic_id_of(tp) != self.extents[tp].topic_id

@@ -175,6 +175,13 @@ class FetchState:
             self.subscribed.pop(reader.subscription_id, None)
             reader.subscription_id = 0
 
+    def reconfigure(self, config: FetchConfig) -> None:
+        """Fetch with other sizes. A stream's sizes are fixed, so all subscriptions begin anew."""
+        self.config = config
+        for reader in self.readers.values():
+            self.leave(reader)
+        self.attend_all()
+
     def free(self, account: str, size: int) -> None:
         self.freed[account] = self.freed.get(account, 0) + size
 

@@ -38,6 +38,8 @@ HEAVY_BATCH_BYTES: Final = 256 * 1024
 SPAN_RECORDS: Final = 500
 
 Records = dict[TopicPartition, list[Record[Any, Any]]]
+#: Records of one partition, or what has stopped it.
+Taken = tuple[PartitionReader, list[Record[Any, Any]], LogdError | None]
 Only = frozenset[TopicPartition] | None
 
 
@@ -173,7 +175,8 @@ class Fetcher:
     def position(self, tp: TopicPartition) -> int | None:
         """Offset of the next record that will be handed out; None: not known yet."""
         with self.lock:
-            return self.reader(tp).position
+            reader = self.reader(tp)
+            return reader.position if self._bound is None else self._bound.position_of(reader)
 
     def pause(self, partitions: Iterable[TopicPartition]) -> None:
         """Hand out nothing of these until they are resumed; what was fetched ahead is dropped."""
@@ -240,7 +243,7 @@ class Fetcher:
                 found[reader.tp] = records
                 left -= len(records)
             elif error is not None and not found:
-                self._had_its_turn(reader)
+                self.had_its_turn(reader)
                 raise error
             if left <= 0:
                 break
@@ -393,7 +396,7 @@ class Fetcher:
             del ready[reader]
             ready[reader] = None
 
-    def _had_its_turn(self, reader: PartitionReader) -> None:
+    def had_its_turn(self, reader: PartitionReader) -> None:
         """What stopped `reader` is raised now. Where that may pass, it is tried again."""
         with self.lock:
             if reader.error is not None and reader.error.retriable:
@@ -456,9 +459,7 @@ class Fetcher:
         self.state.wake()
         return False
 
-    def take_batch(
-        self, max_records: int, bound: EndBound | None = None
-    ) -> tuple[PartitionReader, list[Record[Any, Any]], LogdError | None] | None:
+    def take_batch(self, max_records: int, bound: EndBound | None = None) -> Taken | None:
         """Records of one partition as they came, without the deserializer, or what stopped it.
 
         Whoever takes them says itself what is finished (`finish`); other takes say nothing here.
@@ -480,9 +481,32 @@ class Fetcher:
                         self.watch.on_batch(reader, records[0].offset)
                     return reader, records, None
                 if error is not None:
-                    self._had_its_turn(reader)
+                    self.had_its_turn(reader)
                     return reader, records, error
         return None
+
+    def take_span(
+        self, reader: PartitionReader, count: int, bound: EndBound
+    ) -> tuple[list[Record[Any, Any]], LogdError | None]:
+        """The next batches of `reader` as they came, about `count` records, or what stopped it."""
+        with self._reading:
+            self._check(bound)
+            records, error = self._take_from(reader, 1, None, ahead=count)
+            if records and (rest := len(reader.decoded) - reader.cursor):
+                records += self._take_from(reader, rest, None)[0]
+        return records, error
+
+    def bind(self, bound: EndBound) -> None:
+        """Begin a read with these ends, which releases those of the last one. Raises as `take`."""
+        with self._reading:
+            self._check(bound)
+
+    def unbind(self, bound: EndBound) -> None:
+        """Release `bound` now, unless a later read has done so."""
+        with self._reading, self.lock:
+            if self._bound is bound:
+                bound.release()
+                self._bound = None
 
     # ---- waiting -----------------------------------------------------------------------------
 

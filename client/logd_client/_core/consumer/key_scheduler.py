@@ -161,7 +161,7 @@ class KeyScheduler:
     def add(self, backlog: Backlog, records: Iterable[Record[Any, Any]]) -> None:
         for record in records:
             key = None if record.key is None else (backlog.reader.tp, record.key)
-            call = RecordCall(backlog, record, next(self._numbers), key, _size_of(record))
+            call = RecordCall(backlog, record, next(self._numbers), key, size_of(record))
             backlog.unfinished[call.number] = call
             backlog.size_bytes += call.size_bytes
             if key in self._by_key:
@@ -318,7 +318,8 @@ class KeyScheduler:
         heappush(self._ready, (call.number, call))
 
 
-def _size_of(record: Record[Any, Any]) -> int:
+def size_of(record: Record[Any, Any]) -> int:
+    """The bytes of a record that is not deserialized."""
     size = len(record.key or b"") + len(record.value or b"")
     for name, value in record.headers:
         size += len(name) + len(value or b"")

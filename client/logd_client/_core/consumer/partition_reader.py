@@ -48,6 +48,8 @@ class Hold(IntFlag):
     FULL = 8
     #: A read up to fixed ends has reached its end.
     AT_END = 16
+    #: A merge by time has as many of its records as it may.
+    AHEAD = 32
 
 
 class Frame(NamedTuple):

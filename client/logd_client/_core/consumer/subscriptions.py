@@ -14,7 +14,7 @@ from logd_wire.deferred import dataclass
 from logd_wire.errors import DataLossError, LogdError, OffsetOutOfRangeError
 
 from logd_client._core.backoff import Backoff
-from logd_client._core.consumer.fetch_state import FetchState
+from logd_client._core.consumer.fetch_state import FetchConfig, FetchState
 from logd_client._core.consumer.finished_ahead import Committed
 from logd_client._core.consumer.partition_reader import Frame, PartitionReader, Reset
 from logd_client._core.metadata import STALE_METADATA, Leader
@@ -51,6 +51,8 @@ class Subscribe:
 class Plan:
     """What the I/O thread has to do now."""
 
+    #: That of the streams. Those of another one have no subscriptions left.
+    config: FetchConfig
     subscribe: list[Subscribe] = field(default_factory=list)
     #: (address, subscription id)
     unsubscribe: list[tuple[str, int]] = field(default_factory=list)
@@ -86,8 +88,8 @@ class Subscriptions:
     def plan(self, now_ms: float) -> Plan:
         """Everything that has to be asked for; each thing is said once."""
         state = self._state
-        plan = Plan()
         with state.lock:
+            plan = Plan(state.config)
             state.awake()
             for reader in [each for each in state.blocked if each.blocked_until_ms <= now_ms]:
                 del state.blocked[reader]

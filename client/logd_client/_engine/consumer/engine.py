@@ -108,6 +108,9 @@ class ConsumerEngine:
         #: When a node sent something last; None: never.
         self.heard_ms: float | None = None
         self._links: dict[str, FetchLink] = {}
+        self._links_config = config.fetch
+        #: The tasks that close links of an earlier configuration.
+        self._closing: set[asyncio.Task[None]] = set()
         self._streams = 0
         self._timer: asyncio.TimerHandle | None = None
         self._topics = TopicWatch(
@@ -151,6 +154,12 @@ class ConsumerEngine:
             self._timer = self._loop.call_later(delay_ms / 1000, self._pump)
 
     def _carry_out(self, plan: Plan) -> None:
+        if plan.config is not self._links_config:
+            self._links_config = plan.config
+            while self._links:
+                closing = self._loop.create_task(self._links.popitem()[1].close())
+                self._closing.add(closing)
+                closing.add_done_callback(self._closing.discard)
         for address, subscription_id in plan.unsubscribe:
             link = self._links.get(address)
             if link is not None and not link.broken:
@@ -169,7 +178,7 @@ class ConsumerEngine:
             link = FetchLink(
                 self.cluster.connection(address),
                 f"{address}/{self._streams}",
-                self.config.fetch,
+                self._links_config,
                 self._on_frames,
                 self._on_broken,
             )
@@ -211,9 +220,9 @@ class ConsumerEngine:
             self.subscriptions.on_metadata()
 
     def _on_broken(self, link: FetchLink, error: LogdError) -> None:
-        if self.closed:
-            return
         address = link.connection.address
+        if self.closed or link.is_closed:
+            return
         logger.info("fetch stream to %s ended: %s", address, error, extra={"broker": address})
         if is_refusal(error):
             self.subscriptions.fail(error)
@@ -340,7 +349,7 @@ class ConsumerEngine:
         tasks = [task for task in running if task is not None]
         for task in tasks:
             task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await asyncio.gather(*tasks, *self._closing, return_exceptions=True)
         for link in list(self._links.values()):
             await link.close()
         await self.cluster.close()

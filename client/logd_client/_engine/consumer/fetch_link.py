@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from itertools import zip_longest
+from typing import Any
 
 from logd_proto.v1 import log_pb2
 from logd_wire.errors import LogdError
@@ -46,7 +47,7 @@ class FetchLink:
             batch_bytes_max=BATCH_BYTES_MAX,
             read_committed=config.read_committed,
         )
-        self._dirty = False
+        self.is_closed = self._dirty = False
         #: For each response that is received and not heard: the records taken out of it.
         self._taken: deque[list[bytes]] = deque()
         self._conversation = Conversation(
@@ -106,6 +107,7 @@ class FetchLink:
         self._taken.clear()
         self._on_broken(self, error)
 
-    async def close(self) -> None:
-        """End the stream."""
-        await self._conversation.close()
+    def close(self) -> Coroutine[Any, Any, None]:
+        """End the stream. It counts as closed before the result is awaited."""
+        self.is_closed = True
+        return self._conversation.close()

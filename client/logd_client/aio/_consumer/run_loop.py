@@ -38,12 +38,13 @@ from logd_client.aio._consumer.waiting import Doorbell, Results, _result, is_pen
 from logd_client.on_error import DeadLetter, OnError, Stop
 
 if TYPE_CHECKING:
-    from logd_client._consumer import breaker, concurrent_run, handler_pool, time_limit
+    from logd_client._consumer import breaker, concurrent_run, handler_pool, replay, time_limit
     from logd_client.aio._consumer import units
 else:
     breaker = deferred.module("logd_client._consumer.breaker")
     concurrent_run = deferred.module("logd_client._consumer.concurrent_run")
     handler_pool = deferred.module("logd_client._consumer.handler_pool")
+    replay = deferred.module("logd_client._consumer.replay")
     time_limit = deferred.module("logd_client._consumer.time_limit")
     units = deferred.module("logd_client.aio._consumer.units")
 
@@ -161,8 +162,12 @@ class RunLoop:
             run.breaker = breaker.StreamBreaker(self._policies.breaker, name, clock_s)
             circuit = run.breaker.circuit
             self._probe.is_breaker_open = lambda: circuit.state != "closed"
-        if self._policies.until_end:
-            run.to_end = RunToEnd(self._consumer._read_state, membership, clock_s)
+        reading = self._consumer._read_state, membership, clock_s
+        if self._policies.replayed is not None:
+            run.to_end = replay.Replay(*reading, self._policies.replayed)
+        elif self._policies.until_end:
+            run.to_end = RunToEnd(*reading)
+        if run.to_end is not None:
             await self._life.arun(run.to_end.find_ends())
         fetcher = await self._consumer._reader()
         for topic in run.dead_letter_topics:
