@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from logd_wire.deferred import dataclass
+from logd_wire.errors import LogdError
+from logd_wire.limits import MIB
 from logd_wire.time_range import TimeRange
 
 from logd.reports.places import Bound, BoundKind, Selection, place
@@ -18,6 +20,7 @@ _POLL_SECONDS = 0.5
 
 #: The client refills the objects of two such polls, and they stay in the processor's cache.
 RECORDS_PER_POLL = 500
+_LIST_BYTES_MAX = 4 * MIB
 _FIRST_STEP_BACK = 4_096
 
 
@@ -162,6 +165,37 @@ def read_times(
             yield timely if wanted is None else list(filter(wanted, timely))
         # A long search must notice that nobody reads its output any more.
         yield []
+
+
+def read_by_time(
+    consumer: Consumer[bytes, bytes],
+    ranges: Mapping[TopicPartition, Range],
+    wanted: Callable[[Any], bool] | None,
+    times: TimeRange,
+) -> Iterator[list[Any]]:
+    """Like `read_times`, with the partitions merged by timestamp."""
+    if times.since_ms >= times.until_ms:
+        return
+    consumer.assign(sorted(ranges))
+    offsets = {each: range(limits.position, limits.until or 0) for each, limits in ranges.items()}
+    yield from in_lists(consumer.read_between(*times, order="time", offsets=offsets), wanted)
+
+
+def in_lists(records: Iterable[Any], wanted: Callable[[Any], bool] | None) -> Iterator[list[Any]]:
+    """The wanted records, in lists of bounded size. Those before an error are yielded first."""
+    part: list[Any] = []
+    size = 0
+    try:
+        for record in records:
+            part.append(record)
+            size += len(record.value or b"")
+            if len(part) == RECORDS_PER_POLL or size > _LIST_BYTES_MAX:
+                yield joined([part], wanted)
+                part, size = [], 0
+    except LogdError:
+        yield joined([part], wanted)
+        raise
+    yield joined([part], wanted)
 
 
 def follow_topics(

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 from logd_wire.errors import UnknownTopicError
+from logd_wire.time_range import TimeRange
 from logd_wire.words import counted
 
+from logd.cli.commands.key_options import KeyMessage, KeySchema
 from logd.cli.connection.settings import option_name
 from logd.cli.exits import UsageProblem
 from logd.cli.input.arguments import parse_partitions
@@ -54,6 +56,13 @@ applies only to partitions in which the group has no committed offset. Ctrl-C an
 finish the write in progress first; if that fails or takes over 2 s, its records are redelivered.
 
 \b
+--order time merges the partitions by timestamp. Each keeps its own order, so a record that is
+older than the one before it in its partition is printed late.
+--latest prints what `logd get` would for each key, sorted by key. It holds about 100 MiB in
+memory, and the other values in a temporary file. --grep applies to these values.
+Both end after the records that existed at startup, as with -e.
+
+\b
 --decode: keys and values that were written with a schema become JSON, also for -f, -J and --grep.
 All else is printed as stored. A value that cannot be decoded is named on stderr: exit code 1.
 
@@ -62,6 +71,9 @@ Examples:
   logd consume orders                        all records, then wait for new records
   logd consume orders -o -10 -e              the last 10 of each partition
   logd consume orders -o @-1h:end -J         the last hour, as JSON
+  logd consume orders -e --key customer7     one key's records, in every partition
+  logd consume users --latest                the newest value of each key
+  logd consume orders --order time           all partitions, oldest record first
   logd consume orders -g mailers             as a member of the group mailers
   logd consume orders --decode               Avro, Protobuf or JSON Schema as JSON
   logd consume orders -p 0 -o 100:200 -f '%t[%p]@%o %k=%v\\n'
@@ -78,6 +90,13 @@ class Isolation(StrEnum):
     READ_UNCOMMITTED = "read_uncommitted"
 
 
+class Order(StrEnum):
+    """The values of `--order`."""
+
+    OFFSET = "offset"
+    TIME = "time"
+
+
 class _Reading(NamedTuple):
     """The options that mean the same with a group and without."""
 
@@ -88,6 +107,15 @@ class _Reading(NamedTuple):
     exit_at_end: bool
     #: None leaves it to the profile, and to the client's default.
     isolation_level: str | None
+
+
+class _Arrangement(NamedTuple):
+    """What becomes of all records before they are printed. It needs an end, and no group."""
+
+    is_by_time: bool
+    is_latest: bool
+    #: Applies to the latest values.
+    wanted: Callable[[Any], bool] | None
 
 
 _IsolationOption = Annotated[
@@ -111,6 +139,18 @@ _GroupOption = Annotated[
 ]
 _DecodeOption = Annotated[
     bool, typer.Option("--decode", help="Print keys and values that have a schema as JSON.")
+]
+_KeyOption = Annotated[
+    str | None, typer.Option("--key", metavar="KEY", help="Only records with this key, as UTF-8.")
+]
+_LatestOption = Annotated[bool, typer.Option("--latest", help="Only the newest value of each key.")]
+_OrderOption = Annotated[
+    Order | None,
+    typer.Option(
+        "--order",
+        metavar="ORDER",
+        help="offset (the default): partitions take turns. time: the oldest record first.",
+    ),
 ]
 
 
@@ -157,16 +197,32 @@ def consume(
     group: _GroupOption = None,
     isolation: _IsolationOption = None,
     decode: _DecodeOption = False,
+    key: _KeyOption = None,
+    key_schema: KeySchema = None,
+    key_message: KeyMessage = None,
+    latest: _LatestOption = False,
+    order: _OrderOption = None,
 ) -> None:
     """Read records and print them."""
     invocation = invocation_of(ctx)
     level = None if isolation is None else isolation.value
+    if latest and order is not None:
+        raise UsageProblem("--latest prints in the order of the keys, so leave out --order")
+    is_arranged = latest or order is Order.TIME
+    if is_arranged and group is not None:
+        flag = "--latest" if latest else "--order time"
+        raise UsageProblem(f"{flag} needs all partitions, and a group shares them; leave out -g")
     with _decoder(invocation) if decode else contextlib.nullcontext() as decoder:
         render = _renderer(
             invocation, template, decoder, json_lines=json_lines, pretty=pretty, meta=meta_only
         )
-        reading = _Reading(topics, render, _filter(grep, decoder), number, exit_at_end, level)
-        _consume(invocation, reading, parse_partitions(partitions), group, offset)
+        matching = _filter(grep, decoder)
+        has_key = _key_filter(invocation, key, key_schema, key_message)
+        # An older value that matches must not pass for the newest.
+        wanted = has_key if latest else _both(has_key, matching)
+        reading = _Reading(topics, render, wanted, number, exit_at_end or is_arranged, level)
+        arrangement = _Arrangement(order is Order.TIME, latest, matching)
+        _consume(invocation, reading, arrangement, parse_partitions(partitions), group, offset)
 
 
 def _decoder(invocation: Invocation) -> contextlib.AbstractContextManager[Decoder]:
@@ -178,6 +234,7 @@ def _decoder(invocation: Invocation) -> contextlib.AbstractContextManager[Decode
 def _consume(
     invocation: Invocation,
     reading: _Reading,
+    arrangement: _Arrangement,
     numbers: list[int] | None,
     group: str | None,
     offset: str | None,
@@ -191,14 +248,24 @@ def _consume(
         return
     selection = parsed_selection(invocation, offset)
     if reading.number != 0:
-        _consume_alone(invocation, reading, numbers, selection)
+        _consume_alone(invocation, reading, arrangement, numbers, selection)
 
 
 def _consume_alone(
-    invocation: Invocation, reading: _Reading, numbers: list[int] | None, selection: Selection
+    invocation: Invocation,
+    reading: _Reading,
+    arrangement: _Arrangement,
+    numbers: list[int] | None,
+    selection: Selection,
 ) -> None:
     from logd.cli.actions.range_plan import last_records, warn_about_missing
-    from logd.cli.actions.range_reader import follow_topics, plan_ranges, read_ranges, read_times
+    from logd.cli.actions.range_reader import (
+        follow_topics,
+        plan_ranges,
+        read_by_time,
+        read_ranges,
+        read_times,
+    )
     from logd.cli.connection.connect import open_admin, open_consumer
     from logd.reports.places import END
 
@@ -211,15 +278,39 @@ def _consume_alone(
     with open_consumer(invocation, *followed, isolation_level=level) as consumer:
         ranges = plan_ranges(consumer, chosen, selection, stop_at_end=exit_at_end, placed=placed)
         warn_about_missing(invocation, ranges)
-        if selection.times is not None:
+        if arrangement.is_by_time:
+            found = read_by_time(consumer, ranges, wanted, selection.times or TimeRange())
+        elif selection.times is not None:
             found = read_times(consumer, ranges, wanted, selection.times)
         else:
             found = (follow_topics if followed else read_ranges)(consumer, ranges, wanted)
+        if arrangement.is_latest:
+            counts = {topic: len(consumer.partitions_for(topic)) for topic in topics}
+            found = _latest_of(invocation, found, counts, arrangement.wanted)
         if waits:
             found = _announcing_end(invocation, consumer, topics, found)
         count = _print_all(invocation, found, render, number)
     if count != number and selection.last in (None, END):
         name_held_back(invocation, chosen, {each: ranges[each].until for each in ranges})
+
+
+def _latest_of(
+    invocation: Invocation,
+    found: Iterator[list[Any]],
+    partitions: dict[str, int],
+    wanted: Callable[[Any], bool] | None,
+) -> Iterator[list[Any]]:
+    from logd.cli.actions.key_search import LatestValues
+    from logd.cli.actions.range_reader import in_lists
+
+    with LatestValues() as latest:
+        for records in found:
+            latest.note(records)
+            # A long search must notice that nobody reads its output any more.
+            yield []
+        if latest.keyless:
+            invocation.say(f"--latest leaves out {counted(latest.keyless, 'record')} without a key")
+        yield from in_lists(latest.values(partitions), wanted)
 
 
 def _consume_as_member(
@@ -301,6 +392,30 @@ def _filter(grep: str | None, decoder: Decoder | None) -> Callable[[Any], bool] 
     if decoder is not None:
         return decoder.matching(search)
     return lambda record: search(record.value or b"") is not None
+
+
+def _key_filter(
+    invocation: Invocation, key: str | None, subject: str | None, message: str | None
+) -> Callable[[Any], bool] | None:
+    if key is None:
+        if subject is not None or message is not None:
+            raise UsageProblem("--key-schema and --key-message describe --key; give that too")
+        return None
+    from logd.cli.actions.key_search import check_key_options, key_test
+    from logd.cli.connection.connect import open_admin
+
+    check_key_options(subject, message)
+    with open_admin(invocation) as admin:
+        _, matches = key_test(admin, key, subject, message)
+    return lambda record: matches(record.key)
+
+
+def _both(
+    first: Callable[[Any], bool] | None, second: Callable[[Any], bool] | None
+) -> Callable[[Any], bool] | None:
+    if first is None or second is None:
+        return first or second
+    return lambda record: first(record) and second(record)
 
 
 def _partitions_of(

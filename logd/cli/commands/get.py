@@ -4,32 +4,34 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 from logd_wire.errors import UnknownTopicError
 from logd_wire.words import counted
 
-from logd.cli.exits import NotFound, UsageProblem
+from logd.cli.commands.key_options import KeyMessage, KeySchema
+from logd.cli.exits import NotFound
 from logd.cli.options import Format, Invocation, command, invocation_of
-from logd.cli.terminal.completion import subject_names, topic_names
+from logd.cli.terminal.completion import topic_names
 from logd.cli.terminal.output import refuse_list_formats
 
 if TYPE_CHECKING:
-    from logd_client import Admin, Consumer, Record, TopicPartition
+    from logd_client import Consumer, Record, TopicPartition
 
+    from logd.cli.actions.key_search import KeyTest
     from logd.cli.actions.range_reader import Range
 
 HELP = """Print the newest value of a key.
 
 This scans the whole topic, and prints the number of records read to stderr. A compacted topic or -p
-makes it faster; for many keys, read the topic once with consume. The scan stops at an open
-transaction, and says so on stderr.
+makes it faster; for many keys, use `logd consume --latest`. The scan stops at an open transaction,
+and says so on stderr.
 
 A key can be in several partitions: after partitions were added, or when a producer chose them. In
 that case its last record in each partition is compared, and the latest value wins. Exit code 4:
-there is no record of the key, or it was deleted in each of its partitions.
+there is no record of the key, or it ends in a tombstone in each of its partitions. A topic that is
+not compacted keeps the records before a tombstone; `logd topic erase` removes them.
 
 \b
 Examples:
@@ -42,24 +44,6 @@ Examples:
 _Decode = Annotated[
     bool, typer.Option("--decode", help="Print a key and a value that have a schema as JSON.")
 ]
-_KeySchema = Annotated[
-    str | None,
-    typer.Option(
-        "--key-schema",
-        metavar="SUBJECT",
-        help="KEY is JSON; find it in any version of this subject.",
-        autocompletion=subject_names,
-    ),
-]
-_KeyMessage = Annotated[
-    str | None,
-    typer.Option(
-        "--key-message",
-        metavar="NAME",
-        help="The Protobuf message of --key-schema; default: the first.",
-    ),
-]
-_Matcher = Callable[[bytes | None], bool]
 
 
 @command("get", HELP)
@@ -78,12 +62,11 @@ def get(
         bool, typer.Option("--json", "-J", help="A JSON document with kcat's keys.")
     ] = False,
     decode: _Decode = False,
-    key_schema: _KeySchema = None,
-    key_message: _KeyMessage = None,
+    key_schema: KeySchema = None,
+    key_message: KeyMessage = None,
 ) -> None:
     """Print the newest value of a key."""
-    from logd_wire import partition_for_key
-
+    from logd.cli.actions.key_search import check_key_options, key_test, newest
     from logd.cli.actions.range_reader import plan_ranges
     from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
     from logd.cli.views.held_back import name_held_back
@@ -92,55 +75,48 @@ def get(
 
     invocation = invocation_of(ctx)
     refuse_list_formats(invocation, "get knows -F json")
-    if key_message is not None and key_schema is None:
-        raise UsageProblem("--key-message needs --key-schema: it names a message of that schema")
+    check_key_options(key_schema, key_message)
     with open_admin(invocation) as admin:
         try:
             info = admin.describe_topic(topic)
         except UnknownTopicError as error:
             raise suggest_topic(error, topic, invocation) from None
-        wanted, matches = _wanted(admin, key, key_schema, key_message)
+        wanted, matches = key_test(admin, key, key_schema, key_message)
     places = _places(topic, len(info.partitions), partition)
     searched = f"{topic}[{places[0].partition}]" if len(places) == 1 else topic
     with open_consumer(invocation) as consumer:
         ranges = plan_ranges(consumer, places, parse_selection("start", 0), stop_at_end=True)
-        last, looked_at = _scan(consumer, ranges, matches)
+        last, values, looked_at = _scan(consumer, ranges, matches)
     invocation.say(f"looked at {looked_at} of {searched}")
     watermarks = {each: info.partitions[each.partition].end_offset for each in places}
     name_held_back(invocation, watermarks, {each: ranges[each].until for each in places})
     if not last:
         raise NotFound(f"no record of key {key!r} in {searched}")
-    # Of equal timestamps, the partition that producers choose today was written to last.
-    home = partition_for_key(wanted, len(info.partitions))
-    # A tombstone deletes only in its own partition.
-    values = [each for each in last.values() if each.value is not None]
-    found = max(
-        values or last.values(),
-        key=lambda one: (one.timestamp_ms, one.partition == home, one.partition),
-    )
+    found = newest(last.values(), wanted, len(info.partitions))
     shown = f"{topic}[{found.partition}]"
     if len(last) > 1:
         listed = ", ".join(map(str, sorted(last)))
-        result = f"{shown} has the latest value" if values else "each has a tombstone"
+        result = (
+            f"{shown} has the latest value" if found.value is not None else "each has a tombstone"
+        )
         invocation.say(f"the key is in partitions {listed}; {result}")
     if found.value is None:
-        raise NotFound(f"key {key!r} was deleted at offset {found.offset} of {shown}")
+        is_compacted = "compact" in info.config.get("cleanup.policy", "")
+        raise _without_value(key, found, 0 if is_compacted else values)
     as_document = json_line or invocation.format is Format.JSON
     _print(invocation, found, timestamp_type(info.config), as_document=as_document, decode=decode)
 
 
-def _wanted(
-    admin: Admin, key: str, subject: str | None, message: str | None
-) -> tuple[bytes, _Matcher]:
-    """The key as a producer writes it, and the test of a record's key."""
-    text = key.encode("utf-8", "surrogateescape")
-    if subject is None:
-        return text, lambda stored: stored == text
-    from logd_client.schemas import SchemaRegistry
-
-    from logd.cli.input.json_values import key_matcher
-
-    return key_matcher(SchemaRegistry(admin), subject, text, message)
+def _without_value(key: str, tombstone: Record[bytes, bytes], kept: int) -> NotFound:
+    """`kept`: the key's values that no compaction will remove."""
+    place = f"offset {tombstone.offset} of {tombstone.topic}[{tombstone.partition}]"
+    if not kept:
+        return NotFound(f"key {key!r} was deleted at {place}")
+    return NotFound(
+        f"key {key!r} has a tombstone at {place}, but the topic is not compacted and keeps "
+        f"{counted(kept, 'earlier value')}; to remove a key's records, run "
+        f"`logd topic erase {tombstone.topic} --key KEY`"
+    )
 
 
 def _print(
@@ -183,18 +159,19 @@ def _places(topic: str, partitions: int, partition: int | None) -> list[TopicPar
 
 
 def _scan(
-    consumer: Consumer[bytes, bytes], ranges: dict[TopicPartition, Range], matches: _Matcher
-) -> tuple[dict[int, Record[bytes, bytes]], str]:
-    """Read the ranges: the key's last record by partition, and how much was read."""
+    consumer: Consumer[bytes, bytes], ranges: dict[TopicPartition, Range], matches: KeyTest
+) -> tuple[dict[int, Record[bytes, bytes]], int, str]:
+    """Read the ranges: the key's last record by partition, its values, and how much was read."""
     from logd.cli.actions.range_reader import read_ranges
     from logd.model.units import rough_size
 
     last = {}
-    count = size = 0
+    count = size = values = 0
     for records in read_ranges(consumer, ranges, None):
         for record in records:
             count += 1
             size += len(record.key or b"") + len(record.value or b"")
             if matches(record.key):
                 last[record.partition] = record
-    return last, f"{counted(count, 'record')} ({rough_size(size)})"
+                values += record.value is not None
+    return last, values, f"{counted(count, 'record')} ({rough_size(size)})"

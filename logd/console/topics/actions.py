@@ -105,7 +105,10 @@ async def delete_key(request: PageRequest) -> Response:
     shown = _produce_command(tombstone, record.partition)
     effect = "Compaction then removes every value of this key there, also those behind this record."
     if "compact" not in topic.config.get("cleanup.policy", ""):
-        effect = "Readers take it for a deletion. This topic is not compacted, so its records stay."
+        effect = (
+            "Readers take it for a deletion. This topic is not compacted, so its records stay; "
+            f"`logd topic erase {topic.name} --key KEY` removes them."
+        )
     if ask := confirm_for(
         request,
         topic,

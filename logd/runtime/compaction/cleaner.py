@@ -224,8 +224,8 @@ class Cleaner:
             raise InvalidRequestError(
                 f"topic {partition.topic} is not compacted: its cleanup.policy is "
                 f"{partition.config.cleanup_policy or 'empty'}",
-                hint=f"`logd topic alter {partition.topic} -c cleanup.policy=compact` has it "
-                "compacted from now on",
+                hint=f"to remove one key's records, run `logd topic erase {partition.topic} --key "
+                "KEY`; cleanup.policy=compact would remove the older records of every key",
             )
         if now:
             await self._close_active(partition)

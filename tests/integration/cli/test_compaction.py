@@ -66,5 +66,5 @@ def test_a_topic_that_is_not_compacted_is_refused(node: Shell, options: list[str
     refused = node.run("topic", "compact", "plain", *options)
     assert (refused.returncode, refused.stdout) == (1, b"")
     assert b"topic plain is not compacted: its cleanup.policy is delete" in refused.stderr
-    assert b"logd topic alter plain -c cleanup.policy=compact" in refused.stderr
+    assert b"logd topic erase plain --key KEY" in refused.stderr
     assert node.run("topic", "compact", "absent").returncode == 4
