@@ -16,7 +16,7 @@ import struct
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from operator import sub
 from typing import Final
 
@@ -165,11 +165,9 @@ class IdleProducers:
         except OSError as error:
             if not is_no_space(error):
                 raise
-            # A start removes what is left.
-            with suppress(OSError):
-                self._unlink(self._next_path())
-                if not self.count:
-                    self.remove()
+            self._unlink(self._next_path())
+            if not self.count:
+                self.remove()
             return False
         self._count_written(parts)
         self.ids.add(struct.unpack(f">{len(entries)}q", ids))

@@ -1,6 +1,6 @@
 """Gives logs recovery points in the background, so that a start after a crash scans little.
 
-    draft, on the writer -> store, on a thread that syncs -> install, on the writer
+    draft, in borrowed logs -> store, on a thread that syncs -> install, on the writer
 
 Appends go on meanwhile. docs/internals/storage.md has the reasons for the pace.
 """
@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import count
+from itertools import count, islice
 from typing import Final
 
 from logd_wire.errors import LogdError
@@ -96,7 +96,7 @@ class RecoveryPoints:
         return deque(one for _, one in sorted(found, key=lambda pair: -pair[0]))
 
     async def _step(self, due: deque[Partition]) -> None:
-        pending = await self.driver.call(partial(self._draft, due))
+        pending = await self.driver.borrow(partial(self._draft, due), [*islice(due, STEP_LOGS)])
         if pending:
             await self.disk.sync(partial(_store, pending))
             await asyncio.gather(
@@ -108,7 +108,7 @@ class RecoveryPoints:
             await self.clock.sleep_ms(_PAUSE_MS * (len(pending) + size // _PAUSE_BYTES))
 
     def _draft(self, due: deque[Partition]) -> list[_Pending]:
-        """On the writer: take the first logs off `due`."""
+        """Take the first logs off `due`."""
         drafts, size, room = [], 0, self.driver.spare_bytes()
         if room <= 0:
             due.clear()

@@ -319,7 +319,7 @@ class DiskDriver:
     def borrow(self, work: Callable[[], T], logs: Sequence[WrittenLog]) -> asyncio.Future[T]:
         """Have these logs wait for work that changes none of their batches, and all others go on.
 
-        It keeps no order with their operations, and costs no round. Any error is fatal.
+        It keeps no order with their operations, and costs no round. Errors are as for `call`.
         """
         future: asyncio.Future[T] = self._loop.create_future()
         self.submit(QueuedCall(work, None, False, future, apart=True, is_long=True, borrowed=logs))

@@ -4,7 +4,7 @@
                    came for the same logs meanwhile
 
 The writer's next round finishes a call with a target: it syncs, answers, and meets the error that
-there was. A call that has borrowed its logs needs no round.
+there was. A call that has borrowed its logs needs no round for its success.
 """
 
 from __future__ import annotations
@@ -14,8 +14,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NoReturn
 
+from logd_wire.errors import LogdError
+
 from logd.runtime.ports import Disk, Spawn
 from logd.runtime.writer.disk_operations import Operation, QueuedCall, WrittenLog
+from logd.storage import is_no_space
 
 #: Calls that run at once. More of them would not be done sooner, but keep the syncs of the rounds
 #: waiting.
@@ -26,8 +29,8 @@ class WorkApart:
     """The calls that run beside the writer's rounds, and the operations that wait for them.
 
     `resume` gets a finished call and the operations that were held for it. It puts them at the head
-    of the writer's queue, so that their log's operations keep their order. `on_failure` gets the
-    error of a call that has borrowed its logs.
+    of the writer's queue, so that their log's operations keep their order. `on_failure` gets a
+    fatal error in borrowed logs at once, before their tails go on.
     """
 
     def __init__(
@@ -60,19 +63,23 @@ class WorkApart:
                 call.result = result = await self._disk.sync(call.work)
             except Exception as error:
                 call.work = partial(_fail, error)
-                if call.borrowed:
+                if call.borrowed and _is_fatal(error):
                     self._on_failure(error)
             else:
                 call.work = lambda: result
                 if call.borrowed:
                     call.answer()
-        # A call with a target goes through a round once more, where it only yields this outcome.
+        # Any other call goes through a round once more, where it only yields this outcome.
         call.apart = False
         held = [each for log in call.logs for each in self.busy.pop(log)]
         self._resume(held if call.borrowed and call.future.done() else [call, *held])
         for each in call.borrowed:
             if each.tail is not None:
                 each.tail.unblock(False)
+
+
+def _is_fatal(error: Exception) -> bool:
+    return not (is_no_space(error) if isinstance(error, OSError) else isinstance(error, LogdError))
 
 
 def _fail(error: Exception) -> NoReturn:

@@ -419,6 +419,15 @@ async def test_an_error_in_borrowed_logs_stops_their_appends(bench: Bench) -> No
     assert len(bench.fatal) == 1 and not target.log.written
 
 
+async def test_a_full_disk_only_refuses_the_work_in_borrowed_logs(bench: Bench) -> None:
+    target = Target(b"a")
+    borrowed, held = bench.driver.borrow(int, [target]), bench.append(target)
+    await settle()
+    bench.disk.syncs.pop()[1].set_exception(OSError(errno.ENOSPC, "no space"))
+    await bench.finish(held)
+    assert isinstance(borrowed.exception(), StorageFullError) and not bench.fatal
+
+
 async def test_the_ledger_does_not_wait_for_a_call_apart(bench: Bench) -> None:
     target = Target(b"a")
     await bench.finish(bench.append(target))
