@@ -53,7 +53,6 @@ class Hub:
         on_answers: Callable[[bool], None],
         on_deadline: Callable[[], None],
         takes_jobs: Callable[[Any, bytes], bool],
-        records_max: int,
         bounds_ns: tuple[int, ...],
     ) -> None: ...
     @property

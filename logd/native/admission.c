@@ -66,12 +66,12 @@ int charge_budgets(inlet *self)
 }
 
 /* A producer's batch that verifies, and that a run can take without a correction. */
-static int is_ordinary(span bytes, int64_t records_max)
+static int is_ordinary(span bytes)
 {
     const uint8_t *at = bytes.at;
     batch_fields it;
     int64_t size;
-    return read_fixed_part(at, bytes.size, SMALL_BATCH_BYTES, records_max, &it, &size)
+    return read_fixed_part(at, bytes.size, SMALL_BATCH_BYTES, imported.records_max, &it, &size)
            && size == bytes.size && is_produced(&it) && it.max_timestamp >= it.base_timestamp
            && native_crc32c(0, at + CRC_POSITION, bytes.size - CRC_POSITION)
                   == get_be(at + CRC_FIELD_POSITION, 4);
@@ -94,7 +94,7 @@ static int suits_partition(const hub *owner, const checked_batch *it)
 int check_batch(const inlet *self, PyObject *topic_id, int32_t partition, checked_batch *into)
 {
     const int is_allowed = PySet_Contains(self->streams, topic_id);
-    if (is_allowed <= 0 || !is_ordinary(into->bytes, self->hub->records_max))
+    if (is_allowed <= 0 || !is_ordinary(into->bytes))
         return Py_MIN(is_allowed, 0);
     PyObject *index = PyLong_FromLong(partition);
     PyObject *key = index == NULL ? NULL : PyTuple_Pack(2, topic_id, index);

@@ -80,7 +80,7 @@ PyMODINIT_FUNC PyInit__compiled(void)
         && (add_type_of(module, &key_map_spec) < 0
             || add_type_of(module, &producer_table_spec) < 0))
         Py_CLEAR(module);
-    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 8) < 0)
+    if (module != NULL && PyModule_AddIntConstant(module, "INTERFACE", 9) < 0)
         Py_CLEAR(module);
     return module;
 }

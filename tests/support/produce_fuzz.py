@@ -24,7 +24,6 @@ from google.protobuf.message import DecodeError
 from logd_proto.v1 import log_pb2
 from logd_wire import WireRecord, encode_batch, read_header, verify_produced_batch
 from logd_wire.errors import LogdError, NotLeaderError
-from logd_wire.limits import BATCH_RECORDS_MAX
 
 from logd.fairness import Account
 from logd.kafka.primitives import MalformedError
@@ -178,7 +177,6 @@ class Rig:
             on_answers=lambda _: None,
             on_deadline=lambda: None,
             takes_jobs=self._takes_jobs,
-            records_max=BATCH_RECORDS_MAX,
             bounds_ns=BOUNDS_NS,
         )
         self.inlet = self.open_inlet(lambda *given: self.returned.append(given))

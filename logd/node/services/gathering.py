@@ -12,8 +12,6 @@ import asyncio
 from functools import partial
 from typing import Final
 
-from logd_wire.limits import BATCH_RECORDS_MAX
-
 from logd.native import compiled
 from logd.node.broker import Broker
 from logd.node.network.tick import PollTick
@@ -45,7 +43,6 @@ class Gathering:
             on_answers=self._on_answers,
             on_deadline=self._on_deadline,
             takes_jobs=broker.queues.may_gather,
-            records_max=BATCH_RECORDS_MAX,
             bounds_ns=BOUNDS_NS,
         )
         self.sort_out = hub.sort_out
