@@ -13,6 +13,7 @@ from logd_wire.checksum import crc32c
 from logd_wire.control import encode_marker
 from logd_wire.errors import CorruptBatchError, LogdError, StorageFailedError, StorageFullError
 
+from logd.model.sequences import UnknownProducerError
 from logd.storage import MemoryFiles, append_copied, create_log
 from logd.storage.files import read_all
 from logd.storage.handles import HandleBudget, HandleCache
@@ -136,6 +137,13 @@ def test_a_run_is_one_write():
     # The duplicate parts two runs.
     append_run(log, [make_batch(size=16_000, producer=(7, 0, at)) for at in (0, 1, 2, 0, 3, 4)])
     assert (seen, log.written_end) == (["pwrite"] * 3, 9)
+
+
+def test_a_producer_that_its_own_run_displaces_is_unknown():
+    log = create(config=replace(CONFIG, producer_ids_max=2))
+    append_run(log, [make_batch(producer=(each, 0, 0)) for each in (1, 2)])
+    batches = [make_batch(producer=each) for each in ((3, 0, 0), (1, 0, 1))]
+    assert append_run(log, batches) == [(2, 3, NOW_MS, False), UnknownProducerError]
 
 
 def test_the_first_batches_of_a_run_take_the_last_room():
