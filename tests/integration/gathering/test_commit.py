@@ -90,7 +90,8 @@ async def test_no_work_on_a_log_passes_its_gathered_run(tmp_path):
         assert await seen == 5
 
 
-async def test_a_borrowed_log_appends_nothing_and_keeps_its_run_in_its_tail(tmp_path):
+@pytest.mark.parametrize("gives_up", [False, True])
+async def test_a_borrowed_log_appends_nothing_and_keeps_its_run_in_its_tail(tmp_path, gives_up):
     has_begun, go_on = threading.Event(), threading.Event()
 
     def work():
@@ -107,10 +108,13 @@ async def test_a_borrowed_log_appends_nothing_and_keeps_its_run_in_its_tail(tmp_
             # Any round would commit a ready tail.
             await driver.call(int, kafka.node.broker.partitions_by_id[partition.key[0], 1])
             assert (partition.log.written_end, driver.tails.open_batches) == (3, 1)
+            if gives_up:
+                driver.abandon_appends()
         finally:
             go_on.set()
         await borrowed
-        assert produced(await client.receive()) == [(0, 3)]
+        ((code, offset),) = produced(await client.receive())
+        assert (bool(code), offset) == ((True, -1) if gives_up else (False, 3))
 
 
 def test_a_full_disk_that_is_owed_batches_refuses_serves_and_recovers():
